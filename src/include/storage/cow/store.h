@@ -104,6 +104,25 @@ typedef struct ProcessUsage
 	_Atomic uint64_t max_fds;
 } ProcessUsage;
 
+#define STATUS_MAX_MEMBERS 64
+
+/*
+ * A member of the raft configuration that has been applied here, as this member
+ * sees it.  A member keeps its place in RaftStatus.members until it is removed.
+ */
+typedef struct MemberStatus
+{
+	_Atomic uint64_t id;		/* 0: the place is free */
+	_Atomic bool is_voter;
+	_Atomic bool is_other_cluster;	/* another cluster answers at its URL */
+	/* CLOCK_MONOTONIC; 0: not connected.  This member: since its start. */
+	_Atomic int64_t connected_since_ms;
+
+	/* as the leader has last reported */
+	_Atomic uint64_t match_index;
+	_Atomic bool is_caught_up;	/* enough to become a voter */
+} MemberStatus;
+
 /*
  * The state of the raft worker, for all processes.  It is in store memory, so
  * only the raft worker can write it.  Each field is atomic by itself: a reader
@@ -133,6 +152,8 @@ typedef struct RaftStatus
 	_Atomic uint64_t defragmented;	/* ticket of the last defragmentation
 									 * that was finished */
 	_Atomic bool is_learner;
+	_Atomic bool is_removed;	/* from the cluster: the server has to stop */
+	MemberStatus members[STATUS_MAX_MEMBERS];
 	ProcessUsage usage;
 
 	/* for the postmaster, which detects a worker that makes no progress */
