@@ -852,6 +852,15 @@ test_member_publish(void **state)
 					   cowtree_get(&store_draft()->members,
 								   bytes_make(key, 8)));
 	assert_true(info.is_learner);
+	assert_int_equal(info.peer_urls.len, 0);
+
+	/* neither a stranger nor a removed member gets in this way */
+	op.member.id++;
+	assert_int_equal(run(&op), ERR_NONE);
+	op.member.id--;
+	member_remove(store_draft(), op.member.id);
+	assert_int_equal(run(&op), ERR_NONE);
+	assert_int_equal(store_draft()->members.nitems, 0);
 
 	/* and it is nothing that a client may do, with auth or without */
 	op.identity.kind = IDENTITY_NONE;

@@ -92,7 +92,7 @@ test_records(void **state)
 	record.data[0]++;			/* version */
 	assert_false(member_decode(buf_bytes(&record), &got));
 	record.data[0]--;
-	record.data[9] = 2;			/* learner */
+	record.data[9] = 4;			/* flags */
 	assert_false(member_decode(buf_bytes(&record), &got));
 	record.data[9] = 1;
 	assert_true(member_decode(buf_bytes(&record), &got));
@@ -102,12 +102,33 @@ test_records(void **state)
 	buf_free(&record);
 }
 
+static void
+test_removal(void **state)
+{
+	StoreVersion *draft = store_draft();
+	uint64_t	stamp = draft->members_stamp;
+	MemberInfo	info = member_info(member_remove(draft, example.id));
+	Buf			record;
+
+	assert_true(draft->members_stamp > stamp);
+	assert_null(member_find(draft, example.id));
+	assert_null(member_remove(draft, example.id));
+
+	buf_init(&record, NULL);
+	member_encode(&info, &record);
+	assert_true(member_decode(buf_bytes(&record), &info));
+	assert_true(info.is_removed);
+	assert_true(bytes_equal(info.peer_urls, example.peer_urls));
+	buf_free(&record);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_items),
 		cmocka_unit_test(test_records),
+		cmocka_unit_test(test_removal),
 	};
 
 	store_use_populate_thread(false);

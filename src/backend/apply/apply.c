@@ -456,7 +456,10 @@ apply_authenticate(ApplyState *apply, const Entry *entry)
 	return ERR_NONE;
 }
 
-/* A member's own name and URLs.  Whether it is a learner stays as it was. */
+/*
+ * A member's own name and client URLs.  Only an empty table gets a new record:
+ * earlier releases made their data directories without one.
+ */
 static void
 apply_member_publish(ApplyState *apply, const Entry *entry)
 {
@@ -471,7 +474,13 @@ apply_member_publish(ApplyState *apply, const Entry *entry)
 	const MemberEntry *before = member_find(apply->draft, info.id);
 
 	if (before != NULL)
+	{
 		info.is_learner = before->is_learner;
+		info.peer_urls = member_info(before).peer_urls;
+	}
+	else if (apply->draft->members.nitems > 0 ||
+			 member_find_removed(apply->draft, info.id) != NULL)
+		return;
 	member_put(apply->draft, &info);
 	member_key(info.id, key);
 	member_encode(&info, record_begin(apply));

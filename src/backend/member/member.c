@@ -2,7 +2,7 @@
  * member.c
  *	  Members of the cluster as items of the tree "members" and as records.
  *
- * Record: version byte, id (u64), learner (u8), name, peer URLs, client URLs
+ * Record: version byte, id (u64), flags (u8), name, peer URLs, client URLs
  * (each varint length and bytes).
  */
 #include "server.h"
@@ -17,24 +17,35 @@
 #include "member/member.h"
 #include "storage/bdb/tables.h"
 
+/* the flags of a record */
+#define FLAG_LEARNER 1
+#define FLAG_REMOVED 2
+
+static const MemberEntry *find_in(const CowTree *tree, uint64_t id);
+static void retire(const CowItem *item);
 static uint8_t *put_run(uint8_t *pos, Bytes run);
 
 const MemberEntry *
 member_find(const StoreVersion *v, uint64_t id)
 {
-	uint8_t		key[MEMBER_KEY_BYTES];
+	return find_in(&v->members, id);
+}
 
-	member_key(id, key);
-	/* the item is the first member of the struct */
-	return (const MemberEntry *) cowtree_get(&v->members,
-											 bytes_make(key, sizeof(key)));
+const MemberEntry *
+member_find_removed(const StoreVersion *v, uint64_t id)
+{
+	return find_in(&v->removed_members, id);
 }
 
 MemberInfo
 member_info(const MemberEntry *entry)
 {
 	const uint8_t *p = entry->bytes;
-	MemberInfo	info = {.id = entry->id,.is_learner = entry->is_learner};
+	MemberInfo	info = {
+		.id = entry->id,
+		.is_learner = entry->is_learner,
+		.is_removed = entry->is_removed,
+	};
 
 	Assert(entry->id != 0);
 	info.name = bytes_make(p, entry->name_len);
@@ -53,16 +64,17 @@ member_put(StoreVersion *draft, const MemberInfo *info)
 	size_t		key_offset = offsetof(MemberEntry, bytes) + text;
 	size_t		size = key_offset + MEMBER_KEY_BYTES;
 	MemberEntry *entry = store_alloc(size);
-	const MemberEntry *old;
 	uint8_t    *pos = entry->bytes;
 
 	Assert(info->id != 0);
+	Assert(info->is_removed || member_find_removed(draft, info->id) == NULL);
 	*entry = (MemberEntry) {
 		.item.key_len = MEMBER_KEY_BYTES,
 		.item.key_offset = (uint32_t) key_offset,
 		.id = info->id,
 		.size = (uint32_t) size,
 		.is_learner = info->is_learner,
+		.is_removed = info->is_removed,
 		.name_len = (uint32_t) info->name.len,
 		.peer_urls_len = (uint32_t) info->peer_urls.len,
 		.client_urls_len = (uint32_t) info->client_urls.len,
@@ -72,9 +84,31 @@ member_put(StoreVersion *draft, const MemberInfo *info)
 	pos = put_run(pos, info->client_urls);
 	member_key(info->id, pos);
 
-	old = (const MemberEntry *) cowtree_put(&draft->members, &entry->item);
-	if (old != NULL)
-		store_retire(old, old->size);
+	if (info->is_removed)
+	{
+		retire(cowtree_delete(&draft->members,
+							  bytes_make(pos, MEMBER_KEY_BYTES)));
+		retire(cowtree_put(&draft->removed_members, &entry->item));
+	}
+	else
+		retire(cowtree_put(&draft->members, &entry->item));
+	draft->members_stamp++;
+}
+
+/* The peer URLs stay: the member has to be reached until raft has let it go. */
+const MemberEntry *
+member_remove(StoreVersion *draft, uint64_t id)
+{
+	const MemberEntry *entry = member_find(draft, id);
+	MemberInfo	info;
+
+	if (entry == NULL)
+		return NULL;
+	info = member_info(entry);
+	info.is_removed = true;
+	info.client_urls = BYTES_EMPTY;
+	member_put(draft, &info);
+	return member_find_removed(draft, id);
 }
 
 void
@@ -90,7 +124,8 @@ member_encode(const MemberInfo *info, Buf *out)
 {
 	buf_put_u8(out, TABLES_RECORD_VERSION);
 	buf_put_u64(out, info->id);
-	buf_put_u8(out, info->is_learner ? 1 : 0);
+	buf_put_u8(out, (uint8_t) ((info->is_learner ? FLAG_LEARNER : 0) |
+							   (info->is_removed ? FLAG_REMOVED : 0)));
 	buf_put_bytes(out, info->name);
 	buf_put_bytes(out, info->peer_urls);
 	buf_put_bytes(out, info->client_urls);
@@ -101,16 +136,18 @@ member_decode(Bytes record, MemberInfo *info)
 {
 	Cursor		cur = cursor_make(record);
 	uint8_t		version;
-	uint8_t		is_learner;
+	uint8_t		flags;
 
 	if (!cursor_get_u8(&cur, &version) || version != TABLES_RECORD_VERSION ||
-		!cursor_get_u64(&cur, &info->id) || !cursor_get_u8(&cur, &is_learner) ||
+		!cursor_get_u64(&cur, &info->id) || !cursor_get_u8(&cur, &flags) ||
 		!cursor_get_bytes(&cur, &info->name) ||
 		!cursor_get_bytes(&cur, &info->peer_urls) ||
 		!cursor_get_bytes(&cur, &info->client_urls))
 		return false;
-	info->is_learner = is_learner == 1;
-	return cursor_left(&cur) == 0 && info->id != 0 && is_learner <= 1;
+	info->is_learner = (flags & FLAG_LEARNER) != 0;
+	info->is_removed = (flags & FLAG_REMOVED) != 0;
+	return cursor_left(&cur) == 0 && info->id != 0 &&
+		(flags & ~(FLAG_LEARNER | FLAG_REMOVED)) == 0;
 }
 
 const char *
@@ -126,6 +163,24 @@ member_load(StoreVersion *draft, Bytes key, Bytes record)
 		return "the record is not this member";
 	member_put(draft, &info);
 	return NULL;
+}
+
+static const MemberEntry *
+find_in(const CowTree *tree, uint64_t id)
+{
+	uint8_t		key[MEMBER_KEY_BYTES];
+
+	member_key(id, key);
+	/* the item is the first member of the struct */
+	return (const MemberEntry *) cowtree_get(tree,
+											 bytes_make(key, sizeof(key)));
+}
+
+static void
+retire(const CowItem *item)
+{
+	if (item != NULL)
+		store_retire(item, ((const MemberEntry *) item)->size);
 }
 
 /* Copy the bytes to pos.  Returns the position behind them. */

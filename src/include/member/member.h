@@ -3,7 +3,8 @@
  *	  Members of the cluster: their names and URLs, as clients see them.
  *
  * A member is an item of StoreVersion.members and a row of table "member", both
- * under its id (u64 big-endian).
+ * under its id (u64 big-endian).  A removed member keeps its row, and its item
+ * moves to StoreVersion.removed_members, so that its id is never used again.
  */
 #ifndef MEMBER_MEMBER_H
 #define MEMBER_MEMBER_H
@@ -23,6 +24,7 @@ typedef struct MemberEntry
 	uint64_t	id;
 	uint32_t	size;
 	bool		is_learner;
+	bool		is_removed;
 	/* in bytes: name, peer URLs, client URLs (separated by commas), key */
 	uint32_t	name_len;
 	uint32_t	peer_urls_len;
@@ -34,6 +36,7 @@ typedef struct MemberInfo
 {
 	uint64_t	id;
 	bool		is_learner;
+	bool		is_removed;
 	Bytes		name;
 	Bytes		peer_urls;
 	Bytes		client_urls;
@@ -41,12 +44,23 @@ typedef struct MemberInfo
 
 /* NULL if there is no such member */
 extern const MemberEntry *member_find(const StoreVersion *v, uint64_t id);
+extern const MemberEntry *member_find_removed(const StoreVersion *v,
+											  uint64_t id);
 
 /* what the entry says; borrows its bytes */
 extern MemberInfo member_info(const MemberEntry *entry);
 
-/* Add a member, or replace the one with this id.  Thread: apply or loader. */
+/*
+ * Add a member, or replace the one with this id; info->is_removed chooses the
+ * tree.  Thread: apply or loader.
+ */
 extern void member_put(StoreVersion *draft, const MemberInfo *info);
+
+/*
+ * Returns the member's item in removed_members, for the caller to write its
+ * row; NULL if there is no such member.  Thread: apply or loader.
+ */
+extern const MemberEntry *member_remove(StoreVersion *draft, uint64_t id);
 
 extern void member_key(uint64_t id, uint8_t key[MEMBER_KEY_BYTES]);
 extern void member_encode(const MemberInfo *info, Buf *out);

@@ -50,7 +50,7 @@ publish_entry(const StoreVersion *v, uint64_t member_id)
 	return entry;
 }
 
-/* Does the version have exactly this name and these URLs? */
+/* The peer URLs do not count, because only MemberUpdate changes them. */
 static bool
 is_published(const StoreVersion *v, const LogOp *op)
 {
@@ -58,9 +58,8 @@ is_published(const StoreVersion *v, const LogOp *op)
 	MemberInfo	info;
 
 	if (member == NULL)
-		return false;
+		return member_find_removed(v, op->member.id) != NULL;
 	info = member_info(member);
 	return bytes_equal(info.name, op->member.name) &&
-		bytes_equal(info.client_urls, op->member.client_urls) &&
-		bytes_equal(info.peer_urls, op->member.peer_urls);
+		bytes_equal(info.client_urls, op->member.client_urls);
 }

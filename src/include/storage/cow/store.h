@@ -62,6 +62,9 @@ typedef struct StoreVersion
 	CowTree		leases;
 	CowTree		alarms;
 	CowTree		members;
+	CowTree		removed_members;
+	uint64_t	members_stamp;	/* grows when one of these two trees changes;
+								 * differs from member to member */
 
 	uint64_t	applied_index;
 	uint64_t	applied_term;
