@@ -6,6 +6,7 @@ needed.  Run with Debian's python3 (python3-grpcio, python3-protobuf).
 """
 import atexit
 import base64
+import copy
 import fcntl
 import importlib
 import os
@@ -174,7 +175,7 @@ def raft_worker(server):
     return found[-1]
 
 
-def _connections():
+def connections():
     """(local port, remote port, inode) of the IPv4 loopback."""
     with open('/proc/net/tcp') as file:
         rows = [line.split() for line in file][1:]
@@ -198,7 +199,7 @@ def sockets_of(pid):
 def backends_of(server, ports):
     """{port of a client: process id of the backend that serves it}.  Who holds
     the other end of a connection is certain, whatever else begins and ends."""
-    inodes = {inode: remote for local, remote, inode in _connections() if local == server.port and remote in ports}
+    inodes = {inode: remote for local, remote, inode in connections() if local == server.port and remote in ports}
     # the postmaster has a socket as well, until the fork is done
     return {inodes[inode]: p.pid for p in processes(server) if p.comm not in AUXILIARIES
             for inode in sockets_of(p.pid) if inode in inodes}
@@ -216,7 +217,7 @@ def backend_of(server, sock, seconds=30):
 def ports_of(server, pid):
     """Ports from which a process has connected to the server."""
     own = sockets_of(pid)
-    return [local for local, remote, inode in _connections() if remote == server.port and inode in own]
+    return [local for local, remote, inode in connections() if remote == server.port and inode in own]
 
 
 def log_since(server, position):
@@ -347,14 +348,23 @@ class Server:
         self.popen = {}             # further arguments: user, group, preexec_fn
         _servers.append(self)
 
+    def command(self):
+        return [os.path.join(BINDIR, 'claviger'), '--data-dir', self.data,
+                '--listen-client-urls', self.url, '--advertise-client-urls', self.url] + self.args
+
     def start(self, seconds=60):
+        return self.launch().wait_ready(seconds)
+
+    def launch(self):
+        """Start without waiting."""
         with open(self.log, 'ab') as log:
             self.process = subprocess.Popen(
-                [os.path.join(BINDIR, 'claviger'), '--data-dir', self.data,
-                 '--listen-client-urls', self.url, '--advertise-client-urls', self.url] + self.args,
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.env,
+                self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.env,
                 start_new_session=True, **self.popen)
         _be_as_nice(self.process.pid)
+        return self
+
+    def wait_ready(self, seconds=60):
         end = time.monotonic() + seconds * SLOW
         while time.monotonic() < end and self.process.poll() is None:
             if self.state() == 'ready':
@@ -404,6 +414,12 @@ class Client:
         else:
             self.channel = grpc.insecure_channel(server.endpoint, options)
         self.token = token
+
+    def with_token(self, token):
+        """A client on the same channel with another token."""
+        other = copy.copy(self)
+        other.token = token
+        return other
 
     def call(self, method, request, response_class, timeout=60, metadata=()):
         metadata = list(metadata)
