@@ -283,6 +283,29 @@ test_all_tables(void **state)
 	store_unpin();
 }
 
+/* The hash of the record of role "r" with one permission. */
+static uint32_t
+hash_of_role(PermType type)
+{
+	LogOp		op = {
+		.kind = LOGOP_ROLE_GRANT_PERMISSION,
+		.role = {B("r"), type, keyrange_make(B("k"), BYTES_EMPTY)},
+	};
+	Buf			record;
+
+	assert_int_equal(auth_apply(store_draft(), &op, &(AuthSink) {0}), ERR_NONE);
+	buf_init(&record, scratch);
+	role_encode(auth_role(store_draft(), B("r")), &record);
+	return snapshot_hash_add(0, &(SnapRecord) {SNAP_ROLES, B("r"), buf_bytes(&record)});
+}
+
+static void
+test_hash_sees_rights(void **state)
+{
+	user_op(LOGOP_ROLE_ADD, NULL, "r");
+	assert_int_not_equal(hash_of_role(PERM_READ), hash_of_role(PERM_READWRITE));
+}
+
 int
 main(void)
 {
@@ -290,6 +313,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(test_what_counts),
 		TEST(test_hash_differs),
+		TEST(test_hash_sees_rights),
 		TEST(test_all_tables),
 	};
 

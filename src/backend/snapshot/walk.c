@@ -88,6 +88,7 @@ snapshot_hash_add(uint32_t hash, const SnapRecord *record)
 {
 	uint8_t		head[9] = {(uint8_t) record->table};
 	uint32_t	crc = ~hash;
+	size_t		value_len = record->value.len;
 
 	Assert(record->key.len <= INT_MAX && record->value.len <= INT_MAX);
 	for (int i = 0; i < 4; i++)
@@ -95,12 +96,18 @@ snapshot_hash_add(uint32_t hash, const SnapRecord *record)
 		head[1 + i] = (uint8_t) (record->key.len >> (8 * i));
 		head[5 + i] = (uint8_t) (record->value.len >> (8 * i));
 	}
+	/*
+	 * Users and roles end with their own CRC32C.  With it, all records of one
+	 * length would have the same hash.
+	 */
+	if (record->table == SNAP_USERS || record->table == SNAP_ROLES)
+		value_len -= size_min(value_len, sizeof(uint32_t));
 	/* records are below 2 GB; the library reads only */
 	crc = crc32_iscsi(head, sizeof(head), crc);
 	crc = crc32_iscsi((uint8_t *) (uintptr_t) record->key.data,
 					  (int) record->key.len, crc);
 	crc = crc32_iscsi((uint8_t *) (uintptr_t) record->value.data,
-					  (int) record->value.len, crc);
+					  (int) value_len, crc);
 	return ~crc;
 }
 
