@@ -195,7 +195,7 @@ def test_usage(path, directory):
     code, text = run(RESTORE, path)
     TAP.ok(code == 2 and '--data-dir' in text, 'clav_restore without a directory', text)
     code, text = run(RESTORE, path, '--data-dir', os.path.join(directory, 'none'), '--initial-cluster', 'x=http://a:1')
-    TAP.ok(code == 1 and 'initial-cluster names' in text, 'several members', text)
+    TAP.ok(code == 1 and "couldn't find local name" in text, 'a list without this member', text)
     code, text = run(RESTORE, '/no/such/file', '--data-dir', os.path.join(directory, 'none'))
     TAP.ok(code == 1 and 'could not open' in text, 'no such file', text)
     TAP.ok(not os.path.exists(os.path.join(directory, 'none')), 'none of them leaves a directory')

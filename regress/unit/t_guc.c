@@ -396,10 +396,6 @@ test_dangerous_flags_are_refused(void **state)
 	good("--discovery=", "--proxy=off",
 		 "--listen-peer-urls=http://localhost:2380", NULL);
 	unsetenv("ETCD_PROXY");
-	/* peers that would be waited for in vain */
-	load_bad("--listen-peer-urls=http://a:1",
-			 "--initial-cluster=default=http://a:1,b=http://b:1", NULL);
-	assert_non_null(strstr(error, "names other members"));
 }
 
 static void
@@ -727,12 +723,8 @@ test_initial_cluster(void **state)
 		"name=url", "--initial-cluster=http://a:2380");
 	bad("command line: setting \"initial_cluster\": \"a:2380\" is not a URL "
 		"(scheme://host:port)", "--initial-cluster=default=a:2380");
-	bad("command line: setting \"initial_cluster\": couldn't find local name "
-		"\"m1\" in the initial cluster configuration", "--name=m1",
-		"--initial-cluster=default=http://a:2380");
-	bad("command line: setting \"initial_cluster\": names other members than "
-		"\"m1\"; this release runs clusters of one member", "--name=m1",
-		"--initial-cluster=m1=http://a:2380,m2=http://b:2380");
+	/* a member that has data may change its name */
+	good("--name=m3", "--initial-cluster=m1=http://a:2380,m2=http://b:2380", NULL);
 }
 
 /* ---- the file ---- */

@@ -11,9 +11,9 @@
  * files are removed.  If both processes are killed, the directory remains
  * marked as an unfinished restore, and no server starts in it.
  *
- * The restored member is the first of a new cluster.  Its ids are computed from
- * the settings given here, as for a new cluster.  Leases have the remaining
- * time that the snapshot contains.
+ * The restored member belongs to a new cluster.  Its ids are computed from the
+ * settings given here.  With several members the cluster's id also depends on
+ * the snapshot.  Leases have the remaining time that the snapshot contains.
  */
 #include "server.h"
 
@@ -289,11 +289,20 @@ restore(const Options *options, Bytes file, const SnapMeta *meta)
 		.fill = fill,
 		.arg = &file,
 	};
+	Buf			origin;
 
 	if (options->mark_compacted)
 		first.compacted_revision = first.kv_revision;
+	buf_init(&origin, NULL);
+	/* computed, because the file's own may be wrong with --skip-hash-check */
+	snapinput_hash(file, buf_reserve(&origin, SNAPFILE_HASH_BYTES));
+	origin.len = SNAPFILE_HASH_BYTES;
+	buf_put_u64(&origin, (uint64_t) first.kv_revision);
+	buf_put_u64(&origin, (uint64_t) first.compacted_revision);
+	first.origin = buf_bytes(&origin);
 	raft_lock_data_dir(options->data_dir);
 	raft_restore_data_dir(options->data_dir, &first);
+	buf_free(&origin);
 }
 
 /* Write all records into the tables.  Returns 0 or an errno. */
@@ -385,7 +394,7 @@ print_help(FILE *out)
 			"  -D, --data-dir DIR              new or empty directory\n"
 			"  --name NAME                     of the member (default)\n"
 			"  --initial-advertise-peer-urls URLS\n"
-			"  --initial-cluster NAME=URL      this member alone\n"
+			"  --initial-cluster NAME=URL,...  all members of the new cluster\n"
 			"  --initial-cluster-token TOKEN   another one makes other ids\n"
 			"  --bump-revision N               go on N revisions further on\n"
 			"  --mark-compacted                and end watches on what was "
@@ -394,5 +403,6 @@ print_help(FILE *out)
 			"not match\n"
 			"  -h, --help    -V, --version\n"
 			"\n"
-			"Give the server the same name, peer URLs and token.\n");
+			"Restore each member from the same file, with the same list, token\n"
+			"and revision options.  Give the server the same name.\n");
 }

@@ -69,19 +69,24 @@ snapinput_map_fd(int fd, const char *path)
 	return bytes_make(data, (size_t) st.st_size);
 }
 
+void
+snapinput_hash(Bytes file, uint8_t hash[SNAPFILE_HASH_BYTES])
+{
+	Assert(file.len >= SNAPFILE_HASH_BYTES);
+	if (EVP_Digest(file.data, file.len - SNAPFILE_HASH_BYTES, hash, NULL,
+				   EVP_sha256(), NULL) != 1)
+		elog_fatal("could not compute a SHA-256");
+}
+
 bool
 snapinput_hash_matches(Bytes file)
 {
-	uint8_t		hash[EVP_MAX_MD_SIZE];
-	unsigned	n = 0;
+	uint8_t		hash[SNAPFILE_HASH_BYTES];
 
-	if (file.len < SNAPFILE_HASH_BYTES)
+	if (file.len < sizeof(hash))
 		return false;
-	if (EVP_Digest(file.data, file.len - SNAPFILE_HASH_BYTES, hash, &n,
-				   EVP_sha256(), NULL) != 1)
-		elog_fatal("could not compute a SHA-256");
-	return n == SNAPFILE_HASH_BYTES &&
-		memcmp(hash, file.data + file.len - SNAPFILE_HASH_BYTES, n) == 0;
+	snapinput_hash(file, hash);
+	return memcmp(hash, file.data + file.len - sizeof(hash), sizeof(hash)) == 0;
 }
 
 void

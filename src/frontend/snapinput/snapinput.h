@@ -19,6 +19,8 @@ extern Bytes snapinput_map_fd(int fd, const char *path);
 
 /* true if the SHA-256 at the end of the file matches the bytes before it */
 extern bool snapinput_hash_matches(Bytes file);
+/* the SHA-256 that should stand at the end of the file */
+extern void snapinput_hash(Bytes file, uint8_t hash[SNAPFILE_HASH_BYTES]);
 
 /*
  * Check the whole file: blocks, checksums, the number of records, and that the

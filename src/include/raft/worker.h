@@ -67,6 +67,12 @@ typedef struct RaftFirstState
 {
 	int64_t		kv_revision;
 	int64_t		compacted_revision;
+
+	/*
+	 * Tells this state from all others.  It enters the id of a cluster of
+	 * several members, so that members with different data cannot join.
+	 */
+	Bytes		origin;
 	PersistFillFn fill;
 	void	   *arg;
 } RaftFirstState;

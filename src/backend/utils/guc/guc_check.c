@@ -74,7 +74,6 @@ static bool check_timers(GucDraft *draft);
 static bool check_http_urls(GucDraft *draft);
 static bool settle_advertised_urls(GucDraft *draft);
 static bool check_compaction(GucDraft *draft);
-static bool check_cluster(GucDraft *draft);
 static bool check_certificates(GucDraft *draft);
 static bool check_client_certificates(GucDraft *draft);
 static bool check_tls_versions(GucDraft *draft);
@@ -101,7 +100,7 @@ guc_check_together(GucDraft *draft)
 {
 	return check_timers(draft) && check_http_urls(draft) &&
 		settle_advertised_urls(draft) &&
-		check_compaction(draft) && check_cluster(draft) &&
+		check_compaction(draft) &&
 		check_certificates(draft) && check_client_certificates(draft) &&
 		check_tls_versions(draft) && check_argon2(draft);
 }
@@ -374,40 +373,6 @@ check_compaction(GucDraft *draft)
 	return fail(draft, retention, by_revision ? "\"%s\" is not a number of "
 				"revisions" : "\"%s\" is neither hours nor a duration",
 				retention->string);
-}
-
-/*
- * Refuse a cluster with other members.  This release runs one member, which
- * would start a cluster of its own beside theirs.
- */
-static bool
-check_cluster(GucDraft *draft)
-{
-	const GucValue *cluster = VALUE(draft, initial_cluster);
-	const char *name = VALUE(draft, name)->string;
-	char	   *list = mcx_strdup(draft->mcx, cluster->string);
-	char	   *rest = list;
-	char	   *pair;
-	bool		is_named = false;
-	bool		has_others = false;
-
-	if (list[0] == '\0')
-		return true;
-	while ((pair = strsep(&rest, ",")) != NULL)
-	{
-		*strchr(pair, '=') = '\0';
-		if (strcmp(pair, name) == 0)
-			is_named = true;
-		else
-			has_others = true;
-	}
-	if (!is_named)
-		return fail(draft, cluster, "couldn't find local name \"%s\" in the "
-					"initial cluster configuration", name);
-	if (has_others)
-		return fail(draft, cluster, "names other members than \"%s\"; this "
-					"release runs clusters of one member", name);
-	return true;
 }
 
 static bool
