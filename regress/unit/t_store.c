@@ -497,6 +497,30 @@ holds_last(void **state)
 	store_set_own_hold_word(NULL);
 }
 
+/* a thread of the worker holds a version with the configuration of its time */
+static void
+worker_holds_last(void **state)
+{
+	StoreHold	first = {0};
+	StoreHold	second = {0};
+
+	store_attach_writer();
+	store_set_configuration(BYTES_LITERAL("one"), 1);
+	store_publish();
+	(void) store_hold_in_worker(&first);
+	store_set_configuration(BYTES_LITERAL("two"), 2);
+	store_publish();
+	assert_int_equal(store_hold_in_worker(&second)->configuration_index, 2);
+	assert_true(store_reclaim() > 0);
+	assert_true(bytes_equal_cstr(first.version->configuration, "one"));
+	store_release_in_worker(&first);
+	store_release_in_worker(&first);
+	assert_int_equal(store_reclaim(), 0);
+	assert_false(store_epoch_passed(store_epoch_mark()));
+	store_release_in_worker(&second);
+	assert_true(store_epoch_passed(store_epoch_mark()));
+}
+
 static void
 pins_nest(void **state)
 {
@@ -1005,6 +1029,7 @@ main(void)
 		T(the_writer_shows_to_others),
 		T(misuse_is_fatal),
 		T(holds_last),
+		T(worker_holds_last),
 		T(pins_nest),
 		T(retired_memory_waits_for_readers),
 		T(marks_wait_for_readers_of_their_time),

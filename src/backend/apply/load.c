@@ -46,6 +46,8 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 	draft->compacted_revision = meta->compacted_revision;
 	draft->applied_index = meta->applied_index;
 	draft->applied_term = meta->applied_term;
+	store_set_configuration(buf_bytes(&meta->configuration),
+							meta->configuration_index);
 
 	load_auth(reader, draft, AUTH_KEY_ENABLED);
 	load_auth(reader, draft, AUTH_KEY_REVISION);

@@ -393,6 +393,7 @@ apply_one(RaftEntry *entry, ApplyResult *result)
 				result);
 	if (log->type != ENTRY_CONFIGURATION)
 		return;
+	store_set_configuration(log->data, log->index);
 	persist_configuration(log->data, log->index);
 	pthread_mutex_lock(&lock);
 	configuration.len = 0;

@@ -23,6 +23,7 @@
 #include "server.h"
 
 /* system */
+#include <pthread.h>
 #include <sys/queue.h>
 
 /* lib and utils */
@@ -53,6 +54,7 @@ typedef struct RetiredBlock
 } RetiredBlock;
 
 typedef TAILQ_HEAD(BlockQueue, RetiredBlock) BlockQueue;
+typedef LIST_HEAD(HoldList, StoreHold) HoldList;
 
 /* ---- of every process ---- */
 static StorePinWord *own_pin_word;
@@ -61,11 +63,16 @@ static const StoreVersion *pinned_version;
 
 /* versions that are held over several turns of the event loop */
 static StorePinWord *own_hold_word;
-static LIST_HEAD(, StoreHold) holds;
+static HoldList holds;
 
 static StorePinWord *(*pin_word_get) (uint32_t i);
 static uint32_t npin_words;
 static uint32_t (*pin_word_next) (uint32_t i);	/* see store_skip_pin_words() */
+
+/* ---- of the raft worker's threads; changed under worker_holds_lock ---- */
+static pthread_mutex_t worker_holds_lock = PTHREAD_MUTEX_INITIALIZER;
+static HoldList worker_holds;
+static _Atomic uint64_t worker_hold_epoch;	/* a pin word for all of them */
 
 /* ---- of the writer ---- */
 static StoreVersion *draft;
@@ -79,6 +86,7 @@ static RetiredBlock *draft_block;
 static uint32_t draft_index;
 
 static void show_oldest_hold(void);
+static uint64_t oldest_hold(const HoldList *list);
 static uint32_t skip_none(uint32_t i);
 static uint64_t oldest_pinned_epoch(void);
 static void free_before(uint64_t epoch);
@@ -188,18 +196,52 @@ store_release(StoreHold *hold)
 	show_oldest_hold();
 }
 
-/* The oldest epoch protects the versions of all holds. */
-static void
-show_oldest_hold(void)
+/* Any thread.  As in store_pin(), the epoch is shown before the root is read. */
+const StoreVersion *
+store_hold_in_worker(StoreHold *hold)
+{
+	pthread_mutex_lock(&worker_holds_lock);
+	hold->epoch = atomic_load(&store_header->epoch);
+	LIST_INSERT_HEAD(&worker_holds, hold, link);
+	atomic_store(&worker_hold_epoch, oldest_hold(&worker_holds));
+	pthread_mutex_unlock(&worker_holds_lock);
+	hold->version = atomic_load(&store_header->root);
+	return hold->version;
+}
+
+/* Any thread.  Harmless if the hold was released before. */
+void
+store_release_in_worker(StoreHold *hold)
+{
+	if (hold->version == NULL)
+		return;
+	hold->version = NULL;
+	pthread_mutex_lock(&worker_holds_lock);
+	LIST_REMOVE(hold, link);
+	atomic_store(&worker_hold_epoch, oldest_hold(&worker_holds));
+	pthread_mutex_unlock(&worker_holds_lock);
+}
+
+/* The oldest epoch protects the versions of all holds.  0: there is none. */
+static uint64_t
+oldest_hold(const HoldList *list)
 {
 	uint64_t	oldest = 0;
 	const StoreHold *hold;
 
-	LIST_FOREACH(hold, &holds, link)
+	LIST_FOREACH(hold, list, link)
 	{
 		if (oldest == 0 || hold->epoch < oldest)
 			oldest = hold->epoch;
 	}
+	return oldest;
+}
+
+static void
+show_oldest_hold(void)
+{
+	uint64_t	oldest = oldest_hold(&holds);
+
 	if (oldest == atomic_load(&own_hold_word->epoch))
 		return;
 	atomic_store_explicit(&own_hold_word->since_ms, clock_monotonic_ms(),
@@ -214,6 +256,19 @@ StoreVersion *
 store_draft(void)
 {
 	return draft;
+}
+
+/* Thread: apply, or the loader. */
+void
+store_set_configuration(Bytes encoded, uint64_t index)
+{
+	void	   *copy = NULL;
+
+	if (encoded.len > 0)
+		copy = memcpy(store_alloc(encoded.len), encoded.data, encoded.len);
+	store_retire(draft->configuration.data, draft->configuration.len);
+	draft->configuration = bytes_make(copy, encoded.len);
+	draft->configuration_index = index;
 }
 
 /*
@@ -385,7 +440,10 @@ static uint64_t
 oldest_pinned_epoch(void)
 {
 	uint64_t	oldest = atomic_load(&store_header->epoch);
+	uint64_t	held = atomic_load(&worker_hold_epoch);
 
+	if (held != 0)
+		oldest = held;
 	if (npin_words == 0)
 		return oldest;
 	for (uint32_t i = pin_word_next(0); i < npin_words; i = pin_word_next(i + 1))

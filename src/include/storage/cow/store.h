@@ -66,6 +66,10 @@ typedef struct StoreVersion
 	uint64_t	members_stamp;	/* grows when one of these two trees changes;
 								 * differs from member to member */
 
+	/* raft's configuration at applied_index, encoded by raft/engine.h */
+	Bytes		configuration;
+	uint64_t	configuration_index;
+
 	uint64_t	applied_index;
 	uint64_t	applied_term;
 	uint64_t	logins_void_index;	/* log index: tokens of logins up to here
@@ -256,10 +260,22 @@ extern const StoreVersion *store_hold(StoreHold *hold);
 /* harmless if the version is not held */
 extern void store_release(StoreHold *hold);
 
+/*
+ * The same for the raft worker, where any thread may hold and any other may
+ * release.  Neither waits for the apply thread.  Between two batches the apply
+ * thread gets the version that it has just published.  Nothing ends such a hold
+ * from outside: the holder watches RaftStatus.store_retired_bytes.
+ */
+extern const StoreVersion *store_hold_in_worker(StoreHold *hold);
+extern void store_release_in_worker(StoreHold *hold);
+
 /* ---- the writer (apply thread, or the loader before it) ---- */
 
 /* the draft, which is the next version and may be changed */
 extern StoreVersion *store_draft(void);
+
+/* copy raft's configuration, which the entry at index has set, to the draft */
+extern void store_set_configuration(Bytes encoded, uint64_t index);
 
 /* publish the draft as the current version, and begin the next draft */
 extern void store_publish(void);
