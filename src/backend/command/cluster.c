@@ -43,7 +43,7 @@ enum
 };
 
 static ErrCode member_add(Request *req, const StoreVersion *v);
-static ErrCode member_remove(Request *req, const StoreVersion *v);
+static ErrCode remove_member(Request *req, const StoreVersion *v);
 static ErrCode member_update(Request *req, const StoreVersion *v);
 static ErrCode member_promote(Request *req, const StoreVersion *v);
 static bool find_member(const StoreVersion *v, uint64_t id, MemberInfo *info);
@@ -86,7 +86,7 @@ command_member_add(Request *req)
 ReqResult
 command_member_remove(Request *req)
 {
-	return answer_pinned_need(req, NEED_ADMIN, BYTES_EMPTY, member_remove);
+	return answer_pinned_need(req, NEED_ADMIN, BYTES_EMPTY, remove_member);
 }
 
 ReqResult
@@ -119,7 +119,7 @@ member_add(Request *req, const StoreVersion *v)
 }
 
 static ErrCode
-member_remove(Request *req, const StoreVersion *v)
+remove_member(Request *req, const StoreVersion *v)
 {
 	const Etcdserverpb__MemberRemoveRequest *message = req->message;
 	MemberInfo	member;
