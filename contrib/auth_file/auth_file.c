@@ -80,6 +80,7 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 	line = find_token(clav_login_token(login));
 	if (line != NULL)
 	{
+		clav_grant_by_token(grant);
 		grant_line(grant, line->value, line->roles);
 		return CLAV_OK;
 	}

@@ -53,6 +53,7 @@ static bool uses_old_answers;	/* on_failure=cached */
 static bool is_url_safe(const char *url);
 static bool is_loopback(const char *host);
 static void free_and_wipe(void *memory);
+static bool has_password(const ClavLogin *login);
 static char *write_request(const ClavLogin *login);
 static ClavResult ask(const char *request, const CacheId *id, ClavGrant *grant);
 static ClavResult send_request(const char *request, HttpsAnswer *answer);
@@ -102,6 +103,8 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 	}
 	else
 		result = ask(request, &id, grant);
+	if (!has_password(login))
+		clav_grant_by_token(grant);
 	free_and_wipe(request);
 	return result;
 }
@@ -149,6 +152,14 @@ free_and_wipe(void *memory)
 	free(memory);
 }
 
+static bool
+has_password(const ClavLogin *login)
+{
+	const char *user = clav_login_user(login);
+
+	return user[0] != '\0' && strcmp(user, "token") != 0 && clav_login_password(login)[0] != '\0';
+}
+
 /*
  * What the service is asked, for free_and_wipe().  NULL if the client has shown neither a
  * password nor a token: some services take an empty password for no login at all, and say
@@ -164,7 +175,7 @@ write_request(const ClavLogin *login)
 	json_t	   *request = NULL;
 	char	   *text;
 
-	if (user[0] != '\0' && strcmp(user, "token") != 0 && password[0] != '\0')
+	if (has_password(login))
 		request = json_pack("{s:s, s:s, s:s}", "user", user, "password", password,
 							"address", address);
 	else if (token != NULL && token[0] != '\0')

@@ -78,6 +78,7 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 
 	if (text == NULL)
 		return CLAV_NOT_MINE;
+	clav_grant_by_token(grant);
 	result = token_read(&token, text);
 	if (result == CLAV_OK)
 		result = judge(&token, grant);

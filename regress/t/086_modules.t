@@ -103,6 +103,7 @@ def transcript_t4():
     TAP.ok(15000 < len(big) < 16384, 'a token of %d bytes' % len(big))
     TAP.equal([text_of(lambda: get(claviger.Client(server, token=big), b'ak')), text_of(lambda: token_of(server, 'token', big)),
                text_of(lambda: token_of(server, big, 'x'))], [None, None, None], 'works in each form')
+    TAP.equal(etcdctl(server, '--user', 'token:' + big, 'get', 'ak'), 'ak\nx', 'also with etcdctl')
     root = sign('one', sub='root', roles=['root'])
     TAP.equal([text_of(lambda: auth(claviger.Client(server, token=root), 'UserList')),
                text_of(lambda: token_of(server, 'token', root)), text_of(lambda: token_of(server, root, 'x'))],
@@ -155,6 +156,9 @@ def revocation(server, keys, good):
     """A key goes: its tokens end, with their watches, in less than a second."""
     streams = [Stream(claviger.Client(server, token=token)) for token in (good, sign('two', sub='eve', roles=['r']))]
     TAP.ok(all(s.create(key=b'ak').created for s in streams), 'two watches, with tokens of two keys')
+    logins = [claviger.Client(server, token=token_of(server, *login)) for login in (('token', good), (good, 'x'))]
+    watches = [Stream(client) for client in logins]
+    TAP.ok(all(w.create(key=b'ak').created for w in watches), 'and two after a login with the token, as etcdctl does it')
     write('jwks', json.dumps({'keys': [keys['two']]}))
     begun = time.monotonic()
     ended = streams[0].ended(5)
@@ -162,10 +166,14 @@ def revocation(server, keys, good):
            '%r after %.3f s' % (ended, time.monotonic() - begun))
     print('# revoked after %.0f ms' % ((time.monotonic() - begun) * 1000))
     TAP.equal(text_of(lambda: get(claviger.Client(server, token=good), b'ak')), INVALID, 'its token is void')
+    TAP.ok(all(w.ended(5) for w in watches), 'the watches of the logins end, too')
+    TAP.equal([text_of(lambda: get(client, b'ak')) for client in logins], [INVALID] * 2, 'and their tokens are void')
     TAP.equal(streams[1].ended(0.3), None, 'the other goes on')
-    short = Stream(claviger.Client(server, token=sign('two', sub='eve', roles=['r'], exp=int(time.time()) + 2)))
+    end = int(time.time()) + 2
+    short = Stream(claviger.Client(server, token=sign('two', sub='eve', roles=['r'], exp=end)))
     TAP.ok(short.create(key=b'ak').created, 'a token that ends in 2 s')
     TAP.ok(short.ended(4), 'its watch ends with it')
+    print('# ended %.0f ms after its time' % ((time.time() - end) * 1000))
 
 
 def naughty_modules():
@@ -189,11 +197,13 @@ def naughty_modules():
     os.kill(authenticator, 9)
     TAP.ok(wait_for(lambda: log_in('eve') is None), 'a new authenticator starts the module again')
     TAP.equal(text_of(lambda: put(client, b'a1', b'x')), None, 'tokens of modules survive it')
-    modules = lambda: [p for p in subprocess.run(['pgrep', '-f', 'clav_module --serve 3 naughty'], stdout=subprocess.PIPE,
-                                                 text=True).stdout.split()]
-    TAP.ok(wait_for(modules), 'processes of the module run')
+    modules = lambda *which: set(subprocess.run(['pgrep', *which, '-f', 'clav_module --serve 3 naughty'],
+                                                stdout=subprocess.PIPE).stdout.split())
+    # other tests use this module, too
+    own = wait_for(lambda: modules('-P', str(claviger.auxiliary(server, 'authentica'))))
+    TAP.ok(own, 'processes of the module run')
     TAP.equal(server.stop(), 0, 'stops in order')
-    TAP.ok(wait_for(lambda: not modules()), 'and leaves none of them')
+    TAP.ok(wait_for(lambda: not own & modules()), 'and leaves none of them')
 
 
 def main():

@@ -88,6 +88,7 @@ static void on_hook(void *arg, const ModuleReport *answer);
 static void try_next_rule(PasswordWork *work);
 static bool is_stored(Bytes name);
 static void on_method(void *arg, const ModuleReport *answer);
+static void return_token(PasswordWork *work, Bytes user, Bytes token);
 static bool may_name(const PasswordWork *work, const Identity *identity);
 static int64_t end_of_login(const ModuleReport *grant);
 static void begin_hash(PasswordWork *work);
@@ -347,10 +348,29 @@ on_method(void *arg, const ModuleReport *grant)
 	}
 	else if (grant->result == CLAV_UNAVAILABLE)
 		error = ERR_NOT_CHECKED;
-	if (error == ERR_NONE)
-		accept_login(work, &identity, end_of_login(grant));
-	else
+	if (error != ERR_NONE)
 		refuse(work, error);
+	else if (grant->n == MODULE_PROOF_TOKEN_AS_PASSWORD)
+		return_token(work, identity.user, buf_bytes(&work->secret));
+	else if (grant->n == MODULE_PROOF_TOKEN_AS_NAME)
+		return_token(work, identity.user, buf_bytes(&work->name));
+	else
+		accept_login(work, &identity, end_of_login(grant));
+}
+
+/*
+ * Answer a login with the token of another issuer that it has shown.  A token of the server would stay valid
+ * after the issuer has revoked its own.
+ */
+static void
+return_token(PasswordWork *work, Bytes user, Bytes token)
+{
+	Verdict		verdict = {.text = token,.revision = store_pin()->kv_revision,.identity.user = user};
+
+	store_unpin();
+	tell_outcome(work, CLAV_OK);
+	answer(&work->asker, &verdict);
+	end_work(work);
 }
 
 /* The client may have logged in as "token", and the module says that it is root. */

@@ -36,6 +36,7 @@ struct ClavGrant
 {
 	char	   *user;			/* NULL: the module has named nobody */
 	bool		is_stored;
+	bool		is_by_token;
 	char	  **roles;
 	uint32_t	nroles;
 	size_t		roles_bytes;
@@ -128,6 +129,10 @@ host_answer(const ClavModule *module, const ModuleQuestion *question)
 		report.roles = buf_bytes(&roles);
 		report.expires_s = grant.expires_s;
 		report.recheck_s = grant.recheck_s;
+		if (grant.is_by_token && clav_login_token(&login) == login.password)
+			report.n = MODULE_PROOF_TOKEN_AS_PASSWORD;
+		else if (grant.is_by_token && clav_login_token(&login) == login.user)
+			report.n = MODULE_PROOF_TOKEN_AS_NAME;
 	}
 	report.text = bytes_from_cstr(explanation);
 	send_report(&report);
@@ -309,6 +314,12 @@ clav_grant_user(ClavGrant *grant, const char *user)
 {
 	grant->user = user == NULL ? NULL : mcx_strdup(mcx, user);
 	grant->is_stored = false;
+}
+
+void
+clav_grant_by_token(ClavGrant *grant)
+{
+	grant->is_by_token = true;
 }
 
 void

@@ -130,6 +130,12 @@ extern void clav_grant_user(ClavGrant *grant, const char *user);
 /* The names of all roles together have 1024 bytes at most; else the login fails. */
 extern void clav_grant_role(ClavGrant *grant, const char *role);
 
+/*
+ * The proof was clav_login_token(), and no password.  After a login the client then goes on with this token
+ * instead of one of the server, so the module is asked again and can revoke it.
+ */
+extern void clav_grant_by_token(ClavGrant *grant);
+
 /* The grant ends at this time (seconds since 1970).  Not called: it has no end. */
 extern void clav_grant_expires(ClavGrant *grant, int64_t time_s);
 
@@ -146,7 +152,7 @@ extern void clav_grant_recheck(ClavGrant *grant, int64_t seconds);
 extern void clav_recheck_all(void);
 
 /*
- * Tell the client why its wish is refused.  Only for check_password and authorize; after
+ * Tell the client why its wish is refused.  Only for check_password; after
  * a failed login the client learns no reason.
  */
 extern void clav_explain(const char *format,...)

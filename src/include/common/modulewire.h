@@ -67,9 +67,18 @@ typedef struct ModuleReport
 	int64_t		recheck_s;		/* 0: by default */
 	Bytes		text;			/* ANSWER: the reason for the client; LOG: the line;
 								 * COUNT: name of the metric */
-	uint64_t	n;				/* COUNT: to be added; ANSWER to START: MODULE_HAS_x */
+	uint64_t	n;				/* COUNT: to be added; ANSWER to START: MODULE_HAS_x;
+								 * to AUTHENTICATE: ModuleProof */
 	uint32_t	max_processes;	/* ANSWER to START: 0: the server's limit */
 } ModuleReport;
+
+/* What has proved the user of a login. */
+typedef enum ModuleProof
+{
+	MODULE_PROOF_OTHER = 0,
+	MODULE_PROOF_TOKEN_AS_PASSWORD = 1,
+	MODULE_PROOF_TOKEN_AS_NAME = 2
+} ModuleProof;
 
 /* a user name with fewer characters is no token */
 #define MODULE_MIN_TOKEN_CHARS 16
