@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """The password of root is lost: clav_ctl rescue, and a restart."""
+import json
 import os
 import subprocess
 import sys
@@ -23,8 +24,14 @@ def log_in(server, name, password):
     return error_of(lambda: token_of(server, name, password)) is None
 
 
+def rescues(audit):
+    with open(audit) as file:
+        return [json.loads(line) for line in file if 'Control/Rescue' in line]
+
+
 def main():
-    server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
+    audit = os.path.join(claviger._tmp, 'audit')
+    server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules', 'auth_delay attempts=1000 address_attempts=0; audit_log file=' + audit]).start()
     file = os.path.join(server.data, 'claviger.rescue')
     faults.set_up_auth(server)
     server.stop()
@@ -42,6 +49,8 @@ def main():
     TAP.ok(wait_for(lambda: not os.path.exists(file)), 'the file is gone')
     TAP.ok('root has a new password: clav_ctl rescue, uid %d' % os.getuid() in faults.log_since(server, position),
            'the log tells it', faults.log_since(server, position))
+    TAP.equal([(e['class'], e['target_user'], 'uid %d' % os.getuid() in e['name']) for e in wait_for(lambda: rescues(audit))],
+              [('auth', 'root', True)], 'and so does the audit')
     TAP.equal([log_in(server, 'root', 'root'), log_in(server, 'alice', 'alice')], [False, True],
               'the old password is void, and those of others are not')
     root = claviger.Client(server, token=token_of(server, 'root', 'new'))

@@ -10,6 +10,7 @@ import urllib.request
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'fault'))
 import faults
 import claviger
+import console
 from claviger import error_of
 from faults import E, auth, get, put, token_of, wait_for
 from watching import Stream
@@ -117,6 +118,24 @@ def check_required(server, alice):
     TAP.equal(len(events()) - before, 200, 'each answer comes after its event')
 
 
+def check_console(server):
+    """With audit_required, so each event is there before its answer."""
+    def event(client, statement, *members):
+        error = client.error(statement)
+        return [error] + [events()[-1].get(member) for member in members]
+
+    root, alice = console.Client(server), console.Client(server, 'alice')
+    TAP.equal(event(alice, "GET PREFIX 'a1'", 'class', 'keys'),
+              [None, 'reads', [{'access': 'read', 'key': 'a1', 'range_end': 'a2', 'role': 'r'}]], 'GET in the console')
+    TAP.equal(event(alice, "GET 'z'", 'class', 'keys'), ['42501', 'denied', [{'access': 'read', 'key': 'z'}]],
+              'GET without the right')
+    for statement, want in (('SELECT count(*) FROM keys', ['SELECT', 'keys']), ('SELECT value FROM history', ['SELECT', 'keys']),
+                            ('SELECT * FROM users', ['SELECT', None]), ('KILL SESSION %d' % alice.pid, ['KILL SESSION', str(alice.pid)]),
+                            ('ALTER SYSTEM SET password_grace = 0', ['ALTER SYSTEM', 'password_grace'])):
+        TAP.equal(event(root, statement, 'statement', 'target'), [None] + want, statement)
+    root.close()
+
+
 def check_names(server):
     """The name of a user stays in the audit, also if his proof is gone when the event is looked at."""
     subprocess.run(['mkfifo', FILE + '.slow'], check=True)
@@ -179,10 +198,11 @@ def check_long_events(server):
 
 def main():
     os.mkdir(DIRECTORY)
-    server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
+    server = console.Server().start()
     faults.set_up_auth(server)
     reload(server, modules='"naughty events=%s"' % FILE)
     check_required(server, check_events(server))
+    check_console(server)
     check_revocations(server)
     check_long_events(server)
     check_names(server)

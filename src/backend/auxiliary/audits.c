@@ -38,6 +38,7 @@
 typedef struct AuditWork
 {
 	Asker		asker;
+	bool		is_own;			/* an event of the authenticator: there is no asker */
 	Buf			events;			/* one on each line */
 	uint32_t	next_hook;
 } AuditWork;
@@ -47,6 +48,7 @@ static uint64_t lost_before;	/* events at the last count */
 static int64_t report_losses(bool has_events);
 static ErrCode keep_usage(const Asker *asker, const Inquiry *inquiry);
 static bool complete_all(const Asker *asker, const Inquiry *inquiry, Buf *events);
+static void begin_event(Buf *event);
 static void complete(const Asker *asker, Bytes who, Bytes members, Buf *event);
 static bool are_sound(Bytes members);
 static void put_user(const Asker *asker, Bytes who, Buf *event);
@@ -94,6 +96,21 @@ audits_work(void)
 		ask_next_sink(work);
 	}
 	return report_losses(has_events);
+}
+
+void
+audits_note_rescue(const char *asker)
+{
+	AuditWork  *work = xcalloc(1, sizeof(*work));
+
+	work->is_own = true;
+	buf_init(&work->events, NULL);
+	begin_event(&work->events);
+	buf_printf(&work->events, ",\"address\":\"local\",\"class\":\"auth\",\"rpc\":\"Control/Rescue\","
+			   "\"decision\":\"permitted\",\"target_user\":\"" AUTH_ROOT_USER "\",\"name\":");
+	json_put_string(&work->events, bytes_from_cstr(asker));
+	buf_put_u8(&work->events, '}');
+	ask_next_sink(work);
 }
 
 /* Backends lose events, too, and only count them.  Returns in how many ms to look again; -1: with the next event. */
@@ -160,18 +177,25 @@ complete_all(const Asker *asker, const Inquiry *inquiry, Buf *events)
 }
 
 static void
-complete(const Asker *asker, Bytes who, Bytes members, Buf *event)
+begin_event(Buf *event)
 {
 	int64_t		now_ms = clock_realtime_ms();
 	time_t		now_s = (time_t) (now_ms / 1000);
-	char		text[ADDRESS_TEXT_BYTES];
+	char		text[32];
 	struct tm	tm;
-
-	const HbaOrigin origin = proof_origin(asker->slot);
 
 	gmtime_r(&now_s, &tm);
 	strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%S", &tm);
 	buf_printf(event, "{\"time\":\"%s.%03dZ\"", text, (int) (now_ms % 1000));
+}
+
+static void
+complete(const Asker *asker, Bytes who, Bytes members, Buf *event)
+{
+	const HbaOrigin origin = proof_origin(asker->slot);
+	char		text[ADDRESS_TEXT_BYTES];
+
+	begin_event(event);
 	put_user(asker, who, event);
 	buf_printf(event, ",\"address\":");
 	json_put_string(event, address_text(&origin, text));
@@ -257,7 +281,10 @@ on_sink(void *arg, const ModuleReport *report)
 static void
 finish(AuditWork *work, ErrCode error)
 {
-	answer_error(&work->asker, error);
+	if (!work->is_own)
+		answer_error(&work->asker, error);
+	else if (error != ERR_NONE)
+		counter_add(COUNTER_AUDIT_LOST, 1);
 	buf_free(&work->events);
 	free(work);
 }

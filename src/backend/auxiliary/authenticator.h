@@ -85,6 +85,8 @@ extern int64_t tokens_work(void);
 
 /* ---- audits.c ---- */
 extern void audits_begin(void);
+/* Root has a new password by `clav_ctl rescue`; asker: who has run it. */
+extern void audits_note_rescue(const char *asker);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t audits_work(void);
 

@@ -23,6 +23,7 @@
 /* this layer and below */
 #include "auth/authstate.h"
 #include "auth/password.h"
+#include "authenticator.h"
 #include "auxiliary/auxiliary.h"
 #include "auxiliary/rescue.h"
 #include "storage/cow/store.h"
@@ -140,6 +141,7 @@ finish(void)
 
 	store_unpin();
 	step = RESCUE_NOTHING;
+	audits_note_rescue(asker);
 	if (unlink(path) != 0)
 		elog_error("could not remove \"%s\", so the next start sets the password of root again: %s",
 				   path, strerror(errno));

@@ -5,6 +5,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "lib/jsontext.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -27,7 +28,12 @@ struct Ask
 	Identity	identity;
 	Inquiry		inquiry;		/* of ask_service(); its texts are in the request's memory */
 	const LogOp *op;			/* of ask_propose() */
+	const KeyRange *keys;		/* of ask_reader() */
+	Buf			audit_members;	/* of ask_set_statement() */
 };
+
+/* an event has a limited size, and no valid target is longer */
+#define MAX_TARGET_BYTES 128
 
 static void on_finished(Request *req);
 static Request *make_request(Ask *ask, const RpcInfo *rpc, AskDoneFn done, void *arg);
@@ -36,7 +42,7 @@ static ReqResult note_reader(Request *req);
 static ReqResult consult_service(Request *req);
 static ReqResult propose(Request *req);
 static ReqResult on_service(Request *req, const Verdict *verdict);
-static ErrCode authorize_for(Request *req, AccessNeed need);
+static ErrCode authorize_for(Request *req, AccessNeed need, const KeyRange *keys);
 
 static const RequestOps request_ops = {.finished = on_finished};
 
@@ -63,6 +69,7 @@ ask_create(MemContext *mcx, const Credentials *credentials)
 
 	ask->mcx = mcx;
 	ask->credentials = credentials;
+	buf_init(&ask->audit_members, mcx);
 	return ask;
 }
 
@@ -75,16 +82,29 @@ ask_free(Ask *ask)
 }
 
 void
+ask_set_statement(Ask *ask, const char *tag, Bytes target)
+{
+	ask->audit_members.len = 0;
+	buf_printf(&ask->audit_members, ",\"statement\":");
+	json_put_string(&ask->audit_members, bytes_from_cstr(tag));
+	if (target.len == 0 || target.len > MAX_TARGET_BYTES)
+		return;
+	buf_printf(&ask->audit_members, ",\"target\":");
+	json_put_string(&ask->audit_members, target);
+}
+
+void
 ask_rpc(Ask *ask, RpcId rpc, ProtobufCMessage *message, AskDoneFn done, void *arg)
 {
 	dispatch_unpacked(make_request(ask, rpc_info(rpc), done, arg), message);
 }
 
 void
-ask_reader(Ask *ask, AskDoneFn done, void *arg)
+ask_reader(Ask *ask, const KeyRange *keys, AskDoneFn done, void *arg)
 {
 	Request    *req = make_request(ask, &select_rpc, done, arg);
 
+	ask->keys = keys;
 	request_begin(req);
 	request_settle(req, request_identify(req, wait_for_version));
 }
@@ -139,6 +159,7 @@ make_request(Ask *ask, const RpcInfo *rpc, AskDoneFn done, void *arg)
 		.token = mcx_bytes_dup(req->mcx, credentials->token),
 		.common_name = mcx_bytes_dup(req->mcx, credentials->common_name),
 	};
+	req->audit_members = mcx_bytes_dup(req->mcx, buf_bytes(&ask->audit_members));
 	ask->req = req;
 	ask->done = done;
 	ask->arg = arg;
@@ -177,7 +198,7 @@ static ReqResult
 note_reader(Request *req)
 {
 	Ask		   *ask = req->door;
-	ErrCode		error = authorize_for(req, NEED_IDENTITY);
+	ErrCode		error = authorize_for(req, NEED_IDENTITY, ask->keys);
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
@@ -191,7 +212,7 @@ static ReqResult
 consult_service(Request *req)
 {
 	const Ask  *ask = req->door;
-	ErrCode		error = authorize_for(req, NEED_ADMIN);
+	ErrCode		error = authorize_for(req, NEED_ADMIN, NULL);
 
 	return error == ERR_NONE ? request_consult(req, &ask->inquiry, on_service) :
 		request_fail(req, error);
@@ -216,7 +237,7 @@ on_service(Request *req, const Verdict *verdict)
 }
 
 static ErrCode
-authorize_for(Request *req, AccessNeed need)
+authorize_for(Request *req, AccessNeed need, const KeyRange *keys)
 {
 	const StoreVersion *v = store_pin();
 	AccessList	access;
@@ -224,6 +245,8 @@ authorize_for(Request *req, AccessNeed need)
 
 	access_init(&access, req->mcx);
 	access_add(&access, need);
+	if (keys != NULL)
+		access_add_range(&access, NEED_READ, keys);
 	error = request_authorize(req, v, &access);
 	store_unpin();
 	return error;

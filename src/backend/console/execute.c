@@ -183,7 +183,7 @@ begin_login(ConsoleSession *session, const char *password)
 {
 	session->is_calling = true;
 	if (password == NULL)
-		ask_reader(session->ask, on_login_reader, session);
+		ask_reader(session->ask, NULL, on_login_reader, session);
 	else
 	{
 		Etcdserverpb__AuthenticateRequest *m = mcx_alloc(session->mcx, sizeof(*m));
@@ -215,7 +215,7 @@ on_token(void *arg, const AskResult *result)
 	session->credentials.token = mcx_bytes_dup(session->mcx, bytes_from_cstr(response->token));
 	secret_wipe(response->token, strlen(response->token));
 	etcdserverpb__authenticate_response__free_unpacked(response, NULL);
-	ask_reader(session->ask, on_login_reader, session);
+	ask_reader(session->ask, NULL, on_login_reader, session);
 }
 
 static void

@@ -19,6 +19,7 @@ static bool end_transaction(Portal *portal);
 static bool set_setting(Portal *portal, ConsoleError *error);
 static bool deallocate(Portal *portal, ConsoleError *error);
 static ExecuteResult ask_who(Portal *portal);
+static Bytes audit_target(const Portal *portal);
 static void on_reader(void *arg, const AskResult *result);
 static void note_result(Portal *portal, const AskResult *result);
 static ExecuteResult begin_work(Portal *portal, ConsoleError *error);
@@ -253,12 +254,28 @@ static ExecuteResult
 ask_who(Portal *portal)
 {
 	ConsoleSession *session = portal->prepared->session;
+	const Statement *s = portal->prepared->statement;
 
 	portal->state = PORTAL_ASKING;
+	ask_set_statement(session->ask, s->tag, audit_target(portal));
 	session->is_calling = true;
-	ask_reader(session->ask, on_reader, portal);
+	ask_reader(session->ask, s->kind == STATEMENT_GET ? &s->keys : NULL, on_reader, portal);
 	session->is_calling = false;
 	return portal->is_answered ? EXECUTE_DONE : EXECUTE_PENDING;
+}
+
+/* What the statement is about, if its requests do not tell. */
+static Bytes
+audit_target(const Portal *portal)
+{
+	const Statement *s = portal->prepared->statement;
+	const EngineQuery *query = portal->prepared->query;
+
+	if (s->kind == STATEMENT_KILL_SESSION)
+		return bytes_from_cstr(mcx_printf(portal->mcx, "%" PRId64, s->number));
+	if (s->kind == STATEMENT_ALTER_SYSTEM)
+		return bytes_from_cstr(s->name);
+	return query != NULL && engine_reads_keys(query) ? BYTES_LITERAL("keys") : BYTES_EMPTY;
 }
 
 static void

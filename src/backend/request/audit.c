@@ -90,6 +90,7 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 		buf_printf(&text, ",\"error\":");
 		json_put_string(&text, bytes_from_cstr(err_info(error)->text));
 	}
+	buf_append(&text, req->audit_members.data, req->audit_members.len);
 	if (access->op != NULL)
 		put_change(&text, access->op);
 	put_needs(&text, access, &report);

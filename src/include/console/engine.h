@@ -46,6 +46,9 @@ typedef struct EngineReader
 /* Does the query read the table `tokens`, whose rows come from the authenticator? */
 extern bool engine_reads_tokens(const EngineQuery *query);
 
+/* Does it read a table with stored keys? */
+extern bool engine_reads_keys(const EngineQuery *query);
+
 /*
  * Begin to run it: holds the current version of the store until engine_end().  Several
  * queries may be running, but each of them only once at a time.

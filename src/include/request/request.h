@@ -219,6 +219,9 @@ struct Request
 	bool		is_lasting;		/* in the list of requests that may wait for any time */
 	LIST_ENTRY(Request) lasting_link;
 
+	/* set by the console: further members of its audit events, each after a comma; in mcx */
+	Bytes		audit_members;
+
 	/* request/audit.c only */
 	Bytes		last_event;		/* of a unary request, in mcx */
 	uint32_t	naudits;		/* events that are not yet kept */

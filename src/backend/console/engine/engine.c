@@ -54,6 +54,7 @@ struct Engine
 	const RowView *view;		/* of the query that runs SQLite at this moment; else NULL */
 	const EngineQuery *paused;	/* the one that fiber.c holds; NULL: none */
 	bool		reads_tokens;	/* the query that is being prepared */
+	bool		reads_keys;
 	LIST_HEAD(, EngineQuery) holders;	/* queries that hold a version */
 };
 
@@ -68,6 +69,7 @@ struct EngineQuery
 	Buf			text;			/* of the row, as far as SQLite does not have it */
 
 	bool		reads_tokens;
+	bool		reads_keys;
 	bool		is_running;
 	bool		is_expired;		/* it runs, but has lost its version */
 	LIST_ENTRY(EngineQuery) link;	/* in holders, unless it is expired */
@@ -142,6 +144,7 @@ engine_prepare(Engine *engine, Statement *statement, MemContext *mcx, ConsoleErr
 
 	Assert(!fiber_is_paused());
 	engine->reads_tokens = false;
+	engine->reads_keys = false;
 	rc = sqlite3_prepare_v3(engine->db, statement->sqlite, -1, SQLITE_PREPARE_PERSISTENT,
 							&stmt, NULL);
 	if (rc != SQLITE_OK)
@@ -152,6 +155,7 @@ engine_prepare(Engine *engine, Statement *statement, MemContext *mcx, ConsoleErr
 	query = mcx_alloc0(mcx, sizeof(*query));
 	query->engine = engine;
 	query->reads_tokens = engine->reads_tokens;
+	query->reads_keys = engine->reads_keys;
 	query->stmt = stmt;
 	buf_init(&query->text, NULL);
 	complete_columns(query, statement, mcx);
@@ -162,6 +166,12 @@ bool
 engine_reads_tokens(const EngineQuery *query)
 {
 	return query->reads_tokens;
+}
+
+bool
+engine_reads_keys(const EngineQuery *query)
+{
+	return query->reads_keys;
 }
 
 bool
@@ -340,6 +350,8 @@ authorize_action(void *arg, int action, const char *a, const char *b, const char
 			return SQLITE_OK;
 		case SQLITE_READ:
 			engine->reads_tokens |= strcmp(a, "tokens") == 0;
+			engine->reads_keys |= strcmp(a, "keys") == 0 || strcmp(a, "history") == 0 ||
+				strcmp(a, "lease_keys") == 0;
 			/* of many tables it is an address in shared memory, which would help an attacker */
 			return strcmp(b, "ROWID") == 0 || strncmp(a, "sqlite_", 7) == 0 || strncmp(a, "pragma_", 7) == 0 ?
 				SQLITE_DENY : SQLITE_OK;
