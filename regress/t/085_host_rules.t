@@ -65,7 +65,7 @@ def test_passwords_and_tokens(server):
 
 
 def test_refused_before(server):
-    """A reload ends the watch of a client whose token was refused in a request before."""
+    """The watch of a client also ends if its token was refused in a request before."""
     rules = 'host root all password\nhost +late all reject\nhost all all password\n'
     set_rules(server, rules)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
@@ -75,8 +75,7 @@ def test_refused_before(server):
     auth(root, 'RoleAdd', name='late')
     auth(root, 'UserGrantRole', user='alice', role='late')
     TAP.ok(wait_for(lambda: text_of(lambda: get(alice, b'a')) == INVALID), 'a role changes which rule decides')
-    set_rules(server, '# changed\n' + rules)
-    TAP.ok(watch.ended(1), 'the watch ends with the next reload')
+    TAP.ok(watch.ended(), 'the watch ends without a reload')
     auth(root, 'RoleDelete', role='late')
 
 

@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
 import claviger
@@ -70,8 +71,10 @@ def main():
         TAP.equal([w.next_value() for w in (alice, bob)], [b'1'] * 2,
                   'a reload that changes nothing ends nothing')
         shutil.copy(at('alice.pem'), at('crl.pem'))
+        begun = time.monotonic()
         reload(server)
         TAP.equal(alice.end(), grpc.StatusCode.UNAVAILABLE, 'who was revoked is gone')
+        print('# revoked after %.0f ms' % ((time.monotonic() - begun) * 1000))
         TAP.equal((error_of(lambda: alice.put(b'x')) or [None])[0], grpc.StatusCode.UNAVAILABLE, 'and does not come back')
         bob.put(b'2')
         TAP.equal(bob.next_value(), b'2', 'the other goes on')

@@ -27,11 +27,25 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 	const char *user = clav_login_user(login);
 	const char *token = clav_login_token(login);
 	static int	times;
+	static int	flaky_times;
+	static int	fickle_times;
 
 	if (token != NULL && strncmp(token, TOKEN, strlen(TOKEN)) == 0)
 	{
 		clav_grant_user(grant, token + strlen(TOKEN));
 		clav_grant_role(grant, "r");
+		if (strcmp(token + strlen(TOKEN), "flaky") == 0)
+		{
+			clav_grant_expires(grant, time(NULL) + 4);
+			return flaky_times++ == 0 ? CLAV_OK : CLAV_UNAVAILABLE;
+		}
+		if (strcmp(token + strlen(TOKEN), "fickle") == 0)
+		{
+			if (fickle_times++ == 0)
+				clav_grant_expires(grant, time(NULL) + 4);
+			else
+				clav_grant_role(grant, "limited");
+		}
 		if (strcmp(token + strlen(TOKEN), "once") != 0)
 			return CLAV_OK;
 		clav_grant_expires(grant, time(NULL) + 6);

@@ -84,6 +84,7 @@ grant_keep(Bytes token, const Verdict *verdict)
 {
 	KnownToken *entry = find(token);
 	int64_t		now = clock_coarse_ms();
+	bool		has_other_rights;
 
 	/* others have taken its place meanwhile: it will be checked again */
 	if (entry == NULL)
@@ -98,6 +99,10 @@ grant_keep(Bytes token, const Verdict *verdict)
 			forget(entry);
 		return was_revocable;
 	}
+	has_other_rights = entry->mcx != NULL &&
+		(!bytes_equal(entry->identity.user, verdict->identity.user) ||
+		 !bytes_equal(entry->identity.roles, verdict->identity.roles) ||
+		 !bytes_equal(entry->identity.limits, verdict->identity.limits));
 	mcx_destroy(entry->mcx);
 	entry->mcx = mcx_create(NULL, "grant");
 	entry->identity = identity_copy(entry->mcx, &verdict->identity);
@@ -106,7 +111,7 @@ grant_keep(Bytes token, const Verdict *verdict)
 	entry->good_until_ms = now + verdict->good_ms;
 	entry->due_ms = now + (verdict->login_index == 0 ? verdict->good_ms / 2 :
 						   token_renewal_ms(verdict->good_ms));
-	return false;
+	return has_other_rights;
 }
 
 void

@@ -219,6 +219,20 @@ hba_has_method(const Hba *hba, HbaMethod method)
 	return false;
 }
 
+bool
+hba_names_roles(const Hba *hba)
+{
+	for (uint32_t i = 0; i < hba->n; i++)
+	{
+		for (uint32_t j = 0; j < hba->rules[i].nusers; j++)
+		{
+			if (hba->rules[i].users[j].kind == USER_ROLE)
+				return true;
+		}
+	}
+	return false;
+}
+
 Bytes
 hba_only_user(const HbaRule *rule)
 {

@@ -22,6 +22,7 @@ typedef struct Person
 
 /* of this process; inherited by its children */
 static const Hba *current;
+static bool names_roles;
 static const char *modules_text = "";
 static HbaModule *hooks;
 static uint32_t nhooks;
@@ -67,6 +68,7 @@ rules_take(Bytes text, char *error, size_t error_size)
 		mcx_destroy(current_mcx);
 		current_mcx = mcx;
 		current = fresh;
+		names_roles = fresh != NULL && hba_names_roles(fresh);
 		modules_text = fresh_text;
 		hooks = fresh_hooks;
 		nhooks = n;
@@ -168,6 +170,12 @@ bool
 rules_need(HbaMethod method)
 {
 	return current != NULL && hba_has_method(current, method);
+}
+
+bool
+rules_name_roles(void)
+{
+	return names_roles;
 }
 
 static bool

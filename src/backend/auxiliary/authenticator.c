@@ -13,7 +13,7 @@
  *
  * If this process dies, the logins that it was working on fail, and clients may repeat them.
  * The token cache is in shared memory and survives.  Backends go on with the tokens that
- * they know.
+ * they know, unless modules have a say about tokens (livegrants_begin()).
  */
 #include "server.h"
 
@@ -100,8 +100,9 @@ work(void)
 	reload_if_asked();
 	next_ms = modules_work();
 	note_hooks();
-	next_ms = clock_earlier(next_ms, livegrants_work());
 	next_ms = clock_earlier(next_ms, tokens_work());
+	/* after the tokens, which may add a grant with an end */
+	next_ms = clock_earlier(next_ms, livegrants_work());
 	next_ms = clock_earlier(next_ms, logins_work());
 	next_ms = clock_earlier(next_ms, audits_work());
 	return clock_earlier(next_ms, rescue_work());

@@ -7,6 +7,9 @@
  * refuses, or the grant has come to its end, the proof is revoked (auth/proof.h).  The raft worker
  * then takes no more operations for it, and the backend ends the watches of this token.
  *
+ * Host rules and the limits of modules can depend on the roles of a user.  Then they are applied again after each
+ * change of users and roles.
+ *
  * If the module cannot be reached, the grant stays until its next check, at most UNCHECKED_MAX of
  * them in a row: a short failure of an identity service must not cut off everybody.
  */
@@ -29,8 +32,8 @@
 
 #define RECHECK_S 60
 #define UNCHECKED_MAX 3
-/* the clock may be set, and clients may go: look this often */
-#define LOOK_MS 1000
+/* grants end, roles change, and clients go: look this often */
+#define LOOK_MS 200
 /* modules have a limited queue, and logins wait in it, too */
 #define ASKED_MAX 100
 
@@ -49,6 +52,7 @@ static LIST_HEAD(, LiveGrantEntry) entries;
 static uint32_t nasked;
 static uint64_t rechecks;
 
+static bool follow_roles(void);
 static void apply_rules_to(int slot);
 static void recheck_all(ModuleUse *use);
 static void set_due(LiveGrantEntry *entry);
@@ -60,6 +64,9 @@ void
 livegrants_begin(void)
 {
 	modules_on_recheck(recheck_all);
+	/* an authenticator that has died took its entries along, so nobody would revoke these grants later */
+	if (rules_need(HBA_MODULE) || (rules_hook(0) != NULL && control_hooks_have(MODULE_LIMIT)))
+		livegrants_revoke_all();
 }
 
 uint64_t
@@ -122,6 +129,7 @@ livegrants_work(void)
 {
 	int64_t		now_ms = clock_monotonic_ms();
 	int64_t		now_s = clock_realtime_ms() / 1000;
+	bool		roles_matter = follow_roles();
 	LiveGrantEntry *entry = LIST_FIRST(&entries);
 
 	while (entry != NULL)
@@ -144,7 +152,7 @@ livegrants_work(void)
 		}
 		entry = next;
 	}
-	return LIST_EMPTY(&entries) ? -1 : LOOK_MS;
+	return LIST_EMPTY(&entries) && !roles_matter ? -1 : LOOK_MS;
 }
 
 void
@@ -188,6 +196,40 @@ livegrants_rechecked(LiveGrantEntry *entry, const Verdict *verdict, int64_t rech
 		if (entry->grant.use != NULL)
 			entry->grant.expires_s = verdict->expires_s;
 	}
+}
+
+/* Apply rules and limits again if users or roles have changed.  Returns false if neither can depend on roles. */
+static bool
+follow_roles(void)
+{
+	static uint64_t seen_stamp;
+	bool		has_limits = control_hooks_have(MODULE_LIMIT);
+	uint64_t	stamp;
+	LiveGrantEntry *entry;
+
+	if (!has_limits && !rules_name_roles())
+		return false;
+	stamp = store_auth_stamp(store_pin());
+	store_unpin();
+	if (stamp == seen_stamp)
+		return true;
+	seen_stamp = stamp;
+	for (int slot = 0; rules_name_roles() && slot < (int) control_sizes()->nslots; slot++)
+	{
+		apply_rules_to(slot);
+		/* a backend itself checks the user of its connection */
+		wakeup_send(slot);
+	}
+	if (!has_limits)
+		return true;
+	rechecks++;
+	LIST_FOREACH(entry, &entries, link)
+	{
+		/* the roles of a grant are not stored */
+		if (entry->grant.identity.kind != IDENTITY_GRANT)
+			entry->due_ms = 0;
+	}
+	return true;
 }
 
 /* Look at all tokens that the client of a slot has shown, also those of the server. */

@@ -674,7 +674,9 @@ answer_token(const Asker *asker, const Verdict *verdict)
 		else if (left_ms < limited.good_ms)
 			limited.good_ms = left_ms;
 	}
-	livegrants_forget(asker->slot, asker->place);
+	/* if a renewal could not be checked, the backend goes on with the earlier grant */
+	if (limited.error != ERR_NOT_CHECKED)
+		livegrants_forget(asker->slot, asker->place);
 	shown[asker->slot][asker->place] = verdict->mark;
 	if (limited.error == ERR_NONE)
 		proof_set_token(asker->slot, asker->generation, asker->place,

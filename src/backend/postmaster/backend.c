@@ -720,7 +720,7 @@ on_signals(void)
 	}
 }
 
-/* Ends the process if the client's certificate is no longer valid. */
+/* Ends the process if the client's certificate is no longer valid, or the connection has lost its user. */
 static void
 reload_if_asked(void)
 {
@@ -730,7 +730,7 @@ reload_if_asked(void)
 	bool		is_limited_anew = false;
 
 	if (settings == backend.reload_generation &&
-		certificates == backend.certificate_generation)
+		certificates == backend.certificate_generation && !connuser_is_stale())
 		return;
 	if (settings != backend.reload_generation)
 		is_limited_anew = take_settings();

@@ -21,6 +21,10 @@
 /* "OS:" and the name of the user who has opened the socket; empty: not known */
 static char os_user[256];
 
+/* of the last connuser_find() with rules */
+static Buf	user;
+static uint64_t auth_stamp;
+
 void
 connuser_prepare(const Conn *conn)
 {
@@ -42,7 +46,7 @@ connuser_prepare(const Conn *conn)
 Bytes
 connuser_find(const Conn *conn)
 {
-	static Buf	user;
+	const StoreVersion *v;
 	HbaOrigin	origin;
 	Buf			names;
 
@@ -57,8 +61,22 @@ connuser_find(const Conn *conn)
 		buf_put_bytes(&names, bytes_from_cstr(os_user));
 	conn_certificate_names(conn, &names);
 	user.len = 0;
-	rules_connection_user(store_pin(), &origin, buf_bytes(&names), &user);
+	v = store_pin();
+	auth_stamp = store_auth_stamp(v);
+	rules_connection_user(v, &origin, buf_bytes(&names), &user);
 	store_unpin();
 	buf_free(&names);
 	return buf_bytes(&user);
+}
+
+bool
+connuser_is_stale(void)
+{
+	bool		is_stale;
+
+	if (user.len == 0 || !rules_name_roles())
+		return false;
+	is_stale = store_auth_stamp(store_pin()) != auth_stamp;
+	store_unpin();
+	return is_stale;
 }

@@ -22,4 +22,7 @@ extern void connuser_prepare(const Conn *conn);
  */
 extern Bytes connuser_find(const Conn *conn);
 
+/* Have roles changed since connuser_find(), so that the connection may have lost its user? */
+extern bool connuser_is_stale(void);
+
 #endif							/* POSTMASTER_CONNUSER_H */

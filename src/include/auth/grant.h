@@ -42,8 +42,8 @@ extern uint32_t grant_place(Bytes token, Buf *lost);
 extern void grant_revoke(uint32_t place, Buf *token);
 
 /*
- * Keep the authenticator's verdict on a token; if it is an error, the token is not found any more.  Then returns
- * true if the caller must end what runs with it, because nobody will revoke it any more.
+ * Keep the authenticator's verdict on a token; if it is an error, the token is not found any more.  Returns
+ * true if the caller must end what runs with the token: nobody will revoke it any more, or it has other rights now.
  */
 extern bool grant_keep(Bytes token, const Verdict *verdict);
 

@@ -102,6 +102,8 @@ extern const HbaRule *hba_next_rule(const Hba *hba, const HbaRule *after);
 /* The next rule with a module; after: NULL for the first. */
 extern const HbaRule *hba_next_module(const Hba *hba, const HbaRule *after);
 extern bool hba_has_method(const Hba *hba, HbaMethod method);
+/* Does a rule have a user of the form +role? */
+extern bool hba_names_roles(const Hba *hba);
 
 /* The user of a rule for exactly one user, by name; else empty. */
 extern Bytes hba_only_user(const HbaRule *rule);

@@ -71,4 +71,7 @@ extern void rules_connection_user(const StoreVersion *v, const HbaOrigin *origin
 /* Does a rule need the names of certificates, or of the operating system's users? */
 extern bool rules_need(HbaMethod method);
 
+/* Can a change of roles change which rule decides? */
+extern bool rules_name_roles(void);
+
 #endif							/* AUTH_RULES_H */
