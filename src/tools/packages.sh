@@ -13,7 +13,7 @@ PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 	python3 python3-grpcio python3-protobuf protobuf-compiler clang-14
 	libclang-rt-14-dev nghttp2-client pg-bsd-indent
 	libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev
-	cracklib-runtime slapd faketime postgresql-client-15"
+	cracklib-runtime slapd faketime postgresql-client-15 iproute2"
 # what regress/clients tries; prepare_postgresql first, and install_npm
 PACKAGES_CLIENTS="etcd-client etcd-server python3-etcd3 python3-etcd3gw curl
 	postgresql-15 patroni python3-psycopg2 golang-go

@@ -1,0 +1,245 @@
+#!/usr/bin/python3
+"""Real members, clients and faults from a seed; prints TAP.  See README."""
+import argparse
+import collections
+import contextlib
+import itertools
+import os
+import random
+import re
+import resource
+import shutil
+import sys
+import threading
+import time
+import traceback
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
+import claviger
+import hosts
+import judge
+import model
+import mutate
+from nemesis import FAULTS
+from workload import ACTIVE_CELLS, Workload
+
+TIMING = ['--heartbeat-interval=50', '--election-timeout=500']
+# so that a member soon needs a snapshot
+SHORT_LOG = ['--checkpoint-bytes=1048576', '--snapshot-catchup-entries=20']
+# A server waits for 6 s at most in each step of a request, and a request has two at most.
+REQUEST_SECONDS = 15
+# shorter than an election, about as long, longer, and longer than a request may wait
+FAULT_SECONDS = (0.2, 0.6, 1, 1, 2, 2, 3, 8)
+NEW_CELLS_PER_ROUND = 2
+
+ALARMING_LINE = re.compile(r'PANIC|FATAL|TRAP|[Aa]ssert|signal (?!9\b)\d+|CORRUPT|differs')
+FULL_DISK_LINE = re.compile(r'No space left')
+SNAPSHOT_LINE = re.compile(r'fetched')
+# errors after which clients try another member
+PASSING_ERROR = re.compile(r'UNAVAILABLE|DEADLINE_EXCEEDED')
+
+
+class Trial:
+    def __init__(self, options):
+        self.options = options
+        self.cluster = hosts.HostedCluster(options.members, TIMING + SHORT_LOG + options.flag)
+        self.workload = Workload(self.cluster, options.seed, options.rate)
+        self.workload.is_serializable = options.serializable
+        self.may_exit = set()           # members that a fault may end, until the cluster has recovered
+        self.had_full_disk = set()
+        self.pauses = []                # (name of a member, begin, end)
+        self.exits = []                 # complaints
+        self.slowest_recovery = 0
+
+    def say(self, text):
+        print('# %s %7.2f %s' % (time.strftime('%T', time.gmtime()), self.workload.now(), text), flush=True)
+
+    # ---- for the faults ----
+
+    def kill(self, member):
+        if member.process and member.process.poll() is not None and member not in self.may_exit:
+            self.exits.append('%s ended with status %d:\n%s' % (member, member.process.returncode,
+                                                               member.log_text()[-1000:]))
+        member.kill9()
+
+    def revive(self):
+        for member in self.cluster:
+            if member.process is None or member.process.poll() is not None:
+                self.kill(member)
+                member.launch()
+
+    def likely_leader(self):
+        for member in self.cluster.running():
+            status = member.status(0.3)
+            if status and status.leader == status.header.member_id:
+                return member
+        return self.cluster[0]
+
+    # ---- the course ----
+
+    def run(self):
+        rounds = self._plan()
+        self.cluster.start()
+        self.workload.create_cells(ACTIVE_CELLS + NEW_CELLS_PER_ROUND * len(rounds))
+        self.cluster.enable_auth()
+        self.workload.start()
+        for number, names in enumerate(rounds):
+            rng = random.Random('%s round %d' % (self.options.seed, number))
+            # Otherwise the faults hit a cluster that still recovers from the last ones.
+            if number == 0 or 'replace' in names or rng.random() < 0.7:
+                self._recover()
+            self._round(names, rng)
+            self.workload.first_active += NEW_CELLS_PER_ROUND
+        self._recover()
+        self.workload.finish()
+
+    def _plan(self):
+        """The names of the faults of each round.  Every fault has its turn before one is repeated."""
+        rng = random.Random(self.options.seed)
+        names = self.options.faults
+        companions = [name for name in names if name != 'replace']
+        turns = itertools.chain.from_iterable(rng.sample(names, len(names)) for _ in itertools.count())
+        return [[next(turns)] + rng.sample(companions, min(len(companions), rng.randrange(self.options.together)))
+                for _ in range(self.options.rounds or len(names))]
+
+    def _round(self, names, rng):
+        with contextlib.ExitStack() as faults:
+            for name in names:
+                leader = self.likely_leader()
+                victim = leader if rng.random() < 0.5 else rng.choice(self.cluster.others(leader))
+                self.say('%s %s%s' % (name, victim, ', the leader' if victim is leader else ''))
+                faults.enter_context(FAULTS[name](self, victim, random.Random(rng.random())))
+                time.sleep(rng.choice((0, 0.05, 0.2, 0.7)))
+            time.sleep(min(rng.choice(FAULT_SECONDS), self.options.longest))
+        self.revive()
+        self.say('healed')
+
+    def _recover(self):
+        """Wait until the clients have written through every member, and have done some more work."""
+        begin, first = self.workload.now(), len(self.workload.operations)
+
+        def has_recovered():
+            self.revive()
+            return {member.name for member in self.cluster} <= {
+                op.member for op in self.workload.operations[first:]
+                if op.begin > begin and op.kind in model.WRITES and op.outcome == model.OK}
+        self.cluster.wait(has_recovered, 'a write through each member')
+        self.say('recovered')
+        self.slowest_recovery = max(self.slowest_recovery, self.workload.now() - begin)
+        self.may_exit.clear()
+        self.cluster.wait(lambda: len(self.workload.operations) > first + 200, 'the clients')
+        claviger.error_of(lambda: self.cluster[0].call('KV/Compact', revision=self.workload.watched_revision()))
+
+    # ---- the verdict ----
+
+    def waited_seconds(self, op):
+        """A member that is stopped cannot answer, so that time does not count."""
+        return op.end - op.begin - sum(max(0, min(end, op.end) - max(begin, op.begin))
+                                       for name, begin, end in self.pauses if name == op.member)
+
+    def log_lines(self):
+        for member in self.cluster.all_members:
+            if os.path.exists(member.log):
+                for line in claviger.log_since(member, 0).splitlines():
+                    yield member, line
+
+    def alarming_lines(self):
+        return ['%s: %s' % (member, line) for member, line in self.log_lines() if ALARMING_LINE.search(line) and
+                not (member in self.had_full_disk and FULL_DISK_LINE.search(line))]
+
+    def differences(self):
+        hashes = self.cluster.hashes()
+        return [] if len(hashes) == 1 else ['revisions and hashes: %s' % hashes]
+
+    def complaints(self):
+        """Yields (what should hold, complaints)."""
+        operations, changes = self.workload.operations, self.workload.changes
+        yield 'values, rights and passwords are linearizable', judge.linearizable(operations, changes)
+        yield 'no write is lost or applied twice', judge.written_once(operations, changes)
+        yield 'revisions never go back', judge.revisions_rise(operations)
+        yield 'every request ends in time', [
+            op for op in operations if self.waited_seconds(op) > REQUEST_SECONDS * claviger.SLOW]
+        yield 'other errors tell the client to try again', [
+            op for op in operations if op.error and not PASSING_ERROR.match(op.error)]
+        yield 'the members have equal hashes', self.differences()
+
+    def summarize(self):
+        operations = self.workload.operations
+        for field in ('outcome', 'error'):
+            counts = collections.Counter(filter(None, (getattr(op, field) for op in operations)))
+            self.say('%ss: %s' % (field, '; '.join('%d %s' % (n, text) for text, n in counts.most_common())))
+        lines = [line for _, line in self.log_lines()]
+        self.say('%d requests, %d writes, %d snapshots, %d errors of full disks; '
+                 'slowest request %.1f s, slowest recovery %.1f s' % (
+                     sum(op.outcome != model.NOT_SENT for op in operations), len(self.workload.changes),
+                     len(list(filter(SNAPSHOT_LINE.search, lines))), len(list(filter(FULL_DISK_LINE.search, lines))),
+                     max(map(self.waited_seconds, operations), default=0), self.slowest_recovery))
+
+    def keep(self, directory):
+        os.makedirs(directory, exist_ok=True)
+        for member in self.cluster.all_members:
+            if os.path.exists(member.log):
+                shutil.copy(member.log, os.path.join(directory, member.name + '.log'))
+        for name, items in (('operations', self.workload.operations), ('changes', self.workload.changes)):
+            with open(os.path.join(directory, name), 'w') as file:
+                file.writelines('%s\n' % (item,) for item in list(items))
+        self.say('logs and history are in ' + directory)
+
+
+def check_mutants(tap, workload, count):
+    for mutation in mutate.MUTATIONS:
+        mutants = itertools.islice(mutate.mutants(mutation, workload.operations, workload.changes), count)
+        found = [bool(judge.linearizable(*mutant)) for mutant in mutants]
+        tap.ok(found and all(found),
+               'the checker finds a %s: %d of %d' % (mutation.__name__.replace('_', ' '), sum(found), len(found)))
+
+
+def parse(arguments):
+    parser = argparse.ArgumentParser(description=__doc__)
+    add = parser.add_argument
+    add('--seed', type=int, default=1)
+    add('--members', type=int, default=3)
+    add('--faults', nargs='+', choices=FAULTS, default=list(FAULTS), metavar='FAULT', help=', '.join(FAULTS))
+    add('--rounds', type=int, help='default: one for each fault')
+    add('--together', type=int, default=3, help='most faults in one round')
+    add('--longest', type=float, default=max(FAULT_SECONDS), help='most seconds that a round waits')
+    add('--rate', type=int, default=300, help='requests that the clients try to begin in a second')
+    add('--mutants', type=int, default=0, help='altered histories of each kind that the checker must refuse')
+    add('--serializable', action='store_true', help='ask for stale reads: the trial should fail')
+    add('--flag', action='append', default=[], help='for the members: --flag=--log-level=debug')
+    add('--keep', action='store_true', help='keep logs and history also if the trial passes')
+    return parser.parse_args(arguments)
+
+
+def main(arguments):
+    options = parse(arguments)
+    try:
+        hosts.enter_namespaces()
+    except hosts.Impossible as reason:
+        print('1..0 # SKIP %s' % reason)
+        return
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    tap, trial, errors = claviger.Tap(), Trial(options), []
+    threading.excepthook = lambda failure: errors.append(''.join(traceback.format_exception(failure.exc_value)))
+
+    def report(claim, complaints):
+        tap.ok(not complaints, claim, '\n'.join(['%d complaints' % len(complaints), *map(str, complaints[:5])]))
+    try:
+        trial.run()
+        for claim, complaints in trial.complaints():
+            report(claim, complaints)
+    except Exception:
+        errors.append(traceback.format_exc())
+    report('the cluster recovers from all faults', errors)
+    report('no member ends or crashes without a reason', trial.exits + trial.alarming_lines())
+    trial.cluster.kill9()
+    if options.mutants and not tap.failed:
+        check_mutants(tap, trial.workload, options.mutants)
+    trial.summarize()
+    if tap.failed or options.keep:
+        trial.keep(os.path.join(claviger.BUILDDIR, 'logs', 'trial-%d-%d' % (options.members, options.seed)))
+    tap.done()
+
+
+if __name__ == '__main__':
+    main(sys.argv[1:])
