@@ -18,7 +18,7 @@ TAP = claviger.Tap()
 
 ANSWERS = {
     'mf': (grpc.StatusCode.NOT_FOUND, 'etcdserver: member not found'),
-    'ns': (grpc.StatusCode.UNKNOWN, 'etcdserver: re-configuration failed due to not enough started members'),
+    'ux': (grpc.StatusCode.FAILED_PRECONDITION, 'etcdserver: Peer URLs already exists'),
     'bl': (grpc.StatusCode.FAILED_PRECONDITION, 'etcdserver: bad leader transferee'),
     # a stream that goes on until the caller's own deadline
     'on': (grpc.StatusCode.DEADLINE_EXCEEDED, 'Deadline Exceeded'),
@@ -282,7 +282,7 @@ CASES = {
     'put-with-own-lease': lease_case((OWN,), put(key=b'a1', lease=OWN)),
     'put-with-others-lease': lease_case((OTHERS,), put(key=b'a1', lease=OTHERS)),
     'txn-put-with-others-lease': lease_case((OTHERS,), transaction(success=[op_put(b'a1', lease=OTHERS)])),
-    'member-add': simple(CL, 'MemberAdd', E.MemberAddRequest(peerURLs=['http://127.0.0.1:1']), E.MemberAddResponse),
+    'member-add': simple(CL, 'MemberAdd', E.MemberAddRequest(peerURLs=['http://localhost:2380']), E.MemberAddResponse),
     'member-remove': simple(CL, 'MemberRemove', E.MemberRemoveRequest(ID=1), E.MemberRemoveResponse),
     'member-update': simple(CL, 'MemberUpdate', E.MemberUpdateRequest(ID=1), E.MemberUpdateResponse),
     'member-promote': simple(CL, 'MemberPromote', E.MemberPromoteRequest(ID=1), E.MemberPromoteResponse),

@@ -105,16 +105,14 @@ def test_same(ours, etcd):
 
 
 def test_own(ours):
-    """Where etcd would do what nobody could undo."""
-    TAP.equal(ours.outcome(CL + 'MemberAdd', E.MemberAddRequest(peerURLs=[OTHER]), E.MemberAddResponse),
-              NOT_ENOUGH, 'a voter that cannot be reached is refused')
-    TAP.equal(ours.outcome(CL + 'MemberAdd', E.MemberAddRequest(peerURLs=[OTHER], isLearner=True),
-                           E.MemberAddResponse),
-              (S.FAILED_PRECONDITION, 'etcdserver: too many learner members in cluster'), 'so is a learner')
-    TAP.equal(ours.outcome(CL + 'MemberUpdate', E.MemberUpdateRequest(ID=ours.own_id, peerURLs=[OTHER]),
-                           E.MemberUpdateResponse),
-              (S.FAILED_PRECONDITION,
-               "claviger: this release has no peers: a member's peer URLs cannot be changed"), 'so are other URLs')
+    """etcd stores any text as a URL.  420_membership.t has the changes with more members."""
+    update = lambda url: ours.outcome(CL + 'MemberUpdate', E.MemberUpdateRequest(ID=ours.own_id, peerURLs=[url]),
+                                      E.MemberUpdateResponse)
+    for url in ('bad', OTHER + ',' + ours.peer):
+        TAP.equal(update(url), (S.INVALID_ARGUMENT, 'etcdserver: given member URLs are invalid'), 'update to ' + url)
+    for url in (OTHER, ours.peer):
+        update(url)
+        TAP.equal(list(ours.members()[0].peerURLs), [url], 'update to ' + url)
     TAP.equal(len(ours.members()), 1, 'there is still one member')
     ours.client.call(KV + 'Put', E.PutRequest(key=b'k'), E.PutResponse)
     TAP.ok(True, 'which can write')
@@ -147,8 +145,6 @@ def test_etcdctl(server, ours):
     TAP.ok(code == 0 and '%x, started, default, %s' % (ours.own_id, ours.peer) in text, 'etcdctl member list', text)
     code, text = etcdctl(server, 'move-leader', '%x' % ours.own_id)
     TAP.ok(code == 0 and 'Leadership transferred' in text, 'etcdctl move-leader to itself', text)
-    code, text = etcdctl(server, 'member', 'add', 'm2', '--peer-urls', OTHER)
-    TAP.ok(code != 0 and 'not enough started members' in text, 'etcdctl member add', text)
     code, text = etcdctl(server, 'endpoint', 'status')
     TAP.ok(code == 0 and '%x' % ours.own_id in text, 'etcdctl endpoint status', text)
 

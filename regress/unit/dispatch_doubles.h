@@ -1002,6 +1002,38 @@ mvcc_txn_is_serializable(const TxnOp *txn)
 		double_all_ranges(txn->failure, txn->nfailure, true);
 }
 
+/* No id is known here; t_change.c tests the changes of members. */
+const MemberEntry *
+member_find(const StoreVersion *v, uint64_t id)
+{
+	return NULL;
+}
+
+const MemberEntry *
+member_find_removed(const StoreVersion *v, uint64_t id)
+{
+	return NULL;
+}
+
+const MemberStatus *
+member_status(uint64_t id)
+{
+	return NULL;
+}
+
+/* Only apply calls the next two. */
+void
+member_put(StoreVersion *draft, const MemberInfo *info)
+{
+	abort();
+}
+
+const MemberEntry *
+member_remove(StoreVersion *draft, uint64_t id)
+{
+	abort();
+}
+
 MemberInfo
 member_info(const MemberEntry *entry)
 {

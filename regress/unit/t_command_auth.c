@@ -3,7 +3,7 @@
  *	  Auth RPCs: the right before the work, the road of a login, and what
  *	  becomes of passwords.
  */
-/* needs: auth/inquiry dispatch request command alarm/alarm lease/clock lease/renewal snapshot/snapfile common proto */
+/* needs: auth/inquiry dispatch request command alarm/alarm lease/clock lease/renewal member/change member/urls snapshot/snapfile common proto */
 #include "server.h"
 
 /* system */

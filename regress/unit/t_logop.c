@@ -172,6 +172,20 @@ make_ops(void)
 	op->member.name = B("default");
 	op->member.client_urls = B("http://127.0.0.1:2379,http://[::1]:2379");
 	op->member.peer_urls = B("http://127.0.0.1:2380");
+	add_op(LOGOP_MEMBER_ADD)->change = (MemberChangeOp) {
+		.id = UINT64_MAX,
+		.peer_urls = B("http://a:1"),
+		.is_learner = true,
+		.max_learners = 3,
+	};
+	add_op(LOGOP_MEMBER_REMOVE)->change = (MemberChangeOp) {
+		.id = 1,
+		.is_strict = true,
+		.witnesses = B("12345678"),
+		.nsilent = 2,
+	};
+	add_op(LOGOP_MEMBER_UPDATE)->change.peer_urls = B("http://b:1");
+	add_op(LOGOP_MEMBER_PROMOTE)->change.id = 2;
 	op = add_op(LOGOP_ALARM);
 	op->alarm.is_on = true;
 	op->alarm.member_id = UINT64_MAX;
@@ -356,6 +370,18 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 			assert_bytes_equal(a->member.name, b->member.name);
 			assert_bytes_equal(a->member.client_urls, b->member.client_urls);
 			assert_bytes_equal(a->member.peer_urls, b->member.peer_urls);
+			break;
+		case LOGOP_MEMBER_ADD:
+		case LOGOP_MEMBER_REMOVE:
+		case LOGOP_MEMBER_UPDATE:
+		case LOGOP_MEMBER_PROMOTE:
+			assert_true(a->change.id == b->change.id);
+			assert_bytes_equal(a->change.peer_urls, b->change.peer_urls);
+			assert_int_equal(a->change.is_learner, b->change.is_learner);
+			assert_int_equal(a->change.is_strict, b->change.is_strict);
+			assert_int_equal(a->change.max_learners, b->change.max_learners);
+			assert_bytes_equal(a->change.witnesses, b->change.witnesses);
+			assert_int_equal(a->change.nsilent, b->change.nsilent);
 			break;
 		case LOGOP_ALARM:
 		case LOGOP_QUOTA_REACHED:

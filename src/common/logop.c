@@ -69,6 +69,10 @@ enum
 	GRANT_IS_STORED = 1,
 	GRANT_ALL_FLAGS = 1,
 
+	CHANGE_IS_LEARNER = 1,
+	CHANGE_IS_STRICT = 2,
+	CHANGE_ALL_FLAGS = 3,
+
 	ALARM_IS_ON = 1,
 	ALARM_ALL_FLAGS = 1
 };
@@ -88,6 +92,7 @@ typedef struct Decoder
 
 static uint8_t version_for(const Identity *identity);
 static void put_operation(Buf *out, const LogOp *op);
+static void put_member_change(Buf *out, const MemberChangeOp *change);
 static void put_txn(Buf *out, const TxnOp *txn, unsigned depth);
 static void put_kvops(Buf *out, const KvOp *ops, uint32_t n, unsigned depth);
 static void put_put(Buf *out, const PutOp *op);
@@ -100,6 +105,7 @@ static void put_keyrange(Buf *out, const KeyRange *range);
 static void put_int(Buf *out, int64_t v);
 
 static bool get_operation(Decoder *d, LogOp *op);
+static bool get_member_change(Decoder *d, MemberChangeOp *change);
 static bool get_txn(Decoder *d, TxnOp *txn, unsigned depth);
 static bool get_kvops(Decoder *d, KvOp **ops, uint32_t n, unsigned depth);
 static bool get_kvop(Decoder *d, KvOp *op, unsigned depth);
@@ -321,6 +327,12 @@ put_operation(Buf *out, const LogOp *op)
 			buf_put_bytes(out, op->member.client_urls);
 			buf_put_bytes(out, op->member.peer_urls);
 			break;
+		case LOGOP_MEMBER_ADD:
+		case LOGOP_MEMBER_REMOVE:
+		case LOGOP_MEMBER_UPDATE:
+		case LOGOP_MEMBER_PROMOTE:
+			put_member_change(out, &op->change);
+			break;
 		case LOGOP_ALARM:
 			buf_put_u8(out, op->alarm.is_on ? ALARM_IS_ON : 0);
 			buf_put_varint(out, op->alarm.member_id);
@@ -330,6 +342,18 @@ put_operation(Buf *out, const LogOp *op)
 			buf_put_varint(out, op->alarm.member_id);
 			break;
 	}
+}
+
+static void
+put_member_change(Buf *out, const MemberChangeOp *change)
+{
+	buf_put_varint(out, change->id);
+	buf_put_bytes(out, change->peer_urls);
+	buf_put_u8(out, (uint8_t) ((change->is_learner ? CHANGE_IS_LEARNER : 0) |
+							   (change->is_strict ? CHANGE_IS_STRICT : 0)));
+	buf_put_varint(out, change->max_learners);
+	buf_put_bytes(out, change->witnesses);
+	buf_put_varint(out, change->nsilent);
 }
 
 /* depth is 1 for the outermost transaction. */
@@ -539,6 +563,11 @@ get_operation(Decoder *d, LogOp *op)
 				get_bytes(d, &op->member.name) &&
 				get_bytes(d, &op->member.client_urls) &&
 				get_bytes(d, &op->member.peer_urls);
+		case LOGOP_MEMBER_ADD:
+		case LOGOP_MEMBER_REMOVE:
+		case LOGOP_MEMBER_UPDATE:
+		case LOGOP_MEMBER_PROMOTE:
+			return get_member_change(d, &op->change);
 		case LOGOP_ALARM:
 			if (!get_flags(d, ALARM_ALL_FLAGS, &flags))
 				return false;
@@ -549,6 +578,20 @@ get_operation(Decoder *d, LogOp *op)
 			return get_uint(d, &op->alarm.member_id);
 	}
 	return false;
+}
+
+static bool
+get_member_change(Decoder *d, MemberChangeOp *change)
+{
+	uint8_t		flags;
+
+	if (!get_uint(d, &change->id) || !get_bytes(d, &change->peer_urls) ||
+		!get_flags(d, CHANGE_ALL_FLAGS, &flags))
+		return false;
+	change->is_learner = (flags & CHANGE_IS_LEARNER) != 0;
+	change->is_strict = (flags & CHANGE_IS_STRICT) != 0;
+	return get_uint32(d, &change->max_learners) &&
+		get_bytes(d, &change->witnesses) && get_uint32(d, &change->nsilent);
 }
 
 static bool

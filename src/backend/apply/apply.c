@@ -36,9 +36,10 @@
 #include "auth/tokenfeed.h"
 #include "common/logop.h"
 #include "lease/lease.h"
-#include "mvcc/mvcc.h"
+#include "member/change.h"
 #include "member/member.h"
 #include "mvcc/kvrecord.h"
+#include "mvcc/mvcc.h"
 #include "storage/bdb/tables.h"
 #include "storage/ipc/control.h"
 
@@ -87,6 +88,7 @@ static void lease_remaining(ApplyState *apply, int64_t id,
 							int64_t remaining_sec);
 static ErrCode apply_authenticate(ApplyState *apply, const Entry *entry);
 static void apply_member_publish(ApplyState *apply, const Entry *entry);
+static ErrCode apply_member_change(ApplyState *apply, const Entry *entry);
 static void apply_alarm(ApplyState *apply, const Entry *entry);
 static void raise_alarm(ApplyState *apply, uint64_t member_id, uint32_t type);
 static void result_set_body(ApplyResult *result, const Buf *fields);
@@ -95,6 +97,7 @@ static void count_kv(LogOpKind kind, const MvccCounts *counts);
 static void persist_version(void *arg, const KvVersion *kv);
 static void persist_version_removed(void *arg, const KvVersion *kv);
 static void persist_lease(ApplyState *apply, int64_t id);
+static void persist_member(ApplyState *apply, const MemberEntry *member);
 static void persist_user(void *arg, Bytes name, const UserEntry *user);
 static void persist_role(void *arg, Bytes name, const RoleEntry *role);
 static void persist_auth(void *arg, const StoreVersion *draft);
@@ -308,6 +311,11 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 		case LOGOP_MEMBER_PUBLISH:
 			apply_member_publish(apply, entry);
 			return ERR_NONE;
+		case LOGOP_MEMBER_ADD:
+		case LOGOP_MEMBER_REMOVE:
+		case LOGOP_MEMBER_UPDATE:
+		case LOGOP_MEMBER_PROMOTE:
+			return apply_member_change(apply, entry);
 		case LOGOP_ALARM:
 			apply_alarm(apply, entry);
 			return ERR_NONE;
@@ -470,7 +478,6 @@ apply_member_publish(ApplyState *apply, const Entry *entry)
 		.peer_urls = op->member.peer_urls,
 		.client_urls = op->member.client_urls,
 	};
-	uint8_t		key[MEMBER_KEY_BYTES];
 	const MemberEntry *before = member_find(apply->draft, info.id);
 
 	if (before != NULL)
@@ -482,9 +489,18 @@ apply_member_publish(ApplyState *apply, const Entry *entry)
 			 member_find_removed(apply->draft, info.id) != NULL)
 		return;
 	member_put(apply->draft, &info);
-	member_key(info.id, key);
-	member_encode(&info, record_begin(apply));
-	record_put(apply, TABLE_MEMBER, bytes_make(key, sizeof(key)));
+	persist_member(apply, member_find(apply->draft, info.id));
+}
+
+/* Only the table changes here.  The leader makes raft follow it. */
+static ErrCode
+apply_member_change(ApplyState *apply, const Entry *entry)
+{
+	ErrCode		error = member_check_change(apply->draft, &entry->op);
+
+	if (error == ERR_NONE)
+		persist_member(apply, member_change(apply->draft, &entry->op));
+	return error;
 }
 
 /*
@@ -601,6 +617,17 @@ persist_lease(ApplyState *apply, int64_t id)
 	}
 	lease_encode(lease, record_begin(apply));
 	record_put(apply, TABLE_LEASE, bytes_make(key, sizeof(key)));
+}
+
+static void
+persist_member(ApplyState *apply, const MemberEntry *member)
+{
+	MemberInfo	info = member_info(member);
+	uint8_t		key[MEMBER_KEY_BYTES];
+
+	member_key(info.id, key);
+	member_encode(&info, record_begin(apply));
+	record_put(apply, TABLE_MEMBER, bytes_make(key, sizeof(key)));
 }
 
 static void

@@ -66,6 +66,10 @@ opstats_name(uint32_t kind)
 		[LOGOP_TOKEN_REVOKE] = "TokenRevoke",
 		[LOGOP_USER_REHASH] = "UserRehash",
 		[LOGOP_MEMBER_PUBLISH] = "ClusterMemberAttrSet",
+		[LOGOP_MEMBER_ADD] = "MemberAdd",
+		[LOGOP_MEMBER_REMOVE] = "MemberRemove",
+		[LOGOP_MEMBER_UPDATE] = "MemberUpdate",
+		[LOGOP_MEMBER_PROMOTE] = "MemberPromote",
 		[LOGOP_ALARM] = "Alarm",
 		[LOGOP_QUOTA_REACHED] = "QuotaReached",
 	};

@@ -108,6 +108,10 @@ access_add_logop(AccessList *list, const LogOp *op)
 		case LOGOP_ROLE_GRANT_PERMISSION:
 		case LOGOP_ROLE_REVOKE_PERMISSION:
 		case LOGOP_TOKEN_REVOKE:
+		case LOGOP_MEMBER_ADD:
+		case LOGOP_MEMBER_REMOVE:
+		case LOGOP_MEMBER_UPDATE:
+		case LOGOP_MEMBER_PROMOTE:
 		case LOGOP_ALARM:
 			access_add(list, NEED_ADMIN);
 			return;

@@ -1,318 +1,370 @@
 /*
  * cluster.c
- *	  The list of members, and the refusal of changes to it.
+ *	  MemberAdd, MemberRemove, MemberUpdate and MemberPromote.
  *
- * This release supports clusters of one member.  An added voter would never
- * answer, so there would be no majority and no more writes; a learner would
- * never receive data.  So all changes that need another member are refused,
- * with the error that etcd returns in the same situation:
+ * Each is a log operation on the member table, and apply has the last word on
+ * it (member/change.c).  This file adds what only a running member knows: which
+ * of the others are alive, and how far they have come.
  *
- *	add a voter		not enough started members (strict reconfiguration check)
- *	add a learner	too many learners: the greatest number is none
- *	remove			not enough started members: the last voter stays
- *	update			an error of this server: there are no peers to connect to
- *	promote			the member is no learner
+ *	barrier -> rights -> judge -> propose -> wait for raft -> answer
+ *	                       ^         |
+ *	                       '---------'  once, if apply asks for witnesses
  *
- * As in etcd, bad URLs, URLs of other members and unknown members are reported
- * first.
+ * Witnesses.  The connection to a machine that has just lost its power looks
+ * sound for seconds, so it does not prove that a voter can be spared.  Instead
+ * the change is first proposed without witnesses, and apply refuses it.  A
+ * voter that stores this refused entry was alive after the request began.  The
+ * second proposal names these voters.
  */
 #include "server.h"
+
+/* system */
+#include <sys/random.h>
 
 /* libraries */
 #include "etcdserverpb.pb-c.h"
 
 /* lib and utils */
-#include "lib/pbwire.h"
-#include "utils/errcodes.h"
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
 
 /* this layer and below */
-#include "answer.h"
 #include "command/command.h"
-#include "member/member.h"
+#include "member/change.h"
+#include "member/urls.h"
+#include "memberlist.h"
 #include "request/handler.h"
+
+typedef struct Change
+{
+	LogOp		op;
+	int64_t		until_ms;		/* the end of the present wait */
+	uint64_t	probe_index;	/* a witness has stored it; 0: none needed yet */
+	Buf			witnesses;
+} Change;
 
 enum
 {
-	RESPONSE_MEMBERS = 2,
+	ADD_MEMBER = 2,
+	ADD_MEMBERS = 3,
 
-	MEMBER_ID = 1,
-	MEMBER_NAME = 2,
-	MEMBER_PEER_URLS = 3,
-	MEMBER_CLIENT_URLS = 4,
-	MEMBER_IS_LEARNER = 5
+	CHANGE_MEMBERS = 2			/* of the other three responses */
 };
 
-static ErrCode member_add(Request *req, const StoreVersion *v);
-static ErrCode remove_member(Request *req, const StoreVersion *v);
-static ErrCode member_update(Request *req, const StoreVersion *v);
-static ErrCode member_promote(Request *req, const StoreVersion *v);
-static bool find_member(const StoreVersion *v, uint64_t id, MemberInfo *info);
-static bool url_is_taken(const StoreVersion *v, Bytes url);
-static bool list_has_url(Bytes list, Bytes url);
-static bool list_is_same(Bytes list, char *const *urls, size_t n);
-static Bytes next_url(Bytes *list);
-static bool urls_are_sound(char *const *urls, size_t n);
-static bool url_is_sound(const char *url);
+/* between two looks at RaftStatus, whose changes nothing reports */
+#define POLL_MS 10
 
-static ReqResult member_list_at_point(Request *req);
-static ErrCode member_list_answer(Request *req, const StoreVersion *v);
-static void put_member(Buf *out, const MemberInfo *member);
-static void put_urls(Buf *out, unsigned field, Bytes urls);
-
-/*
- * Clients before 3.5 do not send `linearizable`, and get this member's own
- * list.
- */
-ReqResult
-command_member_list(Request *req)
-{
-	const Etcdserverpb__MemberListRequest *message = req->message;
-
-	if (!message->linearizable)
-		return member_list_at_point(req);
-	return request_read_barrier(req, member_list_at_point);
-}
+static MemberChangeOp *change_create(Request *req, LogOpKind kind, uint64_t id);
+static ReqResult change_begin(Request *req);
+static ReqResult propose_when_fit(Request *req);
+static ReqResult on_applied(Request *req, const Completion *done);
+static ReqResult answer_when_followed(Request *req);
+static ErrCode judge(Change *change, const StoreVersion *v);
+static bool may_pass_soon(const LogOp *op, ErrCode error);
+static void gather_witnesses(Change *change);
+static bool is_fit_to_grow(const StoreVersion *v);
+static bool is_caught_up(uint64_t id);
+static bool raft_has_followed(const LogOp *op);
+static void put_answer(Buf *out, const LogOp *op);
+static void begin_wait(Change *change);
+static Bytes normal_urls(MemContext *mcx, char *const *urls, size_t n);
+static uint64_t choose_id(void);
 
 ReqResult
 command_member_add(Request *req)
 {
 	const Etcdserverpb__MemberAddRequest *message = req->message;
+	MemberChangeOp *add = change_create(req, LOGOP_MEMBER_ADD, choose_id());
 
-	if (!urls_are_sound(message->peerurls, message->n_peerurls))
+	add->is_learner = message->islearner;
+	add->max_learners = (uint32_t) guc_max_learners;
+	add->peer_urls = normal_urls(req->mcx, message->peerurls,
+								 message->n_peerurls);
+	if (add->peer_urls.len == 0)
 		return request_fail(req, ERR_MEMBER_BAD_URLS);
-	return answer_pinned_need(req, NEED_ADMIN, BYTES_EMPTY, member_add);
+	/* The answer is then "unhealthy cluster", not the timeout of a barrier. */
+	if (atomic_load(&store_raft_status()->leader_id) == 0)
+		return change_begin(req);
+	return request_read_barrier(req, change_begin);
 }
 
 ReqResult
 command_member_remove(Request *req)
 {
-	return answer_pinned_need(req, NEED_ADMIN, BYTES_EMPTY, remove_member);
+	const Etcdserverpb__MemberRemoveRequest *message = req->message;
+
+	change_create(req, LOGOP_MEMBER_REMOVE, message->id);
+	return request_read_barrier(req, change_begin);
 }
 
+/* Invalid URLs are reported later, because an unknown member comes first. */
 ReqResult
 command_member_update(Request *req)
 {
-	return answer_pinned_need(req, NEED_ADMIN, BYTES_EMPTY, member_update);
+	const Etcdserverpb__MemberUpdateRequest *message = req->message;
+
+	change_create(req, LOGOP_MEMBER_UPDATE, message->id)->peer_urls =
+		normal_urls(req->mcx, message->peerurls, message->n_peerurls);
+	return request_read_barrier(req, change_begin);
 }
 
 ReqResult
 command_member_promote(Request *req)
 {
-	return answer_pinned_need(req, NEED_ADMIN, BYTES_EMPTY, member_promote);
-}
-
-/* ---- changes ---- */
-
-static ErrCode
-member_add(Request *req, const StoreVersion *v)
-{
-	const Etcdserverpb__MemberAddRequest *message = req->message;
-
-	for (size_t i = 0; i < message->n_peerurls; i++)
-	{
-		if (url_is_taken(v, bytes_from_cstr(message->peerurls[i])))
-			return ERR_PEER_URL_EXIST;
-	}
-	if (message->islearner)
-		return ERR_TOO_MANY_LEARNERS;
-	return ERR_MEMBER_NOT_ENOUGH_STARTED;
-}
-
-static ErrCode
-remove_member(Request *req, const StoreVersion *v)
-{
-	const Etcdserverpb__MemberRemoveRequest *message = req->message;
-	MemberInfo	member;
-
-	if (!find_member(v, message->id, &member))
-		return ERR_MEMBER_NOT_FOUND;
-	return ERR_MEMBER_NOT_ENOUGH_STARTED;
-}
-
-/* An update to the present URLs succeeds, because it changes nothing. */
-static ErrCode
-member_update(Request *req, const StoreVersion *v)
-{
-	const Etcdserverpb__MemberUpdateRequest *message = req->message;
-	MemberInfo	member;
-
-	if (!find_member(v, message->id, &member))
-		return ERR_MEMBER_NOT_FOUND;
-	if (!urls_are_sound(message->peerurls, message->n_peerurls))
-		return ERR_MEMBER_BAD_URLS;
-	if (!list_is_same(member.peer_urls, message->peerurls,
-					  message->n_peerurls))
-		return ERR_NO_PEERS;
-	return member_list_answer(req, v);
-}
-
-static ErrCode
-member_promote(Request *req, const StoreVersion *v)
-{
 	const Etcdserverpb__MemberPromoteRequest *message = req->message;
-	MemberInfo	member;
 
-	if (!find_member(v, message->id, &member))
-		return ERR_MEMBER_NOT_FOUND;
-	return member.is_learner ? ERR_LEARNER_NOT_READY : ERR_MEMBER_NOT_LEARNER;
+	change_create(req, LOGOP_MEMBER_PROMOTE, message->id);
+	return request_read_barrier(req, change_begin);
 }
 
-static bool
-find_member(const StoreVersion *v, uint64_t id, MemberInfo *info)
+/* ---- the steps of a change ---- */
+
+/* Make the state of the request.  The caller completes the operation. */
+static MemberChangeOp *
+change_create(Request *req, LogOpKind kind, uint64_t id)
 {
-	CowCursor	cursor;
-	const CowItem *item;
+	Change	   *change = mcx_alloc0(req->mcx, sizeof(*change));
 
-	for (item = cowtree_seek(&v->members, &cursor, BYTES_EMPTY); item != NULL;
-		 item = cowtree_next(&cursor))
-	{
-		*info = member_info(container_of(item, MemberEntry, item));
-		if (info->id == id)
-			return true;
-	}
-	return false;
+	change->op.kind = kind;
+	change->op.change.id = id;
+	change->op.change.is_strict = guc_strict_reconfig_check;
+	buf_init(&change->witnesses, req->mcx);
+	req->handler_state = change;
+	return &change->op.change;
 }
-
-static bool
-url_is_taken(const StoreVersion *v, Bytes url)
-{
-	CowCursor	cursor;
-	const CowItem *item;
-
-	for (item = cowtree_seek(&v->members, &cursor, BYTES_EMPTY); item != NULL;
-		 item = cowtree_next(&cursor))
-	{
-		MemberInfo	member = member_info(container_of(item, MemberEntry, item));
-
-		if (list_has_url(member.peer_urls, url))
-			return true;
-	}
-	return false;
-}
-
-static bool
-list_has_url(Bytes list, Bytes url)
-{
-	while (list.len > 0)
-	{
-		if (bytes_equal(next_url(&list), url))
-			return true;
-	}
-	return false;
-}
-
-/* Does the list, separated by commas, have the same URLs in any order? */
-static bool
-list_is_same(Bytes list, char *const *urls, size_t n)
-{
-	Bytes		rest = list;
-	size_t		nlist = 0;
-
-	for (; rest.len > 0; nlist++)
-		(void) next_url(&rest);
-	if (nlist != n)
-		return false;
-	for (size_t i = 0; i < n; i++)
-	{
-		if (!list_has_url(list, bytes_from_cstr(urls[i])))
-			return false;
-	}
-	return true;
-}
-
-/* Take the first URL off a list that is separated by commas. */
-static Bytes
-next_url(Bytes *list)
-{
-	const uint8_t *comma = memchr(list->data, ',', list->len);
-	size_t		n = comma == NULL ? list->len : (size_t) (comma - list->data);
-	Bytes		url = bytes_make(list->data, n);
-
-	if (comma != NULL)
-		n++;
-	*list = bytes_make(list->data + n, list->len - n);
-	return url;
-}
-
-static bool
-urls_are_sound(char *const *urls, size_t n)
-{
-	for (size_t i = 0; i < n; i++)
-	{
-		if (!url_is_sound(urls[i]))
-			return false;
-	}
-	return n > 0;
-}
-
-/* etcd accepts scheme://host:port without a path. */
-static bool
-url_is_sound(const char *url)
-{
-	static const char *const schemes[] = {
-		"http://", "https://", "unix://", "unixs://",
-	};
-
-	for (size_t i = 0; i < lengthof(schemes); i++)
-	{
-		size_t		n = strlen(schemes[i]);
-		const char *port;
-
-		if (strncmp(url, schemes[i], n) != 0)
-			continue;
-		url += n;
-		port = strrchr(url, ':');
-		return port != NULL && strpbrk(url, "/,?# @") == NULL &&
-			(url[0] == '[' ? port > url && port[-1] == ']' :
-			 strchr(url, ':') == port);
-	}
-	return false;
-}
-
-/* ---- the list ---- */
 
 static ReqResult
-member_list_at_point(Request *req)
+change_begin(Request *req)
 {
-	return answer_pinned_need(req, NEED_IDENTITY, BYTES_EMPTY,
-							  member_list_answer);
+	Change	   *change = req->handler_state;
+	ErrCode		error = request_permit(req, &change->op);
+
+	if (error != ERR_NONE)
+		return request_fail(req, error);
+	begin_wait(change);
+	return propose_when_fit(req);
 }
 
-static ErrCode
-member_list_answer(Request *req, const StoreVersion *v)
+static ReqResult
+propose_when_fit(Request *req)
 {
-	CowCursor	cursor;
-	const CowItem *item;
-	Buf			message;
+	Change	   *change = req->handler_state;
+	int64_t		now_ms = clock_monotonic_ms();
+	ErrCode		error = judge(change, store_pin());
 
-	buf_init(&message, req->mcx);
-	for (item = cowtree_seek(&v->members, &cursor, BYTES_EMPTY); item != NULL;
-		 item = cowtree_next(&cursor))
+	store_unpin();
+	if (error == ERR_NONE)
+		return request_propose(req, &change->op, on_applied);
+	if (may_pass_soon(&change->op, error) && now_ms < change->until_ms)
+		return request_wait_until(req, now_ms + POLL_MS, propose_when_fit);
+	return request_fail(req, error);
+}
+
+static ReqResult
+on_applied(Request *req, const Completion *done)
+{
+	Change	   *change = req->handler_state;
+
+	begin_wait(change);
+	if (done->error == ERR_UNHEALTHY && change->probe_index == 0)
 	{
-		MemberInfo	member = member_info(container_of(item, MemberEntry, item));
-
-		message.len = 0;
-		put_member(&message, &member);
-		pbwire_put_bytes_always(&req->body, RESPONSE_MEMBERS,
-								buf_bytes(&message));
+		change->probe_index = store_pin()->applied_index;
+		store_unpin();
+		return propose_when_fit(req);
 	}
-	return ERR_NONE;
+	if (done->error != ERR_NONE)
+		return request_fail(req, done->error);
+	put_answer(&req->body, &change->op);
+	change->until_ms = clock_monotonic_ms() + request_timeout_ms();
+	return answer_when_followed(req);
 }
 
-static void
-put_member(Buf *out, const MemberInfo *member)
+/*
+ * An operator may switch a machine off as soon as its removal is answered.  So
+ * a change that raft has not followed in time is a timeout, although it stays
+ * in the table and the leader goes on with it.
+ */
+static ReqResult
+answer_when_followed(Request *req)
 {
-	pbwire_put_uint(out, MEMBER_ID, member->id);
-	pbwire_put_bytes(out, MEMBER_NAME, member->name);
-	put_urls(out, MEMBER_PEER_URLS, member->peer_urls);
-	put_urls(out, MEMBER_CLIENT_URLS, member->client_urls);
-	pbwire_put_uint(out, MEMBER_IS_LEARNER, member->is_learner);
+	const Change *change = req->handler_state;
+	int64_t		now_ms = clock_monotonic_ms();
+
+	if (raft_has_followed(&change->op))
+		return REQ_DONE;
+	if (now_ms >= change->until_ms)
+		return request_fail(req, ERR_TIMEOUT);
+	return request_wait_until(req, now_ms + POLL_MS, answer_when_followed);
 }
 
-/* Write a list that is separated by commas as a repeated field. */
-static void
-put_urls(Buf *out, unsigned field, Bytes urls)
+/* ---- the state of the other members ---- */
+
+/* ERR_NONE: the change is to be proposed now. */
+static ErrCode
+judge(Change *change, const StoreVersion *v)
 {
-	while (urls.len > 0)
-		pbwire_put_bytes(out, field, next_url(&urls));
+	const LogOp *op = &change->op;
+	ErrCode		error;
+
+	if (change->probe_index != 0)
+		gather_witnesses(change);
+	error = member_check_change(v, op);
+	if (error == ERR_UNHEALTHY && change->probe_index == 0)
+		return ERR_NONE;
+	if (op->kind == LOGOP_MEMBER_ADD && op->change.is_strict &&
+		error != ERR_MEMBER_NOT_ENOUGH_STARTED && !is_fit_to_grow(v))
+		return ERR_UNHEALTHY;
+	if (op->kind == LOGOP_MEMBER_PROMOTE && error == ERR_NONE &&
+		!is_caught_up(op->change.id))
+		return ERR_LEARNER_NOT_READY;
+	return error;
+}
+
+/* News of a member that has just started or caught up may be on its way. */
+static bool
+may_pass_soon(const LogOp *op, ErrCode error)
+{
+	return error == ERR_UNHEALTHY || error == ERR_LEARNER_NOT_READY ||
+		(error == ERR_MEMBER_NOT_ENOUGH_STARTED &&
+		 op->kind == LOGOP_MEMBER_ADD);
+}
+
+/* Sort the voters of the raft configuration into witnesses and silent ones. */
+static void
+gather_witnesses(Change *change)
+{
+	const RaftStatus *status = store_raft_status();
+	MemberChangeOp *op = &change->op.change;
+
+	Assert(change->probe_index != 0);
+	change->witnesses.len = 0;
+	op->nsilent = 0;
+	for (size_t i = 0; i < lengthof(status->members); i++)
+	{
+		const MemberStatus *member = &status->members[i];
+		uint64_t	id = atomic_load(&member->id);
+
+		if (id == 0 || !atomic_load(&member->is_voter))
+			continue;
+		/* An updated member keeps its vote, and may be unreachable. */
+		if (id == op->id)
+			op->nsilent += change->op.kind == LOGOP_MEMBER_UPDATE;
+		else if (id == atomic_load(&status->member_id) ||
+				 atomic_load(&member->match_index) >= change->probe_index)
+			buf_put_u64(&change->witnesses, id);
+		else
+			op->nsilent++;
+	}
+	op->witnesses = buf_bytes(&change->witnesses);
+}
+
+/*
+ * Would the connected voters be a majority with one more voter that is silent?
+ * A new member cannot stop the cluster, because it gets its vote only when it
+ * has caught up.  So the connections need not have lasted for any time.
+ */
+static bool
+is_fit_to_grow(const StoreVersion *v)
+{
+	const RaftStatus *status = store_raft_status();
+	uint32_t	nvoters = member_count(v, 0).voters;
+	uint32_t	nconnected = 0;
+
+	for (size_t i = 0; i < lengthof(status->members); i++)
+	{
+		const MemberStatus *member = &status->members[i];
+
+		if (atomic_load(&member->id) != 0 && atomic_load(&member->is_voter) &&
+			atomic_load(&member->connected_since_ms) != 0)
+			nconnected++;
+	}
+	return atomic_load(&status->leader_id) != 0 &&
+		(nvoters == 1 || nconnected > (nvoters + 1) / 2);
+}
+
+static bool
+is_caught_up(uint64_t id)
+{
+	const MemberStatus *member = member_status(id);
+
+	return member != NULL && atomic_load(&member->is_caught_up);
+}
+
+static bool
+raft_has_followed(const LogOp *op)
+{
+	const RaftStatus *status = store_raft_status();
+	const MemberStatus *member = member_status(op->change.id);
+
+	switch (op->kind)
+	{
+		case LOGOP_MEMBER_ADD:
+			return member != NULL;
+		case LOGOP_MEMBER_PROMOTE:
+			return member != NULL && atomic_load(&member->is_voter);
+		case LOGOP_MEMBER_REMOVE:
+			return member == NULL ||
+				(op->change.id == atomic_load(&status->member_id) &&
+				 atomic_load(&status->is_removed));
+		default:
+			return true;
+	}
+}
+
+/* ---- small parts ---- */
+
+static void
+put_answer(Buf *out, const LogOp *op)
+{
+	bool		is_add = op->kind == LOGOP_MEMBER_ADD;
+	MemberInfo	added = {
+		.id = op->change.id,
+		.is_learner = op->change.is_learner,
+		.peer_urls = op->change.peer_urls,
+	};
+
+	if (is_add)
+		memberlist_put_one(out, ADD_MEMBER, &added);
+	memberlist_put_all(out, is_add ? ADD_MEMBERS : CHANGE_MEMBERS, store_pin());
+	store_unpin();
+}
+
+/* A member of which there is no news for an election timeout counts as down. */
+static void
+begin_wait(Change *change)
+{
+	change->until_ms = clock_monotonic_ms() + guc_election_timeout;
+}
+
+/* Empty if the URLs are invalid. */
+static Bytes
+normal_urls(MemContext *mcx, char *const *urls, size_t n)
+{
+	Buf			list;
+	Buf			normal;
+	PeerUrl		url;
+
+	buf_init(&list, mcx);
+	buf_init(&normal, mcx);
+	for (size_t i = 0; i < n; i++)
+	{
+		/* One by one, or a URL with a comma would pass as two. */
+		if (i == URLS_MAX || !urls_parse_peer(bytes_from_cstr(urls[i]), &url))
+			return BYTES_EMPTY;
+		buf_printf(&list, "%s,", urls[i]);
+	}
+	return urls_normalize(buf_bytes(&list), &normal) ? buf_bytes(&normal) :
+		BYTES_EMPTY;
+}
+
+/* The top bit is set, because etcdctl pads shorter ids with blanks. */
+static uint64_t
+choose_id(void)
+{
+	uint64_t	id;
+
+	if (getrandom(&id, sizeof(id), 0) != (ssize_t) sizeof(id))
+		elog_fatal("could not get random bytes: %s", strerror(errno));
+	return id | UINT64_C(1) << 63;
 }

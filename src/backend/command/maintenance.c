@@ -18,6 +18,7 @@
 #include "answer.h"
 #include "auth/authstate.h"
 #include "command/command.h"
+#include "member/member.h"
 #include "request/handler.h"
 
 enum
@@ -38,13 +39,17 @@ enum
 
 /* between two checks whether the defragmentation has ended */
 #define DEFRAGMENT_POLL_MS 10
+/* the same for a transfer of the leadership */
+#define TRANSFER_POLL_MS 5
 
 static ReqResult defragment_begun(Request *req, const Completion *done);
 static ReqResult defragment_look(Request *req);
 static ErrCode status_answer(Request *req, const StoreVersion *v);
 static void put_alarm_errors(Buf *out, const StoreVersion *v);
+static void put_peer_errors(Buf *out, const RaftStatus *status);
 static ErrCode alarm_list(Request *req, const StoreVersion *v);
-static ErrCode move_leader(Request *req, const StoreVersion *v);
+static ReqResult transfer_begun(Request *req, const Completion *done);
+static ReqResult transfer_look(Request *req);
 static ErrCode downgrade(Request *req, const StoreVersion *v);
 static bool version_is_sound(const char *version);
 
@@ -114,7 +119,8 @@ command_defragment(Request *req)
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
-	return request_submit(req, SUBMIT_DEFRAGMENT, defragment_begun);
+	return request_submit(req, SUBMIT_DEFRAGMENT, BYTES_EMPTY,
+						  defragment_begun);
 }
 
 /* The raft worker has begun, and returns a ticket to recognise the end by. */
@@ -142,23 +148,49 @@ defragment_look(Request *req)
 							  defragment_look);
 }
 
-/* With one member, the only valid target is the leader itself. */
+/* As in etcd, only the leader takes this request. */
 ReqResult
 command_move_leader(Request *req)
-{
-	return answer_pinned_need(req, NEED_ADMIN, BYTES_EMPTY, move_leader);
-}
-
-static ErrCode
-move_leader(Request *req, const StoreVersion *v)
 {
 	const Etcdserverpb__MoveLeaderRequest *message = req->message;
 	const RaftStatus *status = store_raft_status();
 	uint64_t	own_id = atomic_load(&status->member_id);
+	ErrCode		error = answer_check_need(req, NEED_ADMIN, BYTES_EMPTY);
+	Buf			target;
 
+	if (error != ERR_NONE)
+		return request_fail(req, error);
 	if (atomic_load(&status->leader_id) != own_id)
-		return ERR_NOT_LEADER;
-	return message->targetid == own_id ? ERR_NONE : ERR_BAD_LEADER_TRANSFEREE;
+		return request_fail(req, ERR_NOT_LEADER);
+	if (message->targetid == own_id)
+		return REQ_DONE;
+	if (member_status(message->targetid) == NULL)
+		return request_fail(req, ERR_BAD_LEADER_TRANSFEREE);
+	buf_init(&target, req->mcx);
+	buf_put_u64(&target, message->targetid);
+	return request_submit(req, SUBMIT_CLUSTER, buf_bytes(&target),
+						  transfer_begun);
+}
+
+static ReqResult
+transfer_begun(Request *req, const Completion *done)
+{
+	if (done->error != ERR_NONE)
+		return request_fail(req, done->error);
+	return transfer_look(req);
+}
+
+static ReqResult
+transfer_look(Request *req)
+{
+	const Etcdserverpb__MoveLeaderRequest *message = req->message;
+	int64_t		now_ms = clock_monotonic_ms();
+
+	if (atomic_load(&store_raft_status()->leader_id) == message->targetid)
+		return REQ_DONE;
+	if (now_ms >= req->started_ms + request_timeout_ms())
+		return request_fail(req, ERR_TIMEOUT_LEADER_TRANSFER);
+	return request_wait_until(req, now_ms + TRANSFER_POLL_MS, transfer_look);
 }
 
 /*
@@ -235,6 +267,23 @@ put_alarm_errors(Buf *out, const StoreVersion *v)
 	}
 }
 
+/* Members that were started with different lists show up here. */
+static void
+put_peer_errors(Buf *out, const RaftStatus *status)
+{
+	for (size_t i = 0; i < lengthof(status->members); i++)
+	{
+		uint64_t	id = atomic_load(&status->members[i].id);
+		char		text[96];
+
+		if (id == 0 || !atomic_load(&status->members[i].is_other_cluster))
+			continue;
+		snprintf(text, sizeof(text), "claviger: another cluster answers at "
+				 "the peer URL of member %" PRIx64, id);
+		pbwire_put_bytes(out, STATUS_ERRORS, bytes_from_cstr(text));
+	}
+}
+
 static ErrCode
 status_answer(Request *req, const StoreVersion *v)
 {
@@ -254,6 +303,7 @@ status_answer(Request *req, const StoreVersion *v)
 		pbwire_put_bytes(out, STATUS_ERRORS,
 						 bytes_from_cstr(err_info(ERR_NO_LEADER)->text));
 	put_alarm_errors(out, v);
+	put_peer_errors(out, status);
 	pbwire_put_uint(out, STATUS_DB_SIZE_IN_USE, store_bytes_in_use(v));
 	pbwire_put_uint(out, STATUS_IS_LEARNER, atomic_load(&status->is_learner));
 	pbwire_put_bytes(out, STATUS_STORAGE_VERSION,

@@ -177,6 +177,7 @@ serves_on_learner(const Request *req)
 
 	switch (req->rpc->id)
 	{
+		case RPC_NONE:			/* the read of the health pages */
 		case RPC_MAINTENANCE_STATUS:
 		case RPC_MAINTENANCE_SNAPSHOT:
 			return true;

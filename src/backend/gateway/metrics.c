@@ -16,6 +16,7 @@
 /* this layer and below */
 #include "alarm/alarm.h"
 #include "dispatch/dispatch.h"
+#include "member/member.h"
 #include "metrics.h"
 #include "request/rpcstats.h"
 #include "storage/ipc/control.h"
@@ -38,6 +39,14 @@ typedef struct Gauge
 	const char *help;
 	uint64_t	(*get) (const Sight *s);
 } Gauge;
+
+/* a gauge with one value for each of the other members */
+typedef struct PeerGauge
+{
+	const char *name;
+	const char *help;
+	uint64_t	(*get) (const MemberStatus *peer);
+} PeerGauge;
 
 #define GAUGE_GET(name, expression) \
 	static uint64_t \
@@ -67,6 +76,7 @@ GAUGE_GET(get_auth_enabled, s->v->auth_enabled)
 GAUGE_GET(get_users, s->v->users.nitems)
 GAUGE_GET(get_roles, s->v->roles.nitems)
 GAUGE_GET(get_leases, s->v->leases.nitems)
+GAUGE_GET(get_members, s->v->members.nitems)
 GAUGE_GET(get_term, atomic_load(&s->status->term))
 GAUGE_GET(get_streams, s->streams)
 GAUGE_GET(get_watches, s->watches)
@@ -125,6 +135,7 @@ static const Gauge gauges[] = {
 	{"claviger_users", "Users.", get_users},
 	{"claviger_roles", "Roles.", get_roles},
 	{"claviger_leases", "Leases.", get_leases},
+	{"claviger_members", "Members of the cluster, learners included.", get_members},
 	{"claviger_raft_term", "Term of the member.", get_term},
 	{"etcd_debugging_mvcc_watcher_total", "Watches.", get_watches},
 	{"etcd_debugging_mvcc_watch_stream_total", "Streams of watches.", get_watch_streams},
@@ -137,6 +148,8 @@ static void look(Sight *s);
 static void put_gauges(Buf *out, const Sight *s);
 static void put_names(Buf *out, const Sight *s);
 static void put_alarms(Buf *out, const Sight *s);
+static void put_peers(Buf *out, const Sight *s);
+static void put_peer_gauge(Buf *out, const Sight *s, const PeerGauge *gauge);
 static void put_connections(Buf *out, const Sight *s);
 static void put_counters(Buf *out);
 static void put_module_counters(Buf *out);
@@ -155,6 +168,7 @@ metrics_write(Buf *out)
 	put_gauges(out, &s);
 	put_names(out, &s);
 	put_alarms(out, &s);
+	put_peers(out, &s);
 	put_connections(out, &s);
 	store_unpin();
 	put_counters(out);
@@ -241,6 +255,43 @@ put_alarms(Buf *out, const Sight *s)
 				   "\",alarm_type=\"%s\"} %d\n",
 				   atomic_load(&s->status->member_id), alarm_name(types[i]),
 				   alarm_is_on(s->v, types[i]));
+}
+
+static uint64_t
+get_is_connected(const MemberStatus *peer)
+{
+	return atomic_load(&peer->connected_since_ms) != 0;
+}
+
+static void
+put_peers(Buf *out, const Sight *s)
+{
+	static const PeerGauge peer_gauges[] = {
+		{"etcd_network_active_peers", "Whether this member reaches the other one: 1 or 0.", get_is_connected},
+		{"claviger_peer_lag_entries", "Log entries by which the other member is behind.", member_lag},
+	};
+
+	if (s->v->members.nitems <= 1)
+		return;
+	for (size_t i = 0; i < lengthof(peer_gauges); i++)
+		put_peer_gauge(out, s, &peer_gauges[i]);
+}
+
+static void
+put_peer_gauge(Buf *out, const Sight *s, const PeerGauge *gauge)
+{
+	uint64_t	own_id = atomic_load(&s->status->member_id);
+
+	metrics_put_head(out, gauge->name, "gauge", gauge->help);
+	for (size_t i = 0; i < lengthof(s->status->members); i++)
+	{
+		const MemberStatus *peer = &s->status->members[i];
+		uint64_t	id = atomic_load(&peer->id);
+
+		if (id != 0 && id != own_id)
+			buf_printf(out, "%s{Local=\"%" PRIx64 "\",Remote=\"%" PRIx64 "\"} %"
+					   PRIu64 "\n", gauge->name, own_id, id, gauge->get(peer));
+	}
 }
 
 static void

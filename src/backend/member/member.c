@@ -37,6 +37,37 @@ member_find_removed(const StoreVersion *v, uint64_t id)
 	return find_in(&v->removed_members, id);
 }
 
+const MemberStatus *
+member_status(uint64_t id)
+{
+	const RaftStatus *status = store_raft_status();
+
+	for (size_t i = 0; i < lengthof(status->members) && id != 0; i++)
+	{
+		if (atomic_load(&status->members[i].id) == id)
+			return &status->members[i];
+	}
+	return NULL;
+}
+
+/* This member's commit index would not do: it is newer than the report. */
+uint64_t
+member_lag(const MemberStatus *member)
+{
+	const RaftStatus *status = store_raft_status();
+	uint64_t	own = atomic_load(&member->match_index);
+	uint64_t	foremost = own;
+
+	for (size_t i = 0; i < lengthof(status->members); i++)
+	{
+		uint64_t	index = atomic_load(&status->members[i].match_index);
+
+		if (atomic_load(&status->members[i].id) != 0 && index > foremost)
+			foremost = index;
+	}
+	return foremost - own;
+}
+
 MemberInfo
 member_info(const MemberEntry *entry)
 {

@@ -179,6 +179,7 @@ static void warm_libc(void);
 static int	compare_bytes(const void *a, const void *b);
 static void close_in_child(void);
 static void run_loop(void);
+static void stop_if_removed(void);
 static void check_worker_ready(void);
 static void watch_worker(void);
 static void report_listeners(void);
@@ -568,6 +569,8 @@ run_loop(void)
 			else if (state == PM_RUNNING)
 				accept_clients(listener_of(ready[i]));
 		}
+		if (state == PM_STARTING || state == PM_RUNNING)
+			stop_if_removed();
 		if (state == PM_STARTING)
 			check_worker_ready();
 		if (state == PM_RUNNING)
@@ -660,6 +663,18 @@ gate_of(const Listener *listener)
 	return &gates[listener->use == LISTENER_FOR_METRICS ? 1 :
 				  listener->use != LISTENER_FOR_CONSOLE ? 0 :
 				  listener->unix_path[0] == '\0' ? 2 : 3];
+}
+
+/* The exit status is 0, so that a service manager does not start it again. */
+static void
+stop_if_removed(void)
+{
+	if (!atomic_load(&store_raft_status()->is_removed))
+		return;
+	/* programs that manage etcd look for these texts in its log */
+	elog_warning("the member has been permanently removed from the cluster");
+	elog_warning("data-dir used by this member must be removed");
+	begin_stop(SIGTERM);
 }
 
 /* Go to PM_RUNNING when the raft worker has loaded the data. */

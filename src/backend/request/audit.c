@@ -176,7 +176,7 @@ class_of(const Request *req, const AccessList *access, ErrCode error)
 	return "reads";
 }
 
-/* Which user or role is changed, and how. */
+/* Which user, role or member is changed, and how. */
 static void
 put_change(Buf *out, const LogOp *op)
 {
@@ -208,6 +208,14 @@ put_change(Buf *out, const LogOp *op)
 		case LOGOP_ROLE_ADD:
 		case LOGOP_ROLE_DELETE:
 			put_key(out, "target_role", op->role.name);
+			break;
+		case LOGOP_MEMBER_ADD:
+		case LOGOP_MEMBER_REMOVE:
+		case LOGOP_MEMBER_UPDATE:
+		case LOGOP_MEMBER_PROMOTE:
+			buf_printf(out, ",\"target_member\":\"%" PRIx64 "\"", op->change.id);
+			if (op->change.peer_urls.len > 0)
+				put_key(out, "peer_urls", op->change.peer_urls);
 			break;
 		default:
 			break;

@@ -29,6 +29,7 @@
 
 /* this layer and below */
 #include "consult.h"
+#include "request/handler.h"
 #include "request/pending.h"
 #include "storage/ipc/control.h"
 
@@ -75,6 +76,12 @@ pending_init(void)
 	LIST_INIT(&pending);
 }
 
+int64_t
+request_timeout_ms(void)
+{
+	return REQUEST_TIMEOUT_MS + 2 * guc_election_timeout;
+}
+
 void
 pending_submit_ring(Request *req, SubmitKind kind, Bytes payload)
 {
@@ -91,7 +98,7 @@ pending_submit_ring(Request *req, SubmitKind kind, Bytes payload)
 	req->ring_id = id;
 	req->ring_kind = kind;
 	LIST_INSERT_HEAD(bucket_of(id), req, bucket_link);
-	enter(req, REQUEST_TIMEOUT_MS + 2 * guc_election_timeout);
+	enter(req, request_timeout_ms());
 }
 
 void

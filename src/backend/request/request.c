@@ -169,7 +169,7 @@ request_consult(Request *req, const Inquiry *inquiry, ReqVerdictFn on_verdict)
 }
 
 ReqResult
-request_submit(Request *req, SubmitKind kind,
+request_submit(Request *req, SubmitKind kind, Bytes rest,
 			   ReqCompletionFn on_completion)
 {
 	Assert(on_completion != NULL && kind != SUBMIT_LOGOP);
@@ -183,6 +183,7 @@ request_submit(Request *req, SubmitKind kind,
 	req->on_completion = on_completion;
 	entry.len = 0;
 	identity_encode(&req->identity, &entry);
+	buf_append(&entry, rest.data, rest.len);
 	pending_submit_ring(req, kind, buf_bytes(&entry));
 	return begin_wait(req);
 }

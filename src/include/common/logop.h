@@ -77,6 +77,22 @@ typedef struct LeaseCheckpoint
 	int64_t		remaining_sec;	/* 0: all of it */
 } LeaseCheckpoint;
 
+/* A change of the member table; member/change.c has the rules. */
+typedef struct MemberChangeOp
+{
+	uint64_t	id;
+	Bytes		peer_urls;		/* add, update: in normal form (member/urls.h) */
+	bool		is_learner;		/* add */
+
+	/* the settings of the member that was asked */
+	bool		is_strict;
+	uint32_t	max_learners;
+
+	/* remove, update: the voters, as the member that was asked saw them */
+	Bytes		witnesses;		/* ids of the living ones, by buf_put_u64() */
+	uint32_t	nsilent;		/* the number of the others that stay */
+} MemberChangeOp;
+
 typedef struct LogOp
 {
 	LogOpKind	kind;
@@ -138,7 +154,8 @@ typedef struct LogOp
 			Bytes		name;
 			Bytes		client_urls;	/* comma-separated */
 			Bytes		peer_urls;
-		}			member;
+		}			member;		/* MEMBER_PUBLISH */
+		MemberChangeOp change;	/* the other MEMBER_* */
 		struct
 		{
 			bool		is_on;	/* raise it, or clear it */

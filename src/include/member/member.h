@@ -47,6 +47,11 @@ extern const MemberEntry *member_find(const StoreVersion *v, uint64_t id);
 extern const MemberEntry *member_find_removed(const StoreVersion *v,
 											  uint64_t id);
 
+/* NULL if the raft configuration of this member does not have that id */
+extern const MemberStatus *member_status(uint64_t id);
+/* log entries by which it is behind the foremost member */
+extern uint64_t member_lag(const MemberStatus *member);
+
 /* what the entry says; borrows its bytes */
 extern MemberInfo member_info(const MemberEntry *entry);
 

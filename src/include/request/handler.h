@@ -115,6 +115,9 @@ extern ErrCode request_recheck(Request *req, const StoreVersion *v,
 
 /* ---- to wait ---- */
 
+/* How long a request may wait for the cluster. */
+extern int64_t request_timeout_ms(void);
+
 /*
  * Wait for an event that request/ does not know, such as the change of a watched key.
  * There is no timeout except the client's deadline.
@@ -137,10 +140,11 @@ extern ReqResult request_consult(Request *req, const Inquiry *inquiry,
 								 ReqVerdictFn on_verdict);
 
 /*
- * Ask the raft worker for something that is no log operation and needs no payload
- * (SubmitKind in storage/ipc/ring.h).  The request must be PERMITTED.
+ * Ask the raft worker for something that is no log operation (SubmitKind in
+ * storage/ipc/ring.h).  The payload is the client's identity, then `rest`.  The
+ * request must be PERMITTED.
  */
-extern ReqResult request_submit(Request *req, SubmitKind kind,
+extern ReqResult request_submit(Request *req, SubmitKind kind, Bytes rest,
 								ReqCompletionFn on_completion);
 
 /*

@@ -69,7 +69,8 @@ ERR(ERR_BAD_LEADER_TRANSFEREE, 9, 400, "22023", "etcdserver: bad leader transfer
 ERR(ERR_CLUSTER_VERSION_UNAVAILABLE, 9, 400, "55000", "etcdserver: cluster version not found during downgrade")
 ERR(ERR_DOWNGRADE_IN_PROCESS, 9, 400, "55000", "etcdserver: cluster has a downgrade job in progress")
 ERR(ERR_NO_INFLIGHT_DOWNGRADE, 9, 400, "55000", "etcdserver: no inflight downgrade job")
-ERR(ERR_NO_PEERS, 9, 400, "0A000", "claviger: this release has no peers: a member's peer URLs cannot be changed")
+ERR(ERR_TOO_MANY_MEMBERS, 9, 400, "54000", "claviger: a cluster has at most 64 members")
+ERR(ERR_NO_PEER_PORT, 9, 400, "55000", "claviger: this member cannot listen for other members; its log names the setting to change")
 /* 11 OutOfRange */
 ERR(ERR_COMPACTED, 11, 400, "72000", "etcdserver: mvcc: required revision has been compacted")
 ERR(ERR_FUTURE_REV, 11, 400, "22003", "etcdserver: mvcc: required revision is a future revision")
@@ -101,6 +102,7 @@ ERR(ERR_VERIFY_ONLY_KEY, 2, 500, "55000", "auth: token signing attempted with ve
 ERR(ERR_UNKNOWN_METHOD, 2, 500, "22023", "etcdserver: unknown method")
 ERR(ERR_LOCK_EXPIRED, 2, 500, "57P01", "mutex: session is expired")
 ERR(ERR_CAMPAIGN_EXPIRED, 2, 500, "57P01", "election: session is expired")
+ERR(ERR_TIMEOUT_LEADER_TRANSFER, 2, 500, "57014", "etcdserver: request timed out, leader transfer took too long")
 ERR(ERR_ELECTION_NOT_LEADER, 2, 500, "55000", "election: not leader")
 ERR(ERR_ELECTION_NO_LEADER, 2, 500, "02000", "election: no leader")
 ERR(ERR_LEADER_NOT_GIVEN, 2, 500, "22023", "\"leader\" field must be provided")

@@ -44,6 +44,18 @@ hex_id(RowScan *scan, uint64_t id)
 
 /* ---- members ---- */
 
+/* The columns from has_vote on.  They stay NULL until raft has the member. */
+static void
+put_progress(RowValue *row, const MemberStatus *member)
+{
+	if (member == NULL)
+		return;
+	row[0] = row_number(atomic_load(&member->is_voter));
+	row[1] = row_number(atomic_load(&member->connected_since_ms) != 0);
+	row[2] = row_number((int64_t) atomic_load(&member->match_index));
+	row[3] = row_number((int64_t) member_lag(member));
+}
+
 static RowStep
 members_next(RowScan *scan, RowValue *row)
 {
@@ -61,6 +73,7 @@ members_next(RowScan *scan, RowValue *row)
 	row[4] = row_number(info.is_learner);
 	row[5] = row_number(info.id == atomic_load(&status->leader_id));
 	row[6] = row_number(info.id == atomic_load(&status->member_id));
+	put_progress(&row[11], member_status(info.id));
 	if (info.id != atomic_load(&status->member_id))
 		return ROW_FOUND;
 	row[7] = row_number((int64_t) atomic_load(&status->term));
@@ -75,13 +88,17 @@ static const RowColumn members_columns[] = {
 	ROW_COLUMN("name", PG_TEXT, "Its name; empty: it has not started yet."),
 	ROW_COLUMN("peer_urls", PG_TEXT, "Where other members reach it."),
 	ROW_COLUMN("client_urls", PG_TEXT, "Where clients reach it."),
-	ROW_COLUMN("is_learner", PG_BOOL, "Whether it has no vote yet."),
+	ROW_COLUMN("is_learner", PG_BOOL, "Whether it gets no vote until it is promoted."),
 	ROW_COLUMN("is_leader", PG_BOOL, "Whether it leads, as far as this member knows."),
-	ROW_COLUMN("is_this", PG_BOOL, "Whether it is the member that answers.  Only that one tells its progress."),
+	ROW_COLUMN("is_this", PG_BOOL, "Whether it is the member that answers.  Only that one fills the next four columns."),
 	ROW_COLUMN_OR_NULL("term", PG_INT8, "Its raft term."),
 	ROW_COLUMN_OR_NULL("last_index", PG_INT8, "The last entry of its log."),
 	ROW_COLUMN_OR_NULL("commit_index", PG_INT8, "The last entry that is agreed."),
 	ROW_COLUMN_OR_NULL("applied_index", PG_INT8, "The last entry that is carried out."),
+	ROW_COLUMN_OR_NULL("has_vote", PG_BOOL, "Whether it votes.  A new member does when it has caught up."),
+	ROW_COLUMN_OR_NULL("is_connected", PG_BOOL, "Whether the member that answers reaches it."),
+	ROW_COLUMN_OR_NULL("match_index", PG_INT8, "The last entry that it has stored, as the leader has last reported."),
+	ROW_COLUMN_OR_NULL("lag", PG_INT8, "Entries by which it is behind the foremost member in that report."),
 };
 
 const RowSource table_members = {
