@@ -1,6 +1,6 @@
 /*
  * conn.c
- *	  One client connection as a stream of bytes, plain or TLS.
+ *	  One connection as a stream of bytes, plain or TLS.
  *
  * OpenSSL reads and writes through a BIO that is defined here.  OpenSSL's own
  * socket BIO uses write(), which raises SIGPIPE when the client has closed the
@@ -13,6 +13,7 @@
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <pthread.h>
 #include <stdarg.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -21,6 +22,7 @@
 #include <openssl/bio.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <openssl/x509v3.h>
 
 /* lib and utils */
 #include "utils/mmgr.h"
@@ -63,6 +65,9 @@ struct Conn
 	char		error[256];
 };
 
+/* made once; lives as long as the process */
+static BIO_METHOD *socket_bio_method;
+
 static bool attach_tls(Conn *conn, TlsContext *tls);
 static ConnResult find_out_tls(Conn *conn);
 static ConnResult answer_tls_request(Conn *conn);
@@ -72,13 +77,14 @@ static void remember_handshake(Conn *conn);
 static ConnResult read_plain(Conn *conn, void *data, size_t size, size_t *got);
 static ConnResult write_plain(Conn *conn, const void *data, size_t size,
 							  size_t *sent);
+static ConnResult refuse_certificate(Conn *conn);
 static ConnResult tls_result(Conn *conn, int rc);
 static ConnResult failed(Conn *conn, const char *fmt,...)
 			__attribute__((format(printf, 2, 3)));
 static void name_peer(Conn *conn);
 static void drain(int fd);
 
-static BIO_METHOD *socket_bio_method(void);
+static void make_socket_bio_method(void);
 static int	socket_bio_read(BIO *bio, char *data, int size);
 static int	socket_bio_write(BIO *bio, const char *data, int size);
 static long socket_bio_ctrl(BIO *bio, int cmd, long num, void *ptr);
@@ -116,6 +122,23 @@ conn_allow_tls_request(Conn *conn)
 {
 	conn_allow_plain(conn);
 	conn->may_request_tls = true;
+}
+
+void
+conn_expect_host(Conn *conn, const char *host)
+{
+	X509_VERIFY_PARAM *wanted;
+
+	Assert(conn->is_tls && !conn->is_established && host[0] != '\0');
+	if (conn->is_broken)
+		return;
+	wanted = SSL_get0_param(conn->ssl);
+	X509_VERIFY_PARAM_set_hostflags(wanted, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT |
+									X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+	if (X509_VERIFY_PARAM_set1_ip_asc(wanted, host) != 1 &&
+		(X509_VERIFY_PARAM_set1_host(wanted, host, 0) != 1 ||
+		 SSL_set_tlsext_host_name(conn->ssl, host) != 1))
+		failed(conn, "OpenSSL refuses the host name");
 }
 
 void
@@ -167,10 +190,9 @@ conn_handshake(Conn *conn)
 		return CONN_OK;
 	}
 	result = tls_result(conn, rc);
-	if (result == CONN_FAILED &&
+	if (result == CONN_FAILED && SSL_get_verify_mode(conn->ssl) != SSL_VERIFY_NONE &&
 		SSL_get_verify_result(conn->ssl) != X509_V_OK)
-		return failed(conn, "client certificate refused: %s",
-					  X509_verify_cert_error_string(SSL_get_verify_result(conn->ssl)));
+		return refuse_certificate(conn);
 	return result;
 }
 
@@ -266,6 +288,22 @@ conn_has_certificate(const Conn *conn)
 	return conn->has_certificate;
 }
 
+X509 *
+conn_verified_certificate(const Conn *conn)
+{
+	if (!conn->has_certificate || SSL_get_verify_mode(conn->ssl) == SSL_VERIFY_NONE ||
+		SSL_get_verify_result(conn->ssl) != X509_V_OK)
+		return NULL;
+	return SSL_get0_peer_certificate(conn->ssl);
+}
+
+int64_t
+conn_valid_until_s(const Conn *conn)
+{
+	return conn_verified_certificate(conn) == NULL ? INT64_MAX :
+		tls_session_valid_until_s(conn->ssl);
+}
+
 bool
 conn_is_still_good(const Conn *conn, TlsContext *now)
 {
@@ -282,13 +320,14 @@ conn_peer_name(const Conn *conn)
 static bool
 attach_tls(Conn *conn, TlsContext *tls)
 {
-	BIO_METHOD *method = socket_bio_method();
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	BIO		   *bio;
 
+	pthread_once(&once, make_socket_bio_method);
 	conn->ssl = tls_session_create(tls);
-	if (conn->ssl == NULL || method == NULL)
+	if (conn->ssl == NULL || socket_bio_method == NULL)
 		return false;
-	bio = BIO_new(method);
+	bio = BIO_new(socket_bio_method);
 	if (bio == NULL)
 		return false;
 	BIO_set_data(bio, conn);
@@ -446,6 +485,18 @@ write_plain(Conn *conn, const void *data, size_t size, size_t *sent)
 	return failed(conn, "could not send: %s", strerror(errno));
 }
 
+static ConnResult
+refuse_certificate(Conn *conn)
+{
+	long		reason = SSL_get_verify_result(conn->ssl);
+
+	return failed(conn, "%s certificate refused: %s",
+				  SSL_is_server(conn->ssl) ? "client" : "server",
+				  reason == X509_V_ERR_APPLICATION_VERIFICATION ?
+				  "its common name is not allowed" :
+				  X509_verify_cert_error_string(reason));
+}
+
 /* Translate the failure of an OpenSSL call. */
 static ConnResult
 tls_result(Conn *conn, int rc)
@@ -569,27 +620,23 @@ drain(int fd)
 
 /* ---- BIO over the connection's socket ---- */
 
-static BIO_METHOD *
-socket_bio_method(void)
+static void
+make_socket_bio_method(void)
 {
-	static BIO_METHOD *method;	/* made once; lives as long as the process */
 	BIO_METHOD *fresh;
 
-	if (method != NULL)
-		return method;
 	fresh = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK,
 						 "claviger socket");
 	if (fresh == NULL)
-		return NULL;
+		return;
 	if (BIO_meth_set_read(fresh, socket_bio_read) != 1 ||
 		BIO_meth_set_write(fresh, socket_bio_write) != 1 ||
 		BIO_meth_set_ctrl(fresh, socket_bio_ctrl) != 1)
 	{
 		BIO_meth_free(fresh);
-		return NULL;
+		return;
 	}
-	method = fresh;
-	return method;
+	socket_bio_method = fresh;
 }
 
 static int

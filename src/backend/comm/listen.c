@@ -31,21 +31,10 @@
 #include "comm/listen.h"
 
 #define BACKLOG_DEFAULT 4096
-/* most addresses that a host name may have in listen_check() */
-#define MAX_ADDRESSES 16
+/* most addresses that a list may have in listen_check() */
+#define MAX_ADDRESSES 64
 /* how often to look for a port that is free on both addresses of localhost */
 #define SAME_PORT_TRIES 20
-
-/* a parsed URL */
-typedef struct ListenUrl
-{
-	char		text[256];
-	bool		is_tls;
-	bool		is_unix;
-	char		host[256];		/* without brackets; empty for unix */
-	char		port[8];
-	const char *path;			/* unix: points into text */
-} ListenUrl;
 
 /* the state of one call of listen_open() */
 typedef struct ListenJob
@@ -117,26 +106,43 @@ bool
 listen_check(const char *urls, ListenerUse use, char *error, size_t error_size)
 {
 	Listener	found[MAX_ADDRESSES];
+	int			n = listen_probe(urls, use, found, MAX_ADDRESSES, error, error_size);
+
+	listen_close(found, n);
+	return n >= 0;
+}
+
+int
+listen_probe(const char *urls, ListenerUse use, Listener *listeners, int max,
+			 char *error, size_t error_size)
+{
+	ListenJob	job = {use, listeners, max, 0, error, error_size};
 
 	while (*urls != '\0')
 	{
 		const char *comma = strchrnul(urls, ',');
-		ListenJob	job = {use, found, MAX_ADDRESSES, 0, error, error_size};
 		ListenUrl	url;
 		bool		is_good = url_parse(&job, urls, (size_t) (comma - urls), &url);
 
-		if (is_good && !url.is_unix)
+		/* any port that is free */
+		strcpy(url.port, "0");
+		if (!is_good || (!url.is_unix && !open_tcp(&job, &url)))
 		{
-			/* any port that is free */
-			strcpy(url.port, "0");
-			is_good = open_tcp(&job, &url);
-			listen_close(found, job.n);
+			listen_close(listeners, job.n);
+			return -1;
 		}
-		if (!is_good)
-			return false;
 		urls = *comma == '\0' ? comma : comma + 1;
 	}
-	return true;
+	return job.n;
+}
+
+bool
+listen_parse_url(const char *text, size_t len, ListenUrl *url)
+{
+	char		unused[1];
+	ListenJob	job = {.error = unused, .error_size = sizeof(unused)};
+
+	return url_parse(&job, text, len, url);
 }
 
 void

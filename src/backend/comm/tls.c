@@ -1,6 +1,6 @@
 /*
  * tls.c
- *	  The TLS settings of the client port as one checked context.
+ *	  The TLS settings of a port as one checked context.
  *
  * Mistakes in files are found when the context is made, so that a handshake
  * fails only because of what the client sent.  An expired certificate is no
@@ -35,10 +35,13 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "comm/certmake.h"
 #include "comm/remotekey.h"
 #include "tls_internal.h"
 
 #define DEFAULT_CIPHERS "ECDHE+AESGCM:ECDHE+CHACHA20"
+#define PEER_READ_BYTES (128 * 1024)
+#define SELF_SIGNED_DAYS 36500
 
 struct TlsContext
 {
@@ -51,6 +54,8 @@ static int	policy_index = -1;
 
 static bool begin_context(TlsJob *job);
 static TlsContext *finish_context(TlsJob *job, bool is_good);
+static bool prepare_for_clients(TlsJob *job);
+static bool prepare_for_peers(TlsJob *job);
 static bool set_versions(TlsJob *job);
 static bool version_number(TlsJob *job, const char *setting, const char *text,
 						   int *version);
@@ -61,6 +66,8 @@ static bool is_strong(const SSL_CIPHER *cipher);
 static const SSL_CIPHER *find_cipher(SSL_CTX *ctx, const char *name);
 static bool load_certificate(TlsJob *job);
 static bool use_remote_key(TlsJob *job);
+static bool use_key_file(TlsJob *job);
+static bool use_self_signed(TlsJob *job);
 static int	refuse_passphrase(char *buf, int size, int rwflag, void *asked);
 static bool set_client_certificates(TlsJob *job);
 static void forbid_resumption(SSL_CTX *ctx);
@@ -79,7 +86,8 @@ tls_context_create(const TlsOptions *options, char *error, size_t error_size)
 	TlsJob		job = {.options = options, .error = error, .error_size = error_size};
 
 	Assert(options != NULL && error_size > 0);
-	if (!tls_is_set(options->cert_file) || !tls_is_set(options->key_file))
+	if (options->role == TLS_SERVES_CLIENTS &&
+		(!tls_is_set(options->cert_file) || !tls_is_set(options->key_file)))
 	{
 		tls_complain(&job, "a TLS port needs both cert_file and key_file");
 		return NULL;
@@ -89,17 +97,15 @@ tls_context_create(const TlsOptions *options, char *error, size_t error_size)
 	SSL_CTX_set_options(job.ctx, SSL_OP_CIPHER_SERVER_PREFERENCE |
 						SSL_OP_PRIORITIZE_CHACHA | SSL_OP_NO_RENEGOTIATION |
 						SSL_OP_NO_COMPRESSION);
-	/* an idle connection frees its buffers, 34 kB */
-	SSL_CTX_set_mode(job.ctx, SSL_MODE_RELEASE_BUFFERS |
-					 SSL_MODE_ENABLE_PARTIAL_WRITE |
+	SSL_CTX_set_mode(job.ctx, SSL_MODE_ENABLE_PARTIAL_WRITE |
 					 SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
 	/* one recv() for each record instead of two */
 	SSL_CTX_set_read_ahead(job.ctx, 1);
-	SSL_CTX_set_alpn_select_cb(job.ctx, choose_alpn, NULL);
 	forbid_resumption(job.ctx);
 
 	return finish_context(&job, set_versions(&job) && set_ciphers(&job) &&
-						  load_certificate(&job) && use_remote_key(&job) &&
+						  (options->role == TLS_SERVES_CLIENTS ?
+						   prepare_for_clients(&job) : prepare_for_peers(&job)) &&
 						  set_client_certificates(&job));
 }
 
@@ -137,7 +143,7 @@ tls_load_key(const TlsContext *tls, const TlsOptions *options, char *error,
 {
 	TlsJob		job = {.options = options, .error = error, .error_size = error_size};
 	const char *path = options->key_file;
-	BIO		   *bio = tls_open_file(&job, "key_file", path);
+	BIO		   *bio = tls_open_file(&job, tls_names(&job)->key, path);
 	bool		is_encrypted = false;
 	EVP_PKEY   *key;
 
@@ -146,16 +152,17 @@ tls_load_key(const TlsContext *tls, const TlsOptions *options, char *error,
 	key = PEM_read_bio_PrivateKey(bio, NULL, refuse_passphrase, &is_encrypted);
 	BIO_free(bio);
 	if (is_encrypted)
-		tls_complain(&job, "key_file \"%s\": the private key has a passphrase, which nobody is there to type; remove it with \"openssl pkey -in FILE -out FILE\"",
-					 path);
+		tls_complain(&job, "%s \"%s\": the private key has a passphrase, which nobody is there to type; remove it with \"openssl pkey -in FILE -out FILE\"",
+					 tls_names(&job)->key, path);
 	else if (key == NULL)
-		tls_complain_openssl(&job, "key_file", path);
+		tls_complain_openssl(&job, tls_names(&job)->key, path);
 	else if (X509_check_private_key(SSL_CTX_get0_certificate(tls->ctx),
 									key) == 1)
 		return key;
 	else
-		tls_complain(&job, "key_file \"%s\": the key does not belong to the certificate in cert_file \"%s\"",
-					 path, options->cert_file);
+		tls_complain(&job, "%s \"%s\": the key does not belong to the certificate in %s \"%s\"",
+					 tls_names(&job)->key, path, tls_names(&job)->cert,
+					 options->cert_file);
 	ERR_clear_error();
 	EVP_PKEY_free(key);
 	return NULL;
@@ -177,9 +184,39 @@ tls_session_create(TlsContext *tls)
 {
 	SSL		   *ssl = SSL_new(tls->ctx);
 
-	if (ssl != NULL)
+	if (ssl == NULL)
+		return NULL;
+	if (tls_policy(tls->ctx)->role == TLS_DIALS_PEERS)
+		SSL_set_connect_state(ssl);
+	else
 		SSL_set_accept_state(ssl);
 	return ssl;
+}
+
+int64_t
+tls_session_valid_until_s(const SSL *ssl)
+{
+	STACK_OF(X509) *chain = SSL_get0_verified_chain(ssl);
+	int64_t		until_s = INT64_MAX;
+
+	for (int i = 0; i < sk_X509_num(chain); i++)
+	{
+		int64_t		end_s = seconds_of(X509_get0_notAfter(sk_X509_value(chain, i)));
+
+		if (end_s < until_s)
+			until_s = end_s;
+	}
+	return until_s;
+}
+
+const TlsSettingNames *
+tls_names(const TlsJob *job)
+{
+	static const TlsSettingNames of_client_port = {
+		"cert_file", "key_file", "trusted_ca_file", "client_crl_file"
+	};
+
+	return job->options->names != NULL ? job->options->names : &of_client_port;
 }
 
 SSL_CTX *
@@ -230,7 +267,8 @@ begin_context(TlsJob *job)
 	if (policy_index < 0)
 		policy_index = SSL_CTX_get_ex_new_index(0, NULL, NULL, NULL,
 												policy_free);
-	job->ctx = SSL_CTX_new(TLS_server_method());
+	job->ctx = SSL_CTX_new(job->options->role == TLS_DIALS_PEERS ?
+						   TLS_client_method() : TLS_server_method());
 	job->policy = xcalloc(1, sizeof(*job->policy));
 	/* from then on the context frees the policy */
 	if (job->ctx == NULL || policy_index < 0 ||
@@ -264,6 +302,35 @@ finish_context(TlsJob *job, bool is_good)
 	tls->validity = job->validity;
 	tls->trust = job->trust;
 	return tls;
+}
+
+static bool
+prepare_for_clients(TlsJob *job)
+{
+	/* an idle connection frees its buffers, 34 kB */
+	SSL_CTX_set_mode(job->ctx, SSL_MODE_RELEASE_BUFFERS);
+	SSL_CTX_set_alpn_select_cb(job->ctx, choose_alpn, NULL);
+	return load_certificate(job) && use_remote_key(job);
+}
+
+static bool
+prepare_for_peers(TlsJob *job)
+{
+	const TlsOptions *options = job->options;
+
+	job->policy->role = options->role;
+	job->policy->needs_server_usage = options->needs_server_usage ||
+		options->role == TLS_DIALS_PEERS;
+	if (tls_is_set(options->allowed_common_names))
+	{
+		job->policy->common_names = xmalloc(strlen(options->allowed_common_names) + 1);
+		strcpy(job->policy->common_names, options->allowed_common_names);
+	}
+	/* one recv() for several records */
+	SSL_CTX_set_default_read_buffer_len(job->ctx, PEER_READ_BYTES);
+	if (!tls_is_set(options->cert_file))
+		return use_self_signed(job);
+	return load_certificate(job) && use_key_file(job);
 }
 
 static bool
@@ -418,10 +485,10 @@ load_certificate(TlsJob *job)
 
 	if (!tls_load_chain(job))
 		return false;
-	tls_note_certificate(job, "cert_file", SSL_CTX_get0_certificate(job->ctx));
+	tls_note_certificate(job, tls_names(job)->cert, SSL_CTX_get0_certificate(job->ctx));
 	SSL_CTX_get0_chain_certs(job->ctx, &chain);
 	for (int i = 0; i < sk_X509_num(chain); i++)
-		tls_note_certificate(job, "cert_file", sk_X509_value(chain, i));
+		tls_note_certificate(job, tls_names(job)->cert, sk_X509_value(chain, i));
 	return true;
 }
 
@@ -434,8 +501,42 @@ use_remote_key(TlsJob *job)
 		SSL_CTX_use_PrivateKey(job->ctx, key) == 1;
 
 	EVP_PKEY_free(key);
-	return is_good || tls_complain(job, "cert_file \"%s\": TLS cannot use a key of this type",
-								   job->options->cert_file);
+	return is_good || tls_complain(job, "%s \"%s\": TLS cannot use a key of this type",
+								   tls_names(job)->cert, job->options->cert_file);
+}
+
+static bool
+use_key_file(TlsJob *job)
+{
+	EVP_PKEY   *key = tls_load_key(&(TlsContext) {.ctx = job->ctx}, job->options,
+								   job->error, job->error_size);
+	bool		is_good;
+
+	if (key == NULL)
+		return false;
+	is_good = SSL_CTX_use_PrivateKey(job->ctx, key) == 1;
+	EVP_PKEY_free(key);
+	return is_good ||
+		tls_complain_openssl(job, tls_names(job)->key, job->options->key_file);
+}
+
+/* No peer can check this certificate, so its name and dates do not matter. */
+static bool
+use_self_signed(TlsJob *job)
+{
+	CertRequest request = {
+		.common_name = "claviger",
+		.usage = "serverAuth,clientAuth",
+		.days = SELF_SIGNED_DAYS,
+	};
+	X509	   *cert;
+	EVP_PKEY   *key;
+	bool		is_good = certmake_issue(&request, NULL, NULL, &cert, &key) &&
+		SSL_CTX_use_cert_and_key(job->ctx, cert, key, NULL, 1) == 1;
+
+	X509_free(cert);
+	EVP_PKEY_free(key);
+	return is_good || tls_complain(job, "OpenSSL could not make a certificate");
 }
 
 /* No person is there to type a passphrase, so the load fails. */
@@ -567,8 +668,9 @@ tls_note_certificate(TlsJob *job, const char *setting, X509 *cert)
 void
 tls_note_list(TlsJob *job, X509_CRL *crl)
 {
-	ValidityDate date = {.setting = "client_crl_file", .is_list = true};
+	ValidityDate date = {.is_list = true};
 
+	snprintf(date.setting, sizeof(date.setting), "%s", tls_names(job)->crl);
 	/* a list without a date never expires */
 	if (X509_CRL_get0_nextUpdate(crl) != NULL)
 		note_date(job, &date, X509_CRL_get_issuer(crl),

@@ -24,6 +24,9 @@ typedef struct RevocationList
 /* for the verify callback; belongs to the SSL_CTX and lives as long */
 typedef struct TlsPolicy
 {
+	TlsRole		role;
+	bool		needs_server_usage;
+	char	   *common_names;	/* allowed ones, with commas; NULL: all */
 	bool		takes_common_name;	/* client_cert_auth */
 	char	   *hostnames;		/* allowed names, each with its zero */
 	size_t		hostnames_len;
@@ -48,6 +51,8 @@ typedef struct TlsJob
 extern const TlsPolicy *tls_policy(const SSL_CTX *ctx);
 
 extern SSL_CTX *tls_context_ssl(const TlsContext *tls);
+
+extern const TlsSettingNames *tls_names(const TlsJob *job);
 
 /* add the dates of a certificate or list to the job's validity */
 extern void tls_note_certificate(TlsJob *job, const char *setting, X509 *cert);

@@ -43,7 +43,7 @@ tls_load_chain(TlsJob *job)
 	BIO_free(bio);
 	munmap(text, MAX_FILE_BYTES);
 	return is_good ||
-		tls_complain_openssl(job, "cert_file", job->options->cert_file);
+		tls_complain_openssl(job, tls_names(job)->cert, job->options->cert_file);
 }
 
 /* ---- static ---- */
@@ -64,7 +64,7 @@ read_file(TlsJob *job, size_t *len)
 
 	if (text == MAP_FAILED)
 	{
-		tls_complain(job, "cert_file \"%s\": %s", path, strerror(errno));
+		tls_complain(job, "%s \"%s\": %s", tls_names(job)->cert, path, strerror(errno));
 		if (fd >= 0)
 			close(fd);
 		return NULL;
@@ -78,7 +78,7 @@ read_file(TlsJob *job, size_t *len)
 		close(fd);
 		return text;
 	}
-	tls_complain(job, "cert_file \"%s\": %s", path,
+	tls_complain(job, "%s \"%s\": %s", tls_names(job)->cert, path,
 				 n < 0 ? strerror(errno) : "the file is too long");
 	close(fd);
 	munmap(text, MAX_FILE_BYTES);

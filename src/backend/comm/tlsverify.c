@@ -1,6 +1,6 @@
 /*
  * tlsverify.c
- *	  Checks the certificates of clients, and reads the name in them.
+ *	  Checks the certificates of clients and peers, and reads the name in them.
  *
  * OpenSSL builds and checks the chain.  Where its rules differ from those of
  * Go, and so of etcd, this file decides, so that certificates that work with
@@ -39,6 +39,8 @@
 
 static bool append_file(TlsJob *job, const char *setting, const char *path);
 static BIO *open_text(Bytes text);
+static STACK_OF(X509) *read_certificates(const char *path);
+static bool vouches_for(X509 *ca, X509 *other);
 static bool load_trusted_ca(TlsJob *job, Bytes text);
 static bool load_lists(TlsJob *job, Bytes text);
 static void add_list(TlsJob *job, X509_CRL *crl);
@@ -47,7 +49,8 @@ static int	is_issuer(X509_STORE_CTX *store, X509 *cert, X509 *issuer);
 static bool is_trusted(X509_STORE *store, const X509 *cert);
 static int	verify_client(int is_ok, X509_STORE_CTX *store);
 static int	check_certificate(X509_STORE_CTX *store, const TlsPolicy *policy);
-static bool may_be_client(X509 *cert);
+static bool has_usage(X509 *cert, uint32_t usage);
+static bool matches_common_name(X509 *cert, const char *allowed);
 static bool is_revoked(const TlsPolicy *policy, X509 *cert, X509 *issuer);
 static bool matches_hostname(X509 *cert, const TlsPolicy *policy);
 static bool has_zero_in_name(X509 *cert);
@@ -67,8 +70,8 @@ tls_read_trust(TlsJob *job)
 
 	buf_put_u8(&job->trust, options->client_cert_auth);
 	buf_put_bytes(&job->trust, bytes_from_cstr(options->allowed_hostnames));
-	return append_file(job, "trusted_ca_file", options->trusted_ca_file) &&
-		append_file(job, "client_crl_file", options->crl_file);
+	return append_file(job, tls_names(job)->ca, options->trusted_ca_file) &&
+		append_file(job, tls_names(job)->crl, options->crl_file);
 }
 
 bool
@@ -92,11 +95,13 @@ tls_use_trust(TlsJob *job)
 	if (!load_trusted_ca(job, authorities) || !load_lists(job, lists))
 		return false;
 	set_hostnames(job, hostnames);
+	/* else the first search sorts them, while other threads walk through them */
+	sk_X509_OBJECT_sort(X509_STORE_get0_objects(store));
 	/*
 	 * all certificates in trusted_ca_file are trusted, roots or not (as in Go)
 	 */
 	X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
-	/* may_be_client() checks the purpose instead */
+	/* check_certificate() checks the purpose instead */
 	X509_STORE_set_purpose(store, X509_PURPOSE_ANY);
 	X509_STORE_set_check_issued(store, is_issuer);
 	SSL_CTX_set_verify(job->ctx, SSL_VERIFY_PEER |
@@ -111,6 +116,7 @@ tls_policy_destroy(TlsPolicy *policy)
 		X509_CRL_free(policy->lists[i].crl);
 	free(policy->lists);
 	free(policy->hostnames);
+	free(policy->common_names);
 	free(policy);
 }
 
@@ -171,7 +177,52 @@ tls_session_is_still_good(TlsContext *now, const SSL *ssl)
 	return cert != NULL && verifies_now(ctx, cert, ssl);
 }
 
+bool
+tls_authorities_overlap(const char *path, const char *other_path)
+{
+	STACK_OF(X509) *ones = read_certificates(path);
+	STACK_OF(X509) *others = read_certificates(other_path);
+	bool		overlap = false;
+
+	for (int i = 0; i < sk_X509_num(ones); i++)
+	{
+		for (int k = 0; k < sk_X509_num(others) && !overlap; k++)
+			overlap = vouches_for(sk_X509_value(ones, i), sk_X509_value(others, k)) ||
+				vouches_for(sk_X509_value(others, k), sk_X509_value(ones, i));
+	}
+	sk_X509_pop_free(ones, X509_free);
+	sk_X509_pop_free(others, X509_free);
+	ERR_clear_error();
+	return overlap;
+}
+
 /* ---- files ---- */
+
+/* As many as can be read.  The caller frees them. */
+static STACK_OF(X509) *
+read_certificates(const char *path)
+{
+	STACK_OF(X509) *certs = sk_X509_new_null();
+	BIO		   *bio = BIO_new_file(path, "r");
+	X509	   *cert;
+
+	while (bio != NULL && (cert = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL)
+	{
+		if (sk_X509_push(certs, cert) <= 0)
+			elog_fatal("out of memory");
+	}
+	BIO_free(bio);
+	return certs;
+}
+
+/* Does trust in ca extend to the certificates that the other CA issues? */
+static bool
+vouches_for(X509 *ca, X509 *other)
+{
+	return EVP_PKEY_eq(X509_get0_pubkey(ca), X509_get0_pubkey(other)) == 1 ||
+		(X509_check_issued(ca, other) == X509_V_OK &&
+		 X509_verify(other, X509_get0_pubkey(ca)) == 1);
+}
 
 /* Append the bytes of a file to the job's text. */
 static bool
@@ -224,25 +275,25 @@ load_trusted_ca(TlsJob *job, Bytes text)
 	int			n = 0;
 
 	if (bio == NULL)
-		return tls_complain_openssl(job, "trusted_ca_file", path);
+		return tls_complain_openssl(job, tls_names(job)->ca, path);
 	while ((cert = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL)
 	{
 		bool		is_added = X509_STORE_add_cert(store, cert) == 1 &&
 			SSL_CTX_add_client_CA(job->ctx, cert) == 1;
 
-		tls_note_certificate(job, "trusted_ca_file", cert);
+		tls_note_certificate(job, tls_names(job)->ca, cert);
 		X509_free(cert);
 		if (!is_added)
 		{
 			BIO_free(bio);
-			return tls_complain_openssl(job, "trusted_ca_file", path);
+			return tls_complain_openssl(job, tls_names(job)->ca, path);
 		}
 		n++;
 	}
 	BIO_free(bio);
 	/* OpenSSL reports the end of the file as the error "no start line" */
 	if (n == 0 || ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE)
-		return tls_complain_openssl(job, "trusted_ca_file", path);
+		return tls_complain_openssl(job, tls_names(job)->ca, path);
 	ERR_clear_error();
 	return true;
 }
@@ -259,13 +310,13 @@ load_lists(TlsJob *job, Bytes text)
 		return true;
 	bio = open_text(text);
 	if (bio == NULL)
-		return tls_complain_openssl(job, "client_crl_file", path);
+		return tls_complain_openssl(job, tls_names(job)->crl, path);
 	while ((crl = PEM_read_bio_X509_CRL(bio, NULL, NULL, NULL)) != NULL)
 		add_list(job, crl);
 	if (ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE)
 	{
 		BIO_free(bio);
-		return tls_complain_openssl(job, "client_crl_file", path);
+		return tls_complain_openssl(job, tls_names(job)->crl, path);
 	}
 	if (job->policy->nlists == 0 && BIO_reset(bio) == 1 &&
 		(crl = d2i_X509_CRL_bio(bio, NULL)) != NULL)
@@ -273,8 +324,8 @@ load_lists(TlsJob *job, Bytes text)
 	BIO_free(bio);
 	ERR_clear_error();
 	if (job->policy->nlists == 0)
-		return tls_complain(job, "client_crl_file \"%s\": there is no revocation list in it (PEM or DER)",
-							path);
+		return tls_complain(job, "%s \"%s\": there is no revocation list in it (PEM or DER)",
+							tls_names(job)->crl, path);
 	return true;
 }
 
@@ -394,7 +445,8 @@ check_certificate(X509_STORE_CTX *store, const TlsPolicy *policy)
 
 	if (cert == NULL)
 		return X509_V_OK;
-	if (!may_be_client(cert))
+	if ((policy->role != TLS_DIALS_PEERS && !has_usage(cert, XKU_SSL_CLIENT)) ||
+		(policy->needs_server_usage && !has_usage(cert, XKU_SSL_SERVER)))
 		return X509_V_ERR_INVALID_PURPOSE;
 	if (is_revoked(policy, cert, X509_STORE_CTX_get0_current_issuer(store)))
 		return X509_V_ERR_CERT_REVOKED;
@@ -402,6 +454,9 @@ check_certificate(X509_STORE_CTX *store, const TlsPolicy *policy)
 		return X509_V_OK;
 	if (policy->hostnames_len > 0 && !matches_hostname(cert, policy))
 		return X509_V_ERR_HOSTNAME_MISMATCH;
+	if (policy->common_names != NULL &&
+		!matches_common_name(cert, policy->common_names))
+		return X509_V_ERR_APPLICATION_VERIFICATION;
 	/* "root\0.evil.example" must not be mistaken for root */
 	if (policy->takes_common_name && has_zero_in_name(cert))
 		return X509_V_ERR_APPLICATION_VERIFICATION;
@@ -410,10 +465,30 @@ check_certificate(X509_STORE_CTX *store, const TlsPolicy *policy)
 
 /* OpenSSL sets all bits if the certificate does not limit its usage. */
 static bool
-may_be_client(X509 *cert)
+has_usage(X509 *cert, uint32_t usage)
 {
-	return (X509_get_extended_key_usage(cert) &
-			(XKU_SSL_CLIENT | XKU_ANYEKU)) != 0;
+	return (X509_get_extended_key_usage(cert) & (usage | XKU_ANYEKU)) != 0;
+}
+
+/* A CN may contain blanks, so only those behind a comma are skipped. */
+static bool
+matches_common_name(X509 *cert, const char *allowed)
+{
+	uint8_t    *name;
+	size_t		len;
+	bool		matches = false;
+
+	if (!last_common_name(cert, &name, &len))
+		return false;
+	while (*allowed != '\0' && !matches)
+	{
+		size_t		n = strcspn(allowed, ",");
+
+		matches = n > 0 && bytes_equal(bytes_make(allowed, n), bytes_make(name, len));
+		allowed += n + strspn(allowed + n, ", ");
+	}
+	free(name);
+	return matches;
 }
 
 /*
@@ -527,7 +602,8 @@ verifies_now(SSL_CTX *now, X509 *cert, const SSL *ssl)
 	bool		is_good = store != NULL && probe != NULL &&
 		X509_STORE_CTX_init(store, SSL_CTX_get_cert_store(now), cert,
 							SSL_get_peer_cert_chain(ssl)) == 1 &&
-		X509_STORE_CTX_set_default(store, "ssl_client") == 1 &&
+		X509_STORE_CTX_set_default(store, SSL_is_server(ssl) ?
+								   "ssl_client" : "ssl_server") == 1 &&
 		X509_STORE_CTX_set_ex_data(store,
 								   SSL_get_ex_data_X509_STORE_CTX_idx(),
 								   probe) == 1;

@@ -37,6 +37,7 @@
 #include <openssl/evp.h>
 
 /* lib and utils */
+#include "lib/filemark.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -60,15 +61,6 @@ enum
 	FILE_CRL,
 	FILE_COUNT
 };
-
-/* changes if the file is written or replaced; zeros: there is no file */
-typedef struct FileMark
-{
-	dev_t		device;
-	ino_t		inode;
-	off_t		size;
-	struct timespec changed;	/* ctime: unlike mtime, nobody can set it */
-} FileMark;
 
 static TlsContext *context;
 static int	vault_fd = -1;
@@ -316,18 +308,7 @@ mark_files(FileMark *now)
 	};
 
 	for (int i = 0; i < FILE_COUNT; i++)
-	{
-		struct stat st;
-
-		now[i] = (FileMark) {.size = 0};
-		if (paths[i][0] != '\0' && stat(paths[i], &st) == 0)
-			now[i] = (FileMark) {
-				.device = st.st_dev,
-				.inode = st.st_ino,
-				.size = st.st_size,
-				.changed = st.st_ctim,
-			};
-	}
+		now[i] = filemark_take(paths[i]);
 }
 
 /* Has a file changed since it was read? */
@@ -336,10 +317,7 @@ marks_differ(const FileMark *now)
 {
 	for (int i = 0; i < FILE_COUNT; i++)
 	{
-		if (now[i].device != marks[i].device ||
-			now[i].inode != marks[i].inode || now[i].size != marks[i].size ||
-			now[i].changed.tv_sec != marks[i].changed.tv_sec ||
-			now[i].changed.tv_nsec != marks[i].changed.tv_nsec)
+		if (!filemark_equal(&now[i], &marks[i]))
 			return true;
 	}
 	return false;

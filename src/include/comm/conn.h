@@ -1,8 +1,8 @@
 /*
  * conn.h
- *	  One client connection as a stream of bytes, plain or TLS.
+ *	  One connection as a stream of bytes, plain or TLS.
  *
- * Never blocks.  Used by a backend, which owns exactly one.
+ * Never blocks.  Used by a backend, which owns exactly one, and by peer/.
  */
 #ifndef COMM_CONN_H
 #define COMM_CONN_H
@@ -39,6 +39,8 @@ extern Conn *conn_create(int fd, TlsContext *tls);
 extern void conn_allow_plain(Conn *conn);
 /* The same for a client of PostgreSQL's protocol, which may also ask for TLS in clear (SSLRequest). */
 extern void conn_allow_tls_request(Conn *conn);
+/* Call before the handshake of a dialled connection: the certificate must name this host. */
+extern void conn_expect_host(Conn *conn, const char *host);
 extern void conn_destroy(Conn *conn);	/* sends close_notify if it can */
 extern int	conn_fd(const Conn *conn);
 
@@ -65,6 +67,10 @@ extern Bytes conn_common_name(const Conn *conn);
 extern void conn_certificate_names(const Conn *conn, Buf *names);
 /* true if the client has shown a certificate, even without client_cert_auth */
 extern bool conn_has_certificate(const Conn *conn);
+/* The other side's certificate, borrowed; NULL unless a trusted CA vouches for it. */
+extern struct x509_st *conn_verified_certificate(const Conn *conn);
+/* When the first certificate of its chain expires; INT64_MAX if none was verified. */
+extern int64_t conn_valid_until_s(const Conn *conn);
 /* see tls_session_is_still_good(); always true without TLS */
 extern bool conn_is_still_good(const Conn *conn, TlsContext *now);
 /* "127.0.0.1:5000", "unix" */

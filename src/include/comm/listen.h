@@ -43,6 +43,20 @@ typedef struct Listener
 	pid_t		owner;			/* the process that opened it */
 } Listener;
 
+/* a parsed URL */
+typedef struct ListenUrl
+{
+	char		text[256];
+	bool		is_tls;
+	bool		is_unix;
+	char		host[256];		/* without brackets; empty for unix */
+	char		port[8];
+	const char *path;			/* unix: points into text */
+} ListenUrl;
+
+/* For the side that dials.  False if the text is not one valid URL. */
+extern bool listen_parse_url(const char *text, size_t len, ListenUrl *url);
+
 /*
  * Open all URLs of a comma-separated list.  Returns the number of listeners,
  * or -1 with one line in error: the URL, the reason, and what to do.
@@ -57,6 +71,10 @@ extern int	listen_open(const char *urls, ListenerUse use, Listener *listeners,
  */
 extern bool listen_check(const char *urls, ListenerUse use, char *error,
 						 size_t error_size);
+
+/* Like listen_open(), but on any free ports, and without the Unix sockets. */
+extern int	listen_probe(const char *urls, ListenerUse use, Listener *listeners,
+						 int max, char *error, size_t error_size);
 
 /*
  * Copy a list of advertised URLs, and replace port 0 by the port that the

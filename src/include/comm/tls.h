@@ -1,6 +1,6 @@
 /*
  * tls.h
- *	  The TLS settings of the client port as one checked context.
+ *	  The TLS settings of a port as one checked context.
  *
  * The postmaster makes the context at start and on reload, before it forks the
  * backends that use it.  So a backend reads no files.  The context contains no
@@ -24,8 +24,30 @@
 #include "comm/signing.h"
 #include "comm/validity.h"
 
+typedef enum TlsRole
+{
+	TLS_SERVES_CLIENTS,
+	/*
+	 * A context for peers contains its private key.  Without cert_file it gets
+	 * a self-signed certificate that exists only in memory.
+	 */
+	TLS_ACCEPTS_PEERS,
+	TLS_DIALS_PEERS
+} TlsRole;
+
+/* the settings that name the files, for messages */
+typedef struct TlsSettingNames
+{
+	const char *cert;
+	const char *key;
+	const char *ca;
+	const char *crl;
+} TlsSettingNames;
+
 typedef struct TlsOptions
 {
+	TlsRole		role;
+	const TlsSettingNames *names;	/* NULL: those of the client port */
 	const char *cert_file;
 	const char *key_file;
 	const char *trusted_ca_file;
@@ -35,6 +57,10 @@ typedef struct TlsOptions
 	const char *cipher_suites;	/* commas; IANA or OpenSSL names */
 	const char *min_version;
 	const char *max_version;
+
+	/* for peers only: tls_context_trust() leaves these out */
+	const char *allowed_common_names;	/* commas; one must be the CN */
+	bool		needs_server_usage; /* even of the side that dials */
 } TlsOptions;
 
 /*
@@ -68,6 +94,11 @@ extern Bytes tls_context_trust(const TlsContext *tls);
  * a line in error when the text is not valid.
  */
 extern TlsContext *tls_trust_create(Bytes trust, char *error, size_t error_size);
+/*
+ * Do two files of CAs have a key in common, or has a CA of one issued a CA of
+ * the other?  False if a file cannot be read.
+ */
+extern bool tls_authorities_overlap(const char *path, const char *other_path);
 /* existing connections continue */
 extern void tls_context_destroy(TlsContext *tls);
 
@@ -89,6 +120,9 @@ extern struct ssl_st *tls_session_create(TlsContext *tls);
  */
 extern bool tls_session_common_name(const struct ssl_st *ssl, uint8_t **name,
 									size_t *len);
+
+/* See conn_valid_until_s(). */
+extern int64_t tls_session_valid_until_s(const struct ssl_st *ssl);
 
 /* See conn_certificate_names(). */
 extern void tls_session_names(const struct ssl_st *ssl, Buf *names);
