@@ -9,7 +9,7 @@
  * A call is a connection of its own for one question with a long answer, such
  * as a snapshot.  So a call delays no heartbeat.
  *
- * A thread of this station accepts, dials, and does the handshakes.  The
+ * Threads of this station accept, dial, and do the handshakes.  The
  * consensus thread gets a stream only after both sides have proved who they are
  * and that they belong to one cluster.
  */
@@ -52,7 +52,7 @@ typedef struct PeerOps
 {
 	/*
 	 * A frame has come; it is valid during the call.  False ends the stream.
-	 * The callback may send, but not call peer_set_members().
+	 * The callback may send and pause, but not call peer_set_members().
 	 * Thread: consensus.
 	 */
 	bool		(*on_frame) (uint64_t from, PeerFrameKind kind, Bytes frame);
@@ -78,7 +78,8 @@ extern void peer_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops);
 /*
  * Listen on listen_peer_urls and begin to dial, unless that has been done.
  * has_peers: the cluster has other members, or is about to get one.  False with
- * one line in error if the settings do not allow that.
+ * one line in error if the settings do not allow that.  Without has_peers the
+ * member listens only if listen_peer_urls is set, and a problem is a warning.
  */
 extern bool peer_start(bool has_peers, char *error, size_t error_size);
 /* End all streams and calls, and wait for their threads. */
@@ -103,12 +104,20 @@ extern void peer_pause(uint64_t id);
 
 /* Queue a copy of the frame.  False: there is no stream, the frame is lost. */
 extern bool peer_send(uint64_t to, PeerFrameKind kind, Bytes frame);
-/* Write what is queued, with one system call for each stream. */
+/* Write what is queued: one system call for each stream, with TLS for each 16 kB. */
 extern void peer_flush(void);
 extern size_t peer_unsent_bytes(uint64_t to);
 extern PeerState peer_state(uint64_t id);
 
-/* ---- calls.  Any thread or process, also without peer_init(). ---- */
+/*
+ * The functions below load the private key, so neither the postmaster nor a
+ * backend may call them.
+ */
+
+/* Would peer_start() accept addresses and files?  Leaves the ports alone. */
+extern bool peer_check(bool has_peers, char *error, size_t error_size);
+
+/* ---- calls.  Any thread, also without peer_init(). ---- */
 
 /*
  * Call the first of the URLs that answers.  cluster_id and own_id are 0 if the

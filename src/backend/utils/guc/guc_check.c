@@ -57,6 +57,7 @@ static const struct
 	{&guc_listen_client_urls, check_urls},
 	{&guc_listen_client_http_urls, check_urls},
 	{&guc_listen_metrics_urls, check_urls},
+	{&guc_listen_peer_urls, check_urls},
 	{&guc_advertise_client_urls, check_urls},
 	{&guc_initial_advertise_peer_urls, check_urls},
 	{&guc_initial_cluster, check_initial_cluster},

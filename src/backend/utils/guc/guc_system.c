@@ -77,13 +77,14 @@ guc_alter_system(const char *name, const char *value, char *text, size_t size)
 
 /*
  * Who administers the store need not be trusted with the machine: no statement names files, programs or sockets for the
- * next start, nor opens the sandbox.
+ * next start, nor opens the sandbox or the peer port.
  */
 static bool
 is_protected(const GucEntry *entry)
 {
 	static const char *const names[] = {
 		"data_dir", "modules", "log_outputs", "auth_token", "backend_sandbox",
+		"initial_advertise_peer_urls",
 	};
 	size_t		len = strlen(entry->name);
 
@@ -93,6 +94,7 @@ is_protected(const GucEntry *entry)
 			return true;
 	}
 	return strncmp(entry->name, "listen_", 7) == 0 ||
+		strncmp(entry->name, "peer_", 5) == 0 ||
 		(len > 5 && strcmp(entry->name + len - 5, "_file") == 0);
 }
 

@@ -130,6 +130,29 @@ typedef struct MemberStatus
 	_Atomic bool is_caught_up;	/* enough to become a voter */
 } MemberStatus;
 
+/* the streams to and from one other member; written by the consensus thread */
+typedef struct PeerTraffic
+{
+	_Atomic uint64_t id;		/* 0: the place is free */
+	_Atomic bool is_active;		/* there is a stream to the member */
+	_Atomic uint64_t sent_bytes;
+	_Atomic uint64_t received_bytes;
+	_Atomic uint64_t sent_failures; /* frames that found no stream */
+	_Atomic uint64_t received_failures; /* frames that ended a stream */
+	_Atomic uint64_t disconnects;
+} PeerTraffic;
+
+/* written by the threads of peer/ */
+typedef struct PeerStatus
+{
+	_Atomic bool has_peers;		/* so the peer settings must be right */
+	_Atomic uint64_t failed_handshakes; /* in both directions */
+	_Atomic uint64_t refused_hellos;	/* in both directions */
+	/* a cluster that has lately dialled this member or answered it; 0: none */
+	_Atomic uint64_t other_cluster_id;
+	PeerTraffic traffic[STATUS_MAX_MEMBERS];
+} PeerStatus;
+
 /*
  * The state of the raft worker, for all processes.  It is in store memory, so
  * only the raft worker can write it.  Each field is atomic by itself: a reader
@@ -162,6 +185,7 @@ typedef struct RaftStatus
 	_Atomic bool is_removed;	/* from the cluster: the server has to stop */
 	MemberStatus members[STATUS_MAX_MEMBERS];
 	ProcessUsage usage;
+	PeerStatus	peers;
 
 	/* for the postmaster, which detects a worker that makes no progress */
 	_Atomic uint64_t consensus_turns;	/* grows once a second at least */

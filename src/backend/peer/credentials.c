@@ -1,0 +1,366 @@
+/*
+ * credentials.c
+ *	  The peer settings and their files, as TLS contexts for all threads.
+ *
+ * The consensus thread only copies the settings.  The acceptor reads the files
+ * when they or the settings have changed, so a slow disk delays no heartbeat.
+ *
+ * A member may read and change all data.  If one CA issues the certificates of
+ * both clients and members, as with kubeadm, every client could therefore get
+ * around its rights.  Unless the settings name the members, a certificate must
+ * then look like a server's: it allows serverAuth and names its host.
+ */
+#include "server.h"
+
+/* system */
+#include <pthread.h>
+
+/* lib and utils */
+#include "lib/filemark.h"
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "credentials.h"
+
+#define NFILES 7
+
+/* The strings are those of the settings, which a reload does not free. */
+typedef struct PeerSettings
+{
+	uint64_t	serial;			/* 0: not taken yet */
+	TlsOptions	tls;
+	const char *client_cert_file;
+	const char *client_key_file;
+	const char *clients_ca_file;	/* of the client port */
+	bool		demands_ca;
+	bool		is_auto_tls;
+	bool		skips_address;
+	bool		allows_unauthenticated;
+} PeerSettings;
+
+typedef struct Credentials
+{
+	PeerRules	rules;
+	TlsContext *accepting;		/* both NULL unless rules.has_tls */
+	TlsContext *dialling;
+} Credentials;
+
+static const TlsSettingNames names = {
+	"peer_cert_file", "peer_key_file", "peer_trusted_ca_file", "peer_crl_file"
+};
+static const TlsSettingNames client_names = {
+	"peer_client_cert_file", "peer_client_key_file", "peer_trusted_ca_file",
+	"peer_crl_file"
+};
+
+/* held while files are read; taken before lock */
+static pthread_mutex_t load_lock = PTHREAD_MUTEX_INITIALIZER;
+static uint64_t tried_serial;
+static FileMark tried_marks[NFILES];
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static PeerSettings settings;
+static Credentials in_force;	/* changed only under both locks */
+
+static _Atomic uint64_t generation;
+static _Atomic bool wants_warnings;
+
+static bool note_changes(PeerSettings *now);
+static bool load(const PeerSettings *from, char *error, size_t error_size);
+static const char *find_contradiction(const PeerSettings *from);
+static bool make_contexts(const PeerSettings *from, Credentials *fresh, char *error,
+						  size_t error_size);
+static void replace(Credentials fresh);
+static TlsContext *context_for(TlsRole role);
+static bool is_set(const char *setting);
+
+void
+credentials_take_settings(void)
+{
+	pthread_mutex_lock(&lock);
+	settings = (PeerSettings) {
+		.serial = settings.serial + 1,
+		.tls = {
+			.role = TLS_ACCEPTS_PEERS,
+			.names = &names,
+			.cert_file = guc_peer_cert_file,
+			.key_file = guc_peer_key_file,
+			.trusted_ca_file = guc_peer_trusted_ca_file,
+			.crl_file = guc_peer_crl_file,
+			.allowed_hostnames = guc_peer_cert_allowed_hostname,
+			.allowed_common_names = guc_peer_cert_allowed_cn,
+			.cipher_suites = guc_cipher_suites,
+			.min_version = guc_tls_min_version,
+			.max_version = guc_tls_max_version,
+		},
+		.client_cert_file = guc_peer_client_cert_file,
+		.client_key_file = guc_peer_client_key_file,
+		.clients_ca_file = guc_trusted_ca_file,
+		.demands_ca = guc_peer_client_cert_auth,
+		.is_auto_tls = guc_peer_auto_tls,
+		.skips_address = guc_peer_skip_client_san_verification,
+		.allows_unauthenticated = guc_peer_allow_unauthenticated,
+	};
+	pthread_mutex_unlock(&lock);
+}
+
+bool
+credentials_load(char *error, size_t error_size)
+{
+	PeerSettings now;
+	bool		is_loaded;
+
+	pthread_mutex_lock(&load_lock);
+	(void) note_changes(&now);
+	is_loaded = load(&now, error, error_size);
+	pthread_mutex_unlock(&load_lock);
+	return is_loaded;
+}
+
+bool
+credentials_ensure(char *error, size_t error_size)
+{
+	bool		has_settings;
+
+	pthread_mutex_lock(&lock);
+	has_settings = settings.serial > 0;
+	pthread_mutex_unlock(&lock);
+	if (!has_settings)
+		credentials_take_settings();
+	return generation > 0 || credentials_load(error, error_size);
+}
+
+/*
+ * A key and its certificate may be replaced one after the other.  The load in
+ * between fails, and the second change causes another one.
+ */
+void
+credentials_refresh(void)
+{
+	PeerSettings now;
+	char		error[1024];
+
+	pthread_mutex_lock(&load_lock);
+	if (note_changes(&now))
+	{
+		if (!load(&now, error, sizeof(error)))
+			elog_write(wants_warnings ? LOG_LEVEL_ERROR : LOG_LEVEL_WARNING, NULL,
+					   "Members go on with the certificates loaded before.",
+					   "peer certificates not reloaded: %s", error);
+		else if (in_force.rules.has_tls && wants_warnings)
+		{
+			elog_info("peer certificates reloaded");
+			credentials_warn();
+		}
+	}
+	if (in_force.rules.has_tls && wants_warnings)
+	{
+		validity_warn(tls_context_validity(in_force.accepting), time(NULL));
+		if (is_set(now.client_cert_file))
+			validity_warn(tls_context_validity(in_force.dialling), time(NULL));
+	}
+	pthread_mutex_unlock(&load_lock);
+}
+
+void
+credentials_warn(void)
+{
+	wants_warnings = true;
+	if (credentials_rules().admits_clients)
+		elog_write(LOG_LEVEL_WARNING,
+				   "A client whose certificate is like a member's can act as a member, and so read and change all data.",
+				   "Give peer_trusted_ca_file a CA of its own, or name the members in peer_cert_allowed_cn or peer_cert_allowed_hostname.",
+				   "clients and members have the same CA");
+}
+
+void
+credentials_forget(void)
+{
+	pthread_mutex_lock(&load_lock);
+	replace((Credentials) {0});
+	generation = 0;
+	wants_warnings = false;
+	pthread_mutex_unlock(&load_lock);
+}
+
+PeerRules
+credentials_rules(void)
+{
+	PeerRules	rules;
+
+	pthread_mutex_lock(&lock);
+	rules = in_force.rules;
+	pthread_mutex_unlock(&lock);
+	return rules;
+}
+
+uint64_t
+credentials_generation(void)
+{
+	return generation;
+}
+
+Conn *
+credentials_connect(int fd, TlsRole role)
+{
+	Conn	   *conn;
+
+	pthread_mutex_lock(&lock);
+	conn = in_force.rules.has_tls ? conn_create(fd, context_for(role)) : NULL;
+	pthread_mutex_unlock(&lock);
+	return conn;
+}
+
+bool
+credentials_accept(const Conn *conn, TlsRole role)
+{
+	bool		is_good;
+
+	if (!conn_is_tls(conn))
+		return true;
+	pthread_mutex_lock(&lock);
+	is_good = in_force.rules.has_tls &&
+		in_force.rules.has_ca == (conn_verified_certificate(conn) != NULL) &&
+		conn_is_still_good(conn, context_for(role));
+	pthread_mutex_unlock(&lock);
+	return is_good;
+}
+
+/*
+ * Copy the settings.  Have they or their files changed since the last call?
+ * Needs load_lock.
+ */
+static bool
+note_changes(PeerSettings *now)
+{
+	const char *const *paths[NFILES] = {
+		&now->tls.cert_file, &now->tls.key_file, &now->tls.trusted_ca_file,
+		&now->tls.crl_file, &now->client_cert_file, &now->client_key_file,
+		&now->clients_ca_file,
+	};
+	bool		has_changed;
+
+	pthread_mutex_lock(&lock);
+	*now = settings;
+	pthread_mutex_unlock(&lock);
+	Assert(now->serial > 0);
+	has_changed = now->serial != tried_serial;
+	tried_serial = now->serial;
+	for (int i = 0; i < NFILES; i++)
+	{
+		FileMark	mark = filemark_take(*paths[i]);
+
+		has_changed |= !filemark_equal(&mark, &tried_marks[i]);
+		tried_marks[i] = mark;
+	}
+	return has_changed;
+}
+
+/* Needs load_lock. */
+static bool
+load(const PeerSettings *from, char *error, size_t error_size)
+{
+	const TlsOptions *tls = &from->tls;
+	const char *problem = find_contradiction(from);
+	Credentials fresh = {
+		.rules.has_tls = is_set(tls->cert_file) || from->is_auto_tls,
+		.rules.has_ca = is_set(tls->trusted_ca_file),
+		.rules.checks_address = !from->skips_address,
+		.rules.allows_unauthenticated = from->allows_unauthenticated,
+	};
+
+	/* the listeners were judged by these two at the start */
+	if ((in_force.rules.has_tls && !fresh.rules.has_tls) ||
+		(in_force.rules.has_ca && !fresh.rules.has_ca))
+		problem = "peer_cert_file and peer_trusted_ca_file can be removed only by a restart";
+	if (problem != NULL)
+	{
+		snprintf(error, error_size, "%s", problem);
+		return false;
+	}
+	fresh.rules.admits_clients = fresh.rules.has_ca &&
+		!is_set(tls->allowed_common_names) && !is_set(tls->allowed_hostnames) &&
+		tls_authorities_overlap(tls->trusted_ca_file, from->clients_ca_file);
+	if (fresh.rules.has_tls && !make_contexts(from, &fresh, error, error_size))
+		return false;
+	replace(fresh);
+	generation++;
+	return true;
+}
+
+/* NULL if the settings fit each other. */
+static const char *
+find_contradiction(const PeerSettings *from)
+{
+	const TlsOptions *tls = &from->tls;
+
+	if (is_set(tls->cert_file) != is_set(tls->key_file))
+		return "peer_cert_file and peer_key_file must be given together";
+	if (is_set(from->client_cert_file) != is_set(from->client_key_file))
+		return "peer_client_cert_file and peer_client_key_file must be given together";
+	if (is_set(tls->trusted_ca_file))
+		return is_set(tls->cert_file) ? NULL : "peer_trusted_ca_file needs peer_cert_file";
+	if (from->demands_ca)
+		return "peer_client_cert_auth needs peer_trusted_ca_file";
+	if (is_set(tls->crl_file))
+		return "peer_crl_file needs peer_trusted_ca_file";
+	if (is_set(tls->allowed_common_names))
+		return "peer_cert_allowed_cn needs peer_trusted_ca_file";
+	if (is_set(tls->allowed_hostnames))
+		return "peer_cert_allowed_hostname needs peer_trusted_ca_file";
+	return NULL;
+}
+
+static bool
+make_contexts(const PeerSettings *from, Credentials *fresh, char *error,
+			  size_t error_size)
+{
+	TlsOptions	options = from->tls;
+
+	/* members that have a second certificate for dialling show no serverAuth */
+	options.needs_server_usage = fresh->rules.admits_clients &&
+		!is_set(from->client_cert_file);
+	fresh->accepting = tls_context_create(&options, error, error_size);
+	if (fresh->accepting == NULL)
+		return false;
+	options.role = TLS_DIALS_PEERS;
+	if (is_set(from->client_cert_file))
+	{
+		options.names = &client_names;
+		options.cert_file = from->client_cert_file;
+		options.key_file = from->client_key_file;
+	}
+	fresh->dialling = tls_context_create(&options, error, error_size);
+	if (fresh->dialling == NULL)
+		tls_context_destroy(fresh->accepting);
+	return fresh->dialling != NULL;
+}
+
+/* Needs load_lock.  Connections keep what they need of the old contexts. */
+static void
+replace(Credentials fresh)
+{
+	Credentials old = in_force;
+
+	pthread_mutex_lock(&lock);
+	in_force = fresh;
+	pthread_mutex_unlock(&lock);
+	tls_context_destroy(old.accepting);
+	tls_context_destroy(old.dialling);
+}
+
+/* Needs lock. */
+static TlsContext *
+context_for(TlsRole role)
+{
+	return role == TLS_DIALS_PEERS ? in_force.dialling : in_force.accepting;
+}
+
+/* A list of nothing but separators names nothing. */
+static bool
+is_set(const char *setting)
+{
+	return setting[strspn(setting, ", ")] != '\0';
+}

@@ -1,0 +1,495 @@
+/*
+ * links.c
+ *	  Keeps a stream to and a stream from each other member.
+ *
+ *	           tick, or a stream from the member
+ *	  waiting ----------------------------------> dialling ----> connected
+ *	   ^   ^------------------ failed ---------------'               |
+ *	   '------------------------ broken or silent -------------------'
+ *
+ * A guest is a member that has dialled this one, but is not in its list yet.
+ * The link to a guest lasts as long as the stream from it.
+ *
+ * Without links the timer is off, so a single member has no work here.
+ * Thread: consensus, except for run_attempt().
+ */
+#include "server.h"
+
+/* system */
+#include <sys/timerfd.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/waitset.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "admit.h"
+#include "dial.h"
+#include "handover.h"
+#include "links.h"
+#include "peerstream.h"
+#include "task.h"
+
+#define MIN_SILENCE_MS 1000
+/*
+ * TCP repeats a lost SYN ever more rarely.  A new attempt after this time finds
+ * the end of a partition sooner.
+ */
+#define MIN_CONNECT_MS 700
+/* a failed handshake costs both sides more than a closed port does */
+#define REFUSED_TICKS (1000 / STREAM_TICK_MS)
+
+typedef struct Link
+{
+	uint64_t	id;				/* 0: the place is free */
+	PeerStream	out;
+	PeerStream	in;
+	uint64_t	in_serial;		/* of the newest stream from the member */
+	uint64_t	attempt;		/* serial of the running one; 0: none */
+	bool		is_urgent;		/* if that attempt fails, dial again at once */
+	int			wait_ticks;		/* before the next attempt */
+	PeerState	failure;		/* of the last attempt */
+	bool		is_guest;
+	char		urls[WIRE_MAX_URLS_BYTES];	/* from the list of members */
+	char		told_urls[WIRE_MAX_URLS_BYTES]; /* from its last hello */
+} Link;
+
+typedef struct Attempt
+{
+	uint64_t	serial;
+	Dial		dial;
+} Attempt;
+
+static struct
+{
+	const PeerOps *ops;
+	WireHello	hello;			/* but for the member that is dialled */
+	int			waitset;
+	int			wake_fd;
+	int			timer_fd;
+	bool		is_started;
+	bool		is_ticking;
+	uint64_t	paused_id;
+	uint64_t	last_attempt;
+	uint32_t	nlinks;			/* all places from here on are free */
+} me;
+
+/* a link has the same place here and in PeerStatus.traffic */
+static Link links[STATUS_MAX_MEMBERS];
+
+static void set_member(const PeerAddress *member);
+static void serve_descriptor(int fd);
+static void on_wake(void);
+static void take_dialled(const Handover *handover);
+static void take_accepted(const Handover *handover);
+static void on_tick(void);
+static void start_attempt(Link *link);
+static void run_attempt(void *arg);
+static PeerState report_failure(const Dial *dial);
+static Link *find_link(uint64_t id);
+static Link *add_link(uint64_t id);
+static void drop_link(Link *link);
+static void set_timer(void);
+static bool take_count(int fd);
+
+void
+links_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops)
+{
+	Assert(me.nlinks == 0);
+	me.ops = ops;
+	me.hello = (WireHello) {.cluster_id = cluster_id, .from = own_id};
+	me.paused_id = 0;
+	me.waitset = waitset_open();
+	me.wake_fd = handover_open();
+	me.timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK);
+	if (me.timer_fd < 0)
+		elog_fatal("could not create a timer: %s", strerror(errno));
+	waitset_watch(me.waitset, me.wake_fd, EPOLLIN);
+	waitset_watch(me.waitset, me.timer_fd, EPOLLIN);
+	peerstream_setup(me.waitset, ops,
+					 (int64_t) size_max(2 * (size_t) guc_election_timeout, MIN_SILENCE_MS));
+}
+
+void
+links_start(void)
+{
+	me.is_started = true;
+	for (uint32_t i = 0; i < me.nlinks; i++)
+		start_attempt(&links[i]);
+	set_timer();
+}
+
+void
+links_stop(void)
+{
+	me.is_started = false;
+	handover_clear();
+	(void) take_count(me.wake_fd);
+	while (me.nlinks > 0)
+		drop_link(&links[me.nlinks - 1]);
+}
+
+void
+peer_set_members(const PeerAddress *members, uint32_t nmembers,
+				 const uint64_t *removed, uint32_t nremoved)
+{
+	admit_set_members(members, nmembers, removed, nremoved);
+	for (Link *link = links; link < links + me.nlinks; link++)
+	{
+		link->is_guest = true;
+		if (link->id != 0 && admit_judge_member(link->id) != WIRE_ACCEPTED)
+			drop_link(link);
+	}
+	for (uint32_t i = 0; i < nmembers; i++)
+	{
+		if (members[i].id == me.hello.from)
+			wire_copy_urls(me.hello.urls, members[i].urls);
+	}
+	for (uint32_t i = 0; i < nmembers; i++)
+	{
+		if (members[i].id != me.hello.from)
+			set_member(&members[i]);
+	}
+}
+
+int
+peer_fd(void)
+{
+	return me.waitset;
+}
+
+void
+peer_receive(void)
+{
+	int			ready[WAITSET_READY];
+	int			n = me.is_started ? waitset_wait(me.waitset, 0, ready) : 0;
+
+	for (int i = 0; i < n; i++)
+	{
+		if (ready[i] == me.wake_fd)
+			on_wake();
+		else if (ready[i] == me.timer_fd)
+			on_tick();
+		else
+			serve_descriptor(ready[i]);
+	}
+}
+
+void
+peer_pause(uint64_t id)
+{
+	me.paused_id = id;
+	for (uint32_t i = 0; i < me.nlinks; i++)
+		peerstream_pause(&links[i].in, links[i].id == id);
+}
+
+bool
+peer_send(uint64_t to, PeerFrameKind kind, Bytes frame)
+{
+	Link	   *link = find_link(to);
+
+	return link != NULL && peerstream_send(&link->out, (uint8_t) kind, frame);
+}
+
+void
+peer_flush(void)
+{
+	for (uint32_t i = 0; i < me.nlinks; i++)
+		peerstream_flush(&links[i].out);
+}
+
+size_t
+peer_unsent_bytes(uint64_t to)
+{
+	const Link *link = find_link(to);
+
+	return link == NULL || link->out.channel == NULL ? 0 :
+		channel_unsent_bytes(link->out.channel);
+}
+
+PeerState
+peer_state(uint64_t id)
+{
+	const Link *link = find_link(id);
+
+	if (link == NULL)
+		return PEER_UNREACHABLE;
+	return link->out.channel != NULL ? PEER_CONNECTED : link->failure;
+}
+
+/*
+ * A stream outlasts a change of the URLs, because the member listens at the new
+ * ones only after its restart.
+ */
+static void
+set_member(const PeerAddress *member)
+{
+	Link	   *link = find_link(member->id);
+
+	if (link == NULL && (link = add_link(member->id)) == NULL)
+		return;
+	link->is_guest = false;
+	if (bytes_equal_cstr(member->urls, link->urls))
+		return;
+	wire_copy_urls(link->urls, member->urls);
+	start_attempt(link);
+}
+
+/* ---- events ---- */
+
+/* The stream may have been closed since epoll reported its descriptor. */
+static void
+serve_descriptor(int fd)
+{
+	for (Link *link = links; link < links + me.nlinks; link++)
+	{
+		if (link->in.channel != NULL && conn_fd(link->in.channel->conn) == fd)
+			peerstream_serve(&link->in);
+		else if (link->out.channel != NULL && conn_fd(link->out.channel->conn) == fd)
+			peerstream_serve(&link->out);
+	}
+}
+
+static void
+on_wake(void)
+{
+	Handover	handover;
+
+	(void) take_count(me.wake_fd);
+	while (handover_take(&handover))
+	{
+		if (handover.was_dialled)
+			take_dialled(&handover);
+		else
+			take_accepted(&handover);
+	}
+	for (Link *link = links; link < links + me.nlinks; link++)
+	{
+		if (link->in.has_unread)
+			peerstream_serve(&link->in);
+		if (link->out.has_unread)
+			peerstream_serve(&link->out);
+	}
+}
+
+static void
+take_dialled(const Handover *handover)
+{
+	Link	   *link = find_link(handover->member_id);
+
+	if (link == NULL || link->attempt != handover->serial)
+	{
+		channel_destroy(handover->channel);
+		return;
+	}
+	link->attempt = 0;
+	link->failure = handover->failure;
+	if (handover->channel != NULL)
+	{
+		peerstream_open(&link->out, handover->channel);
+		me.ops->on_connected(link->id);
+	}
+	else if (link->is_urgent)
+		start_attempt(link);
+	else if (handover->was_reached)
+		link->wait_ticks = REFUSED_TICKS;
+}
+
+/*
+ * The newest stream from a member replaces the one before, so no old frame is
+ * delivered behind a new one (guard G2 of doc/reference/raft.md).
+ */
+static void
+take_accepted(const Handover *handover)
+{
+	uint64_t	id = handover->member_id;
+	Link	   *link = find_link(id);
+
+	/* the member may have been removed since its hello was answered */
+	if (link == NULL && admit_judge_member(id) == WIRE_ACCEPTED)
+		link = add_link(id);
+	if (link == NULL || handover->serial < link->in_serial)
+	{
+		channel_destroy(handover->channel);
+		return;
+	}
+	strcpy(link->told_urls, handover->hello.urls);
+	link->in_serial = handover->serial;
+	peerstream_open(&link->in, handover->channel);
+	link->is_urgent = true;
+	start_attempt(link);
+	me.ops->on_connected(id);
+}
+
+static void
+on_tick(void)
+{
+	if (!take_count(me.timer_fd))
+		return;
+	for (Link *link = links; link < links + me.nlinks; link++)
+	{
+		if (link->id == 0)
+			continue;
+		peerstream_tick(&link->in);
+		peerstream_tick(&link->out);
+		if (link->is_guest && link->in.channel == NULL)
+			drop_link(link);
+		else if (link->wait_ticks == 0 || --link->wait_ticks == 0)
+			start_attempt(link);
+	}
+}
+
+/* ---- dialling ---- */
+
+/*
+ * Does nothing if there is a stream or an attempt.  The URLs that the member has
+ * told come last.  They count if it has moved while this member was away.
+ */
+static void
+start_attempt(Link *link)
+{
+	Attempt    *attempt;
+	char		urls[2 * WIRE_MAX_URLS_BYTES];
+	bool		has_moved;
+
+	if (!me.is_started || link->id == 0 || link->out.channel != NULL ||
+		link->attempt != 0)
+		return;
+	has_moved = link->in.channel != NULL && strcmp(link->urls, link->told_urls) != 0;
+	snprintf(urls, sizeof(urls), "%s%s%s", link->urls, has_moved ? "," : "",
+			 has_moved ? link->told_urls : "");
+	attempt = xcalloc(1, sizeof(*attempt));
+	attempt->serial = ++me.last_attempt;
+	wire_copy_urls(attempt->dial.urls, bytes_from_cstr(urls));
+	attempt->dial.hello = me.hello;
+	attempt->dial.hello.to = link->id;
+	attempt->dial.connect_ms = (int) size_max((size_t) guc_election_timeout / 4,
+											  MIN_CONNECT_MS);
+	attempt->dial.handshake_ms = CHANNEL_HANDSHAKE_MS;
+	link->is_urgent = false;
+	link->wait_ticks = 0;
+	if (task_start(run_attempt, attempt))
+		link->attempt = me.last_attempt;
+	else
+		free(attempt);
+}
+
+/* Thread: one for each attempt.  Frees arg. */
+static void
+run_attempt(void *arg)
+{
+	Attempt    *attempt = arg;
+	Handover	handover = {
+		.was_dialled = true,
+		.member_id = attempt->dial.hello.to,
+		.serial = attempt->serial,
+		.failure = PEER_UNREACHABLE,
+	};
+
+	handover.channel = dial_run(&attempt->dial);
+	if (handover.channel == NULL && !task_is_stopping())
+		handover.failure = report_failure(&attempt->dial);
+	handover.was_reached = attempt->dial.trouble != TROUBLE_UNREACHABLE;
+	handover_put(&handover);
+	free(attempt);
+}
+
+/* Thread: that of the attempt. */
+static PeerState
+report_failure(const Dial *dial)
+{
+	char		what[400];
+
+	snprintf(what, sizeof(what), "could not connect to member %" PRIx64 " at %s",
+			 dial->hello.to, dial->url);
+	if (dial->trouble != TROUBLE_WAS_REFUSED)
+	{
+		trouble_report(dial->trouble, what, dial->reason);
+		return PEER_UNREACHABLE;
+	}
+	trouble_report_refusal(dial->trouble, what, &dial->hello, &dial->answer);
+	if (dial->answer.verdict == WIRE_OTHER_CLUSTER)
+		return PEER_OTHER_CLUSTER;
+	return dial->answer.verdict == WIRE_REMOVED ? PEER_SAYS_REMOVED : PEER_UNREACHABLE;
+}
+
+/* ---- the table ---- */
+
+static Link *
+find_link(uint64_t id)
+{
+	for (uint32_t i = 0; i < me.nlinks && id != 0; i++)
+	{
+		if (links[i].id == id)
+			return &links[i];
+	}
+	return NULL;
+}
+
+/* The new link is a guest's.  NULL if all places are taken. */
+static Link *
+add_link(uint64_t id)
+{
+	PeerTraffic *traffic;
+	uint32_t	i = 0;
+
+	Assert(id != 0 && id != me.hello.from);
+	while (i < me.nlinks && links[i].id != 0)
+		i++;
+	if (i == lengthof(links))
+	{
+		trouble_report(TROUBLE_UNREACHABLE, "could not connect to a member",
+					   "there are too many members");
+		return NULL;
+	}
+	if (i == me.nlinks)
+		me.nlinks++;
+	traffic = &store_raft_status()->peers.traffic[i];
+	memset(traffic, 0, sizeof(*traffic));
+	traffic->id = id;
+	links[i] = (Link) {
+		.id = id,
+		.out = {.member_id = id, .traffic = traffic, .is_outgoing = true},
+		.in = {.member_id = id, .traffic = traffic, .is_paused = id == me.paused_id},
+		.is_guest = true,
+	};
+	set_timer();
+	return &links[i];
+}
+
+static void
+drop_link(Link *link)
+{
+	Assert(link->id != 0);
+	peerstream_flush(&link->out);
+	peerstream_close(&link->out, NULL);
+	peerstream_close(&link->in, NULL);
+	link->out.traffic->id = 0;
+	link->id = 0;
+	while (me.nlinks > 0 && links[me.nlinks - 1].id == 0)
+		me.nlinks--;
+	set_timer();
+}
+
+static void
+set_timer(void)
+{
+	bool		is_needed = me.is_started && me.nlinks > 0;
+	struct timespec period = {.tv_nsec = is_needed ? STREAM_TICK_MS * 1000000L : 0};
+
+	if (is_needed != me.is_ticking &&
+		timerfd_settime(me.timer_fd, 0, &(struct itimerspec) {period, period}, NULL) != 0)
+		elog_fatal("could not set a timer: %s", strerror(errno));
+	me.is_ticking = is_needed;
+}
+
+/* Reset an event or timer descriptor.  False if it was not ready. */
+static bool
+take_count(int fd)
+{
+	uint64_t	count;
+
+	return read(fd, &count, sizeof(count)) == (ssize_t) sizeof(count);
+}

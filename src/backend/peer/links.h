@@ -1,0 +1,17 @@
+/*
+ * links.h
+ *	  Keeps a stream to and a stream from each other member.
+ */
+#ifndef PEER_LINKS_H
+#define PEER_LINKS_H
+
+#include "peer/peer.h"
+
+/* Thread: consensus.  peer.h has the other functions of links.c. */
+extern void links_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops);
+/* Begin to dial. */
+extern void links_start(void);
+/* Close all streams.  No task may be running. */
+extern void links_stop(void);
+
+#endif							/* PEER_LINKS_H */

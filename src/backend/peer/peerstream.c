@@ -1,0 +1,266 @@
+/*
+ * peerstream.c
+ *	  The frames to or from one member, and whether that member is alive.
+ *
+ *	dialling member  ---- frames, pulses ---->  accepting member
+ *	                 <------- pulses ---------
+ *
+ * TCP takes minutes to notice a partition, and never notices a stopped process.
+ * So both ends send a pulse with each tick, and close a stream that stays
+ * silent.  A reader that has paused a stream goes on sending pulses.
+ *
+ * Silence is counted in ticks that this thread has served, not by the clock.
+ * So a member that was held up itself does not blame the others.
+ */
+#include "server.h"
+
+/* system */
+#include <sys/socket.h>
+
+/* lib and utils */
+#include "lib/waitset.h"
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "handover.h"
+#include "peerstream.h"
+
+/* Senders hold back at 64 MB, and may then add a frame of the greatest size. */
+#define MAX_UNSENT_BYTES (2 * WIRE_MAX_FRAME_BYTES)
+/* of one stream in one turn, so that it does not delay the others */
+#define TURN_BYTES ((size_t) 1024 * 1024)
+
+static struct
+{
+	int			waitset;
+	const PeerOps *ops;
+	int			max_silent_ticks;
+} me;
+
+static void write_out(PeerStream *stream);
+static void read_in(PeerStream *stream);
+static bool deliver(PeerStream *stream);
+static void come_back(PeerStream *stream);
+static void watch(PeerStream *stream);
+static void abandon(PeerStream *stream, const char *reason);
+static void add_to(_Atomic uint64_t *counter, uint64_t n);
+
+void
+peerstream_setup(int waitset, const PeerOps *ops, int64_t silence_ms)
+{
+	me.waitset = waitset;
+	me.ops = ops;
+	me.max_silent_ticks = (int) (silence_ms / STREAM_TICK_MS);
+}
+
+void
+peerstream_open(PeerStream *stream, Channel *channel)
+{
+	peerstream_close(stream, NULL);
+	stream->channel = channel;
+	stream->is_blocked = false;
+	stream->events = 0;
+	stream->silent_ticks = 0;
+	if (stream->is_outgoing)
+	{
+		stream->traffic->is_active = true;
+		elog_info("connected to member %" PRIx64 " at %s", stream->member_id,
+				  conn_peer_name(channel->conn));
+	}
+	else
+		channel->max_frame_bytes = WIRE_MAX_FRAME_BYTES;
+	watch(stream);
+	/* the handshake may have read further than it needed */
+	come_back(stream);
+}
+
+void
+peerstream_close(PeerStream *stream, const char *reason)
+{
+	if (stream->channel == NULL)
+		return;
+	if (reason != NULL)
+		elog_write(stream->is_outgoing ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO, NULL, NULL,
+				   "lost the stream %s member %" PRIx64 ": %s",
+				   stream->is_outgoing ? "to" : "from", stream->member_id, reason);
+	if (stream->is_outgoing)
+	{
+		stream->traffic->is_active = false;
+		add_to(&stream->traffic->disconnects, 1);
+	}
+	channel_destroy(stream->channel);
+	stream->channel = NULL;
+	stream->has_unread = false;
+}
+
+bool
+peerstream_send(PeerStream *stream, uint8_t kind, Bytes frame)
+{
+	Assert(stream->is_outgoing && kind < WIRE_HELLO);
+	if (stream->channel != NULL &&
+		(frame.len > WIRE_MAX_FRAME_BYTES ||
+		 channel_unsent_bytes(stream->channel) + frame.len > MAX_UNSENT_BYTES))
+		abandon(stream, "too many bytes are unsent");
+	if (stream->channel == NULL)
+	{
+		add_to(&stream->traffic->sent_failures, 1);
+		return false;
+	}
+	wire_put_frame(&stream->channel->out, kind, frame);
+	add_to(&stream->traffic->sent_bytes, WIRE_HEAD_BYTES + frame.len);
+	return true;
+}
+
+void
+peerstream_flush(PeerStream *stream)
+{
+	if (stream->channel != NULL && !stream->is_blocked &&
+		channel_unsent_bytes(stream->channel) > 0)
+		write_out(stream);
+}
+
+void
+peerstream_serve(PeerStream *stream)
+{
+	stream->has_unread = false;
+	if (stream->channel != NULL && stream->is_blocked)
+		write_out(stream);
+	if (stream->channel != NULL && deliver(stream))
+		read_in(stream);
+}
+
+void
+peerstream_pause(PeerStream *stream, bool is_paused)
+{
+	if (stream->is_paused == is_paused)
+		return;
+	stream->is_paused = is_paused;
+	if (stream->channel == NULL)
+		return;
+	watch(stream);
+	if (!is_paused)
+	{
+		/* the stream may be paused again before its socket is read */
+		stream->silent_ticks = 0;
+		come_back(stream);
+	}
+}
+
+void
+peerstream_tick(PeerStream *stream)
+{
+	Channel    *channel = stream->channel;
+
+	if (channel == NULL)
+		return;
+	if (!stream->is_paused && ++stream->silent_ticks > me.max_silent_ticks)
+		abandon(stream, "the member is silent");
+	else if (!channel_is_still_trusted(channel))
+		abandon(stream, channel->error);
+	else if (channel_unsent_bytes(channel) == 0)
+	{
+		channel_shrink(channel);
+		wire_put_frame(&channel->out, WIRE_PULSE, BYTES_EMPTY);
+		write_out(stream);
+	}
+}
+
+static void
+write_out(PeerStream *stream)
+{
+	ConnResult	result = channel_flush(stream->channel);
+
+	stream->is_blocked = result != CONN_OK;
+	if (result == CONN_CLOSED || result == CONN_FAILED)
+		peerstream_close(stream, stream->channel->error);
+	else
+		watch(stream);
+}
+
+/*
+ * Does not read on until the socket is empty: that would cost a second system
+ * call for each message, and epoll reports what is left.
+ */
+static void
+read_in(PeerStream *stream)
+{
+	size_t		got;
+
+	for (size_t total = 0; total < TURN_BYTES; total += got)
+	{
+		ConnResult	result = channel_fill(stream->channel, &got);
+
+		if (result == CONN_CLOSED || result == CONN_FAILED)
+			peerstream_close(stream, stream->channel->error);
+		if (result != CONN_OK)
+			return;
+		stream->silent_ticks = 0;
+		if (!deliver(stream) || !conn_has_pending(stream->channel->conn))
+			return;
+	}
+	come_back(stream);
+}
+
+/* Hand on the complete frames.  False if the stream is now paused or closed. */
+static bool
+deliver(PeerStream *stream)
+{
+	while (!stream->is_paused)
+	{
+		WireFrame	frame;
+		ConnResult	result = channel_take(stream->channel, &frame);
+
+		if (result == CONN_WANT_READ)
+			return true;
+		if (result == CONN_OK && frame.kind == WIRE_PULSE)
+			continue;
+		if (result != CONN_OK || stream->is_outgoing || frame.kind >= WIRE_HELLO ||
+			!me.ops->on_frame(stream->member_id, frame.kind, frame.body))
+		{
+			add_to(&stream->traffic->received_failures, 1);
+			peerstream_close(stream, "a frame is not valid");
+			break;
+		}
+		add_to(&stream->traffic->received_bytes, WIRE_HEAD_BYTES + frame.body.len);
+	}
+	return false;
+}
+
+/* Have peerstream_serve() called, although the socket may be empty. */
+static void
+come_back(PeerStream *stream)
+{
+	stream->has_unread = true;
+	handover_wake();
+}
+
+/* EPOLLET: the end of a paused stream is reported once, not in every turn. */
+static void
+watch(PeerStream *stream)
+{
+	uint32_t	events = (stream->is_paused ? EPOLLET : EPOLLIN) |
+		(stream->is_blocked ? EPOLLOUT : 0);
+
+	if (events != stream->events)
+		waitset_watch(me.waitset, conn_fd(stream->channel->conn), events);
+	stream->events = events;
+}
+
+/* Close with a reset, so that the kernel does not deliver old bytes later. */
+static void
+abandon(PeerStream *stream, const char *reason)
+{
+	struct linger at_once = {.l_onoff = 1, .l_linger = 0};
+
+	(void) setsockopt(conn_fd(stream->channel->conn), SOL_SOCKET, SO_LINGER,
+					  &at_once, sizeof(at_once));
+	peerstream_close(stream, reason);
+}
+
+/* The counters have one writer, so they need no locked instruction. */
+static void
+add_to(_Atomic uint64_t *counter, uint64_t n)
+{
+	atomic_store_explicit(counter, atomic_load_explicit(counter, memory_order_relaxed) + n,
+						  memory_order_relaxed);
+}
