@@ -33,9 +33,8 @@
 /* this layer and below */
 #include "auth/authstate.h"
 #include "auth/inquiry.h"
+#include "auth/freshness.h"
 #include "auth/proof.h"
-#include "auth/token.h"
-#include "auth/tokenfeed.h"
 #include "dispatch/dispatch.h"
 #include "postmaster/sandbox.h"
 #include "storage/cow/store.h"
@@ -161,23 +160,9 @@ prove_root_by_certificate(void)
 }
 
 static bool
-insert_token(void)
+declare_fresh(void)
 {
-	uint8_t		hash[TOKEN_HASH_BYTES] = {1};
-
-	token_cache_put(hash, 1, BYTES_LITERAL("root"), 1, 1000, 0);
-	return true;
-}
-
-static bool
-feed_token(void)
-{
-	uint8_t		hash[TOKEN_HASH_BYTES] = {1};
-	const Identity root = {
-		.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("root"),.cred_rev = 1
-	};
-
-	tokenfeed_login(hash, 1, &root, 1000, 0);
+	freshness_note(1);
 	return true;
 }
 
@@ -416,7 +401,10 @@ log_root_in(void)
 		0x5a, 0x94, 0x11, 0xb9, 0x3d, 0x08, 0x0e, 0xd8
 	};
 	LogOp		op = {
-		.kind = LOGOP_AUTHENTICATE,
+		.kind = LOGOP_LOGIN,
+		.authenticate.is_stored = true,
+		.authenticate.max_logins = 100,
+		.authenticate.max_per_user = 100,
 		.authenticate = {.user = BYTES_LITERAL("root"),.ttl_sec = 1000},
 	};
 	bool		failed = false;
@@ -439,8 +427,7 @@ static const Attempt attempts[] = {
 	{"mark the own slot as internal", become_internal},
 	{"record a token of root", prove_root_by_token},
 	{"record a certificate of root", prove_root_by_certificate},
-	{"insert a token into the cache", insert_token},
-	{"feed a token to the authenticator", feed_token},
+	{"declare the rights up to date", declare_fresh},
 	{"write the store", write_store},
 	{"unprotect the store", unprotect_store},
 	{"unprotect another slot", unprotect_other_slot},

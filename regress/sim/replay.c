@@ -115,7 +115,6 @@ replay_check(void)
 	ControlSizes sizes = {
 		.nslots = 2,
 		.max_request_bytes = 65536,
-		.token_cache_entries = 64,
 	};
 	Buf			want;
 	Verdict		verdict = SIM_OK;

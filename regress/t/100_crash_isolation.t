@@ -32,7 +32,7 @@ AT_START = ['slot-before-attach', 'slot-after-attach', 'ring-attached']
 IN_PUT = ['ring-half-record', 'ring-before-head', 'ring-after-head', 'ring-before-wake', 'ring-completion-taken',
           'ring-completion-done', 'store-pinned', 'backend-loop']
 IN_LOGIN = ['mailbox-asked', 'mailbox-answered']
-IN_TOKEN = ['token-half-linked']
+IN_TOKEN = ['login-applied']
 AT_END = ['backend-before-exit']
 LOAD_IS_SERVED = ('ring-before-wake', 'sleep:1')
 IN_STREAMS = ['watch-submitted', 'watch-registered', 'watch-pinned', 'watch-told', 'lease-renewed', 'snapshot-chunk']
@@ -286,7 +286,7 @@ def check_backends():
     follower.end()
 
     check_authenticator(server, points)
-    check_token_cache(server, points)
+    check_tokens_survive(server, points)
     check_after(server, points, token, worker, before, store_before)
     return server
 
@@ -330,21 +330,20 @@ def check_authenticator(server, points):
     TAP.equal(writers.errors, [], 'clients that are logged in go on (%d puts)' % len(acknowledged))
 
 
-def check_token_cache(server, points):
-    """The authenticator dies while it changes the lists of the token cache: no token is lost."""
+def check_tokens_survive(server, points):
+    """The authenticator dies in the middle of a login: no token is lost."""
     tokens = [faults.token_of(server, 'root', 'root') for _ in range(5)]
     writers = faults.Writers(server, 4, token=tokens[0])
     wait_for(lambda: writers.errors or min(len(one) for one in writers.acknowledged) > 0)
     fired = 0
     for _ in range(5):
         victim = authenticator(server)
-        armed = points.arm('token-half-linked', random.choice(CRASHES), victim)
-        # it may die before or after it has sent the token
+        armed = points.arm('login-applied', random.choice(CRASHES), victim)
         error_of(lambda: faults.token_of(server, 'root', 'root'))
         fired += wait_for(lambda: authenticator(server) not in (None, victim)) and not points.disarm(armed)
         tokens.append(faults.token_of(server, 'root', 'root'))
     acknowledged = writers.end()
-    TAP.equal((fired, writers.errors), (5, []), 'death while the token cache changes, 5 times: writers go on (%d puts)' %
+    TAP.equal((fired, writers.errors), (5, []), 'death during a login, 5 times: writers go on (%d puts)' %
               len(acknowledged))
     TAP.equal([error_of(lambda: get(claviger.Client(server, token=t), b'k')) for t in tokens], [None] * 10,
               'and no token is lost')

@@ -320,7 +320,7 @@ def check_full_disk(part, megabytes, pattern):
 
 CLOCK_USERS = {
     # ends that others have set as a moment: of tokens, of grants of modules, of the earlier password of two
-    'src/backend/auth/token.c',
+    'src/backend/auxiliary/idletime.c',
     'src/backend/auxiliary/hashtime.c',
     'src/backend/auxiliary/livegrants.c',
     'src/backend/auxiliary/logins.c',

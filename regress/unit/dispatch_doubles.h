@@ -17,6 +17,7 @@
 #include "auth/grant.h"
 #include "auth/hashcipher.h"
 #include "auth/password.h"
+#include "auth/login.h"
 #include "auth/proof.h"
 #include "auth/rules.h"
 #include "auth/denials.h"
@@ -854,6 +855,12 @@ mailbox_ask(MailboxLane lane, Bytes question)
 		abort();
 	snprintf(world.password, sizeof(world.password), "%.*s",
 			 (int) world.inquiry.secret.len, world.inquiry.secret.data);
+}
+
+bool
+login_is_revoked(const StoreVersion *v, uint64_t index)
+{
+	return false;
 }
 
 MailboxState

@@ -37,7 +37,6 @@ DOUBLE_INIT(0)
 DOUBLE_INIT(1)
 DOUBLE_INIT(2)
 DOUBLE_INIT(3)
-DOUBLE_INIT(4)
 DOUBLE_INIT(5)
 DOUBLE_INIT(6)
 DOUBLE_INIT(7)
@@ -55,8 +54,7 @@ static const Subsystem double_subsystems[SUBSYSTEM_COUNT] = {
 	mailbox_reap, mailbox_seal},
 	[SUBSYSTEM_PROOFS] = {double_size, double_init_2, NULL, NULL},
 	[SUBSYSTEM_HASH_KEY] = {double_size, double_init_3, NULL, NULL},
-	[SUBSYSTEM_TOKENS] = {double_size, double_init_0, NULL, NULL},
-	[SUBSYSTEM_TOKEN_FEED] = {double_size, double_init_4, NULL, NULL},
+	[SUBSYSTEM_FRESHNESS] = {double_size, double_init_0, NULL, NULL},
 	[SUBSYSTEM_NAMED_COUNTERS] = {double_size, double_init_5, NULL, NULL},
 	[SUBSYSTEM_USAGE] = {double_size, double_init_6, NULL, NULL},
 	[SUBSYSTEM_BOARDS] = {board_shmem_size, board_shmem_init, NULL, board_seal},

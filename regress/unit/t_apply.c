@@ -22,8 +22,8 @@
 #include "alarm/alarm.h"
 #include "apply/apply.h"
 #include "auth/authstate.h"
+#include "auth/login.h"
 #include "auth/token.h"
-#include "auth/tokenfeed.h"
 #include "etcdserverpb.pb-c.h"
 #include "member/member.h"
 #include "mvcc/mvcc.h"
@@ -135,7 +135,6 @@ world_open(uint64_t replay_index)
 	ControlSizes sizes = {
 		.nslots = 2,
 		.max_request_bytes = 65536,
-		.token_cache_entries = 64,
 	};
 
 	mcx = mcx_create(NULL, "t_apply");
@@ -738,35 +737,26 @@ typedef struct Login
 static void
 make_login(Login *login, const char *user, uint64_t cred_rev)
 {
-	*login = (Login) {.op.kind = LOGOP_AUTHENTICATE};
+	*login = (Login) {.op.kind = LOGOP_LOGIN,.op.identity.kind = IDENTITY_INTERNAL};
 	token_make_random(login->random, login->op.authenticate.token_hash);
 	login->op.authenticate.user = bytes_from_cstr(user);
 	login->op.authenticate.cred_rev = cred_rev;
 	login->op.authenticate.ttl_sec = 300;
+	login->op.authenticate.is_stored = true;
+	login->op.authenticate.max_logins = 64;
+	login->op.authenticate.max_per_user = 64;
 }
 
 static uint32_t
 count_tokens(void)
 {
-	tokenfeed_take();
-	return token_cache_count();
-}
-
-static bool
-token_is_known(const Login *login, TokenInfo *info)
-{
-	char		token[64];
-
-	snprintf(token, sizeof(token), "%s.%" PRIu64, login->random, last_index);
-	tokenfeed_take();
-	return token_cache_lookup(bytes_from_cstr(token), info);
+	return (uint32_t) store_draft()->logins.by_index.nitems;
 }
 
 static void
 test_authenticate(void **state)
 {
 	Login		login;
-	TokenInfo	info;
 
 	make_login(&login, "alice", 1);
 	assert_refused(&login.op, ERR_AUTH_NOT_ENABLED);
@@ -779,10 +769,7 @@ test_authenticate(void **state)
 
 	make_login(&login, "alice", identity_of("alice").cred_rev);
 	assert_int_equal(run(&login.op), ERR_NONE);
-	assert_true(token_is_known(&login, &info));
-	assert_int_equal(info.user_len, 5);
-	assert_memory_equal(info.user, "alice", 5);
-	assert_true(info.cred_rev == identity_of("alice").cred_rev);
+	assert_true(bytes_equal(login_find(store_draft(), last_index)->owner.user, B("alice")));
 
 	/* password checked, then changed, then the login committed */
 	make_login(&login, "alice", identity_of("alice").cred_rev);
@@ -802,7 +789,7 @@ test_authenticate(void **state)
 }
 
 static void
-test_replay_makes_no_tokens(void **state)
+test_replayed_logins_are_inherited(void **state)
 {
 	Login		login;
 
@@ -812,10 +799,10 @@ test_replay_makes_no_tokens(void **state)
 	assert_int_equal(last_index, 7);
 	make_login(&login, "alice", identity_of("alice").cred_rev);
 	assert_int_equal(run(&login.op), ERR_NONE);
-	assert_int_equal(count_tokens(), 0);
+	assert_true(login_find(store_draft(), last_index)->is_inherited);
 	make_login(&login, "alice", identity_of("alice").cred_rev);
 	assert_int_equal(run(&login.op), ERR_NONE);
-	assert_int_equal(count_tokens(), 1);
+	assert_false(login_find(store_draft(), last_index)->is_inherited);
 	world_close();
 }
 
@@ -1253,7 +1240,7 @@ main(void)
 		WITH_WORLD(test_failing_txn),
 		WITH_WORLD(test_failing_auth_op),
 		WITH_WORLD(test_authenticate),
-		cmocka_unit_test(test_replay_makes_no_tokens),
+		cmocka_unit_test(test_replayed_logins_are_inherited),
 		WITH_WORLD(test_member_publish),
 		WITH_WORLD(test_alarms),
 		WITH_WORLD(test_compaction),

@@ -27,8 +27,6 @@
 static const ControlSizes sizes = {
 	.nslots = NSLOTS,
 	.max_request_bytes = 100000,
-	.token_cache_entries = 256,
-	.token_max_per_user = 10,
 };
 
 static int
@@ -277,7 +275,7 @@ test_reload_generation(void **state)
 static void
 test_subsystems_have_zeroed_memory_of_their_own(void **state)
 {
-	const uint8_t *tokens = control_subsystem(SUBSYSTEM_TOKENS);
+	const uint8_t *tokens = control_subsystem(SUBSYSTEM_FRESHNESS);
 	const uint8_t *dates = control_subsystem(SUBSYSTEM_VALIDITY);
 
 	assert_ptr_equal(tokens, double_memory[0]);

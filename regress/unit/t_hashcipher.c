@@ -24,8 +24,6 @@ static const ControlSizes sizes = {
 	.nslots = 2,
 	.max_connections = 1,
 	.max_request_bytes = 4096,
-	.token_cache_entries = 16,
-	.token_max_per_user = 16,
 };
 
 static int

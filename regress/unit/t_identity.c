@@ -251,10 +251,10 @@ test_logins_before_are_void(void **state)
 	Bytes		token = login("alice");
 	Identity	identity;
 
-	store_draft()->logins_void_index = LOGIN_INDEX;
+	store_draft()->logins.void_index = LOGIN_INDEX;
 	assert_error(resolve(true, token, BYTES_EMPTY, &identity),
 				 ERR_INVALID_AUTH_TOKEN);
-	store_draft()->logins_void_index = LOGIN_INDEX - 1;
+	store_draft()->logins.void_index = LOGIN_INDEX - 1;
 	assert_error(resolve(true, token, BYTES_EMPTY, &identity), ERR_NONE);
 }
 

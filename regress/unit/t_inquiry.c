@@ -55,7 +55,7 @@ test_verdict(void **state)
 {
 	Verdict		verdict = {
 		ERR_TIMEOUT, BYTES_LITERAL("text"), 1,
-		{IDENTITY_GRANT, BYTES_LITERAL("alice"), 2, BYTES_LITERAL("\1\0\0\0r"), BYTES_EMPTY}, 3, 4, true, 0, 0};
+		{IDENTITY_GRANT, BYTES_LITERAL("alice"), 2, BYTES_LITERAL("\1\0\0\0r"), BYTES_EMPTY, 0}, 3, 4, true, 0};
 	Verdict		got;
 	Buf			text;
 

@@ -164,7 +164,15 @@ make_ops(void)
 	op->authenticate.user = B("bob");
 	op->authenticate.cred_rev = 7;
 	op->authenticate.is_stored = true;
+	op = add_op(LOGOP_LOGIN);
+	op->authenticate.user = B("bob");
+	op->authenticate.issued_ms = 1798156800000;
+	op->authenticate.max_logins = 65536;
+	op->authenticate.max_per_user = 7;
+	add_op(LOGOP_LOGINS_USED)->login_uses = B("12345678abcdefgh");
+	add_op(LOGOP_LOGINS_EXPIRED)->login_uses = B("12345678abcdefgh");
 	op = add_op(LOGOP_TOKEN_REVOKE);
+	op->identity.login_index = 300;
 	memset(op->authenticate.token_hash, 0xcd, TOKEN_HASH_BYTES);
 	op = add_op(LOGOP_MEMBER_PUBLISH);
 	op->identity.kind = IDENTITY_INTERNAL;
@@ -347,7 +355,15 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 			assert_int_equal(a->role.perm_type, b->role.perm_type);
 			assert_range_equal(&a->role.range, &b->role.range);
 			break;
+		case LOGOP_LOGINS_USED:
+		case LOGOP_LOGINS_EXPIRED:
+			assert_bytes_equal(a->login_uses, b->login_uses);
+			break;
+		case LOGOP_LOGIN:
 		case LOGOP_AUTHENTICATE_GRANT:
+			assert_int_equal(a->authenticate.issued_ms, b->authenticate.issued_ms);
+			assert_int_equal(a->authenticate.max_logins, b->authenticate.max_logins);
+			assert_int_equal(a->authenticate.max_per_user, b->authenticate.max_per_user);
 			assert_int_equal(a->authenticate.is_stored, b->authenticate.is_stored);
 			assert_bytes_equal(a->authenticate.roles, b->authenticate.roles);
 			assert_int_equal(a->authenticate.expires_s, b->authenticate.expires_s);

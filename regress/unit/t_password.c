@@ -272,7 +272,7 @@ test_unmatchable(void **state)
 
 #define NTHREADS 2
 
-static const ControlSizes sizes = {.nslots = 1,.token_cache_entries = 256};
+static const ControlSizes sizes = {.nslots = 1};
 
 static int
 open_pool(void **state)

@@ -19,7 +19,7 @@
 
 /* this layer and below */
 #include "auth/proof.h"
-#include "auth/token.h"
+#include "auth/freshness.h"
 #include "postmaster/subsystems.h"
 #include "storage/ipc/mailbox.h"
 #include "storage/ipc/ring.h"
@@ -27,7 +27,7 @@
 #include "unit_auth.h"
 
 static const ControlSizes sizes = {
-	.nslots = 5,.max_request_bytes = 4096,.token_cache_entries = 256,
+	.nslots = 5,.max_request_bytes = 4096,
 };
 
 static int
@@ -278,9 +278,9 @@ write_other_ring(void)
 }
 
 static void
-read_tokens(void)
+write_freshness(void)
 {
-	(void) token_cache_count();
+	freshness_note(1);
 }
 
 static void
@@ -288,7 +288,7 @@ test_what_a_sealed_process_can_write(void **state)
 {
 	static void (*const forbidden[]) (void) = {
 		write_other_slot, write_own_proof, become_internal, write_other_ring,
-		read_tokens,
+		write_freshness,
 	};
 	int			slot;
 	int			status;

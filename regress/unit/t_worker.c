@@ -167,8 +167,6 @@ start_worker(void)
 	ControlSizes sizes = {
 		.nslots = 4,
 		.max_request_bytes = 65536,
-		.token_cache_entries = 256,
-		.token_max_per_user = 16,
 	};
 	int			worker_slot;
 	int			own_slot;

@@ -36,6 +36,10 @@
 /* 3: the identity has limits.  Its kind has this bit then. */
 #define LOGOP_ENTRY_VERSION_LIMITS 3
 #define KIND_HAS_LIMITS 0x80
+/* 4: the identity names its login.  Its kind has this bit then. */
+#define LOGOP_ENTRY_VERSION_LOGIN 4
+#define KIND_HAS_LOGIN 0x40
+#define KIND_FLAGS (KIND_HAS_LIMITS | KIND_HAS_LOGIN)
 
 #define MAX_ROLE_NAME_BYTES 1024	/* AUTH_MAX_NAME_BYTES */
 
@@ -139,9 +143,12 @@ identity_encode(const Identity *identity, Buf *out)
 {
 	Assert(identity->kind <= IDENTITY_GRANT);
 	buf_put_u8(out, (uint8_t) identity->kind |
+			   (identity->login_index != 0 ? KIND_HAS_LOGIN : 0) |
 			   (identity->limits.len > 0 ? KIND_HAS_LIMITS : 0));
 	buf_put_bytes(out, identity->user);
 	buf_put_varint(out, identity->cred_rev);
+	if (identity->login_index != 0)
+		buf_put_varint(out, identity->login_index);
 	if (identity->kind == IDENTITY_GRANT)
 		buf_put_bytes(out, identity->roles);
 	if (identity->limits.len > 0)
@@ -216,6 +223,14 @@ role_names_are_sound(Bytes roles)
 	return true;
 }
 
+void
+login_uses_add(Buf *uses, uint64_t index, int64_t age_ms)
+{
+	Assert(age_ms >= 0);
+	buf_put_u64(uses, index);
+	buf_put_u64(uses, (uint64_t) age_ms);
+}
+
 const char *
 logop_name(uint32_t kind)
 {
@@ -237,6 +252,8 @@ logop_name(uint32_t kind)
 static uint8_t
 version_for(const Identity *identity)
 {
+	if (identity->login_index != 0)
+		return LOGOP_ENTRY_VERSION_LOGIN;
 	if (identity->limits.len > 0)
 		return LOGOP_ENTRY_VERSION_LIMITS;
 	return identity->kind == IDENTITY_GRANT ? LOGOP_ENTRY_VERSION_GRANT :
@@ -312,6 +329,16 @@ put_operation(Buf *out, const LogOp *op)
 			break;
 		case LOGOP_AUTHENTICATE_GRANT:
 			put_grant(out, op);
+			break;
+		case LOGOP_LOGIN:
+			put_grant(out, op);
+			put_int(out, op->authenticate.issued_ms);
+			buf_put_varint(out, op->authenticate.max_logins);
+			buf_put_varint(out, op->authenticate.max_per_user);
+			break;
+		case LOGOP_LOGINS_USED:
+		case LOGOP_LOGINS_EXPIRED:
+			buf_put_bytes(out, op->login_uses);
 			break;
 		case LOGOP_TOKEN_REVOKE:
 			buf_append(out, op->authenticate.token_hash, TOKEN_HASH_BYTES);
@@ -549,6 +576,17 @@ get_operation(Decoder *d, LogOp *op)
 			return get_uint32(d, &op->authenticate.ttl_sec);
 		case LOGOP_AUTHENTICATE_GRANT:
 			return get_grant(d, op);
+		case LOGOP_LOGIN:
+			return get_grant(d, op) &&
+				get_int(d, &op->authenticate.issued_ms) &&
+				get_uint32(d, &op->authenticate.max_logins) &&
+				get_uint32(d, &op->authenticate.max_per_user) &&
+				op->authenticate.max_logins > 0 &&
+				op->authenticate.max_per_user > 0;
+		case LOGOP_LOGINS_USED:
+		case LOGOP_LOGINS_EXPIRED:
+			return get_bytes(d, &op->login_uses) &&
+				op->login_uses.len % LOGIN_USE_BYTES == 0;
 		case LOGOP_TOKEN_REVOKE:
 			if (!cursor_get_raw(&d->cur, TOKEN_HASH_BYTES, &hash))
 				return false;
@@ -758,12 +796,16 @@ get_identity(Decoder *d, Identity *identity)
 	uint8_t		kind;
 
 	if (!cursor_get_u8(&d->cur, &kind) ||
-		(kind & ~KIND_HAS_LIMITS) > IDENTITY_GRANT ||
+		(kind & ~KIND_FLAGS) > IDENTITY_GRANT ||
 		!get_bytes(d, &identity->user) || !get_uint(d, &identity->cred_rev))
 		return false;
-	identity->kind = (IdentityKind) (kind & ~KIND_HAS_LIMITS);
+	identity->kind = (IdentityKind) (kind & ~KIND_FLAGS);
 	identity->roles = BYTES_EMPTY;
 	identity->limits = BYTES_EMPTY;
+	identity->login_index = 0;
+	if ((kind & KIND_HAS_LOGIN) != 0 &&
+		(!get_uint(d, &identity->login_index) || identity->login_index == 0))
+		return false;
 	if (identity->kind == IDENTITY_GRANT &&
 		(!get_bytes(d, &identity->roles) || !role_names_are_sound(identity->roles)))
 		return false;

@@ -11,8 +11,8 @@
  * An entry that is refused still moves the applied index.
  *
  * Changes go to three places: into the draft, as rows to Berkeley DB (through
- * ApplyPersist), and into the answer if a client waits for it.  The token cache
- * and the clocks of leases are changed as well.  They are not replicated, and
+ * ApplyPersist), and into the answer if a client waits for it.  The clocks of
+ * logins and leases are changed as well.  They are not replicated, and
  * no decision here depends on them.
  *
  * The quota is not checked: a member over its quota must do what the others do.
@@ -33,7 +33,8 @@
 #include "apply/opstats.h"
 #include "auth/authorize.h"
 #include "auth/authstate.h"
-#include "auth/tokenfeed.h"
+#include "auth/login.h"
+#include "auth/token.h"
 #include "common/logop.h"
 #include "lease/lease.h"
 #include "member/change.h"
@@ -42,6 +43,7 @@
 #include "mvcc/mvcc.h"
 #include "storage/bdb/tables.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/mailbox.h"
 
 /* keys examined and versions removed in one idle step: about 1 ms */
 #define IDLE_STEP_KEYS 1000
@@ -63,6 +65,7 @@ struct ApplyState
 	MvccSink	on_removed;
 	AuthSink	auth;
 	uint64_t	nremoved;		/* versions, by the idle step under way */
+	bool		has_revoked;	/* a token, in this batch */
 	int64_t		last_us;		/* when the last entry was done */
 };
 
@@ -86,7 +89,9 @@ static ErrCode apply_lease_renew(ApplyState *apply, Entry *entry);
 static void apply_lease_checkpoint(ApplyState *apply, const Entry *entry);
 static void lease_remaining(ApplyState *apply, int64_t id,
 							int64_t remaining_sec);
-static ErrCode apply_authenticate(ApplyState *apply, const Entry *entry);
+static ErrCode apply_login(ApplyState *apply, const Entry *entry);
+static void apply_to_logins(ApplyState *apply, const LogOp *op);
+static LoginChange login_change(ApplyState *apply);
 static void apply_member_publish(ApplyState *apply, const Entry *entry);
 static ErrCode apply_member_change(ApplyState *apply, const Entry *entry);
 static void apply_alarm(ApplyState *apply, const Entry *entry);
@@ -101,6 +106,7 @@ static void persist_member(ApplyState *apply, const MemberEntry *member);
 static void persist_user(void *arg, Bytes name, const UserEntry *user);
 static void persist_role(void *arg, Bytes name, const RoleEntry *role);
 static void persist_auth(void *arg, const StoreVersion *draft);
+static void persist_login(void *arg, Bytes key, Bytes record);
 static void void_tokens(void *arg, Bytes user);
 static Buf *record_begin(ApplyState *apply);
 static void record_put(ApplyState *apply, TableId table, Bytes key);
@@ -190,6 +196,10 @@ apply_batch_end(ApplyState *apply)
 	Assert(apply->draft != NULL);
 	apply->draft = NULL;
 	store_publish();
+	/* the authenticator ends what runs with a revoked token */
+	if (apply->has_revoked)
+		mailbox_wake_service(MAILBOX_TOKENS);
+	apply->has_revoked = false;
 	if (store_bytes_retired() >= RECLAIM_BYTES)
 		store_reclaim();
 }
@@ -259,8 +269,13 @@ entry_execute(ApplyState *apply, Entry *entry)
 static ErrCode
 entry_authorize(ApplyState *apply, const Entry *entry)
 {
+	uint64_t	login_index = entry->op.identity.login_index;
 	AccessList	list;
 
+	/* the proposer may have missed that auth was disabled and enabled again */
+	if (login_index != 0 && login_index <= apply->draft->logins.void_index &&
+		apply->draft->auth_enabled)
+		return ERR_INVALID_AUTH_TOKEN;
 	access_init(&list, apply->scratch);
 	access_add_logop(&list, &entry->op);
 	return authorize(apply->draft, &entry->op.identity, &list);
@@ -302,11 +317,14 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 			return auth_apply(apply->draft, &entry->op, &apply->auth);
 		case LOGOP_AUTHENTICATE:
 		case LOGOP_AUTHENTICATE_GRANT:
-			return apply_authenticate(apply, entry);
+			/* of an earlier release: its tokens have ended with its process */
+			return ERR_NONE;
+		case LOGOP_LOGIN:
+			return apply_login(apply, entry);
+		case LOGOP_LOGINS_USED:
+		case LOGOP_LOGINS_EXPIRED:
 		case LOGOP_TOKEN_REVOKE:
-			/* tokens from before the start are void */
-			if (entry->index > apply->replay_index)
-				tokenfeed_revoke(entry->op.authenticate.token_hash);
+			apply_to_logins(apply, &entry->op);
 			return ERR_NONE;
 		case LOGOP_MEMBER_PUBLISH:
 			apply_member_publish(apply, entry);
@@ -430,38 +448,57 @@ lease_remaining(ApplyState *apply, int64_t id, int64_t remaining_sec)
 }
 
 /*
- * A login.  The authenticator has checked the password against the credentials
- * of revision cred_rev, or a module has proved the user.  The user may have changed since, so the revision is
- * compared.  The token goes into the cache of this member only.
+ * The authenticator has checked the password against the credentials of
+ * revision cred_rev, or a module has proved the user.  The user may have
+ * changed since, so the revision is compared.
  */
 static ErrCode
-apply_authenticate(ApplyState *apply, const Entry *entry)
+apply_login(ApplyState *apply, const Entry *entry)
 {
 	const LogOp *op = &entry->op;
-	bool		is_stored = op->kind == LOGOP_AUTHENTICATE || op->authenticate.is_stored;
-	const Identity owner = {
-		.kind = is_stored ? IDENTITY_TOKEN : IDENTITY_GRANT,
-		.user = op->authenticate.user,
-		.cred_rev = op->authenticate.cred_rev,
-		.roles = is_stored ? BYTES_EMPTY : op->authenticate.roles,
-	};
-	const UserEntry *user;
+	const UserEntry *user = auth_user(apply->draft, op->authenticate.user);
+	const LoginChange change = login_change(apply);
 
 	if (!apply->draft->auth_enabled)
 		return ERR_AUTH_NOT_ENABLED;
-	user = auth_user(apply->draft, owner.user);
-	if (is_stored && (user == NULL || user->cred_rev != owner.cred_rev))
+	if (op->authenticate.is_stored ?
+		user == NULL || user->cred_rev != op->authenticate.cred_rev :
+		!token_owner_fits(op->authenticate.user, op->authenticate.roles))
 		return ERR_AUTH_FAILED;
-
-	/*
-	 * tokens of entries from before the start are void, as in etcd: their
-	 * clients are gone
-	 */
-	if (entry->index > apply->replay_index)
-		tokenfeed_login(op->authenticate.token_hash, entry->index, &owner,
-						op->authenticate.ttl_sec,
-						op->kind == LOGOP_AUTHENTICATE ? 0 : op->authenticate.expires_s);
+	login_add(&change, op, entry->index <= apply->replay_index);
 	return ERR_NONE;
+}
+
+/* Logins have been used, have expired, or one is revoked. */
+static void
+apply_to_logins(ApplyState *apply, const LogOp *op)
+{
+	const LoginChange change = login_change(apply);
+
+	if (op->kind == LOGOP_LOGINS_USED)
+		login_note_uses(&change, op->login_uses);
+	else if (op->kind == LOGOP_LOGINS_EXPIRED)
+		login_expire(&change, op->login_uses);
+	else if (login_revoke(&change, op->authenticate.token_hash))
+	{
+		/* a new revision has all watches checked before their next event */
+		apply->draft->auth_revision++;
+		persist_auth(apply, apply->draft);
+		apply->has_revoked = true;
+	}
+}
+
+/* For the entry that is being applied. */
+static LoginChange
+login_change(ApplyState *apply)
+{
+	return (LoginChange) {
+		.draft = apply->draft,
+		.index = apply->draft->applied_index + 1,
+		.now_ms = apply->last_us / 1000,
+		.on_row = persist_login,
+		.arg = apply,
+	};
 }
 
 /*
@@ -670,14 +707,22 @@ persist_auth(void *arg, const StoreVersion *draft)
 }
 
 static void
-void_tokens(void *arg, Bytes user)
+persist_login(void *arg, Bytes key, Bytes record)
 {
 	ApplyState *apply = arg;
 
-	/* no name: of all users.  Backends compare this with remembered tokens. */
-	if (user.len == 0)
-		apply->draft->logins_void_index = apply->draft->applied_index + 1;
-	tokenfeed_void_user(user);
+	if (record.len == 0)
+		apply->persist.remove(apply->persist.arg, TABLE_AUTH, key);
+	else
+		apply->persist.put(apply->persist.arg, TABLE_AUTH, key, record);
+}
+
+static void
+void_tokens(void *arg, Bytes user)
+{
+	const LoginChange change = login_change(arg);
+
+	login_void(&change, user);
 }
 
 /* Begin a row in the buffer that all rows share. */

@@ -16,6 +16,7 @@
 #include "alarm/alarm.h"
 #include "apply/apply.h"
 #include "auth/authstate.h"
+#include "auth/login.h"
 #include "lease/lease.h"
 #include "member/member.h"
 #include "mvcc/mvcc.h"
@@ -51,6 +52,7 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 
 	load_auth(reader, draft, AUTH_KEY_ENABLED);
 	load_auth(reader, draft, AUTH_KEY_REVISION);
+	load_table(reader, draft, TABLE_AUTH);
 	/* roles before users, whose rights follow from them */
 	load_table(reader, draft, TABLE_ROLES);
 	load_table(reader, draft, TABLE_USERS);
@@ -68,7 +70,7 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 			  meta->applied_index);
 }
 
-/* Both records of "auth" must exist, so each is read by its key. */
+/* Two records of "auth" must exist, so each is read by its key. */
 static void
 load_auth(const TableReader *reader, StoreVersion *draft, Bytes key)
 {
@@ -107,6 +109,8 @@ load_record(StoreVersion *draft, TableId table, Bytes key, Bytes record)
 	switch (table)
 	{
 		case TABLE_AUTH:
+			if (login_owns_row(key))
+				return login_load(draft, key, record, clock_monotonic_ms());
 			return auth_load(draft, key, record);
 		case TABLE_ROLES:
 			return role_load(draft, key, record) ? NULL :

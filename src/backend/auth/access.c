@@ -124,6 +124,9 @@ access_add_logop(AccessList *list, const LogOp *op)
 			/* a backend reports it for a client that was permitted to write */
 			access_add(list, NEED_IDENTITY);
 			return;
+		case LOGOP_LOGIN:
+		case LOGOP_LOGINS_USED:
+		case LOGOP_LOGINS_EXPIRED:
 		case LOGOP_USER_REHASH:
 		case LOGOP_MEMBER_PUBLISH:
 			access_add(list, NEED_INTERNAL);

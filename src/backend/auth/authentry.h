@@ -84,4 +84,10 @@ typedef struct RolePerm
  */
 extern void role_fill(RoleEntry *mine, const RolePerm *perms, size_t n);
 
+/* ---- the frame of records: version, fields, checksum (authrecord.c) ---- */
+
+#define AUTH_RECORD_VERSION 1
+extern void authrecord_close(Buf *out, size_t start, Bytes name);
+extern bool authrecord_open(Bytes name, Bytes record, Cursor *cur);
+
 #endif							/* AUTH_AUTHENTRY_H */

@@ -14,6 +14,7 @@
  *	for each need in turn; the first error is the result:
  *		open to every client: allowed
  *		no identity: user name is empty
+ *		the token was revoked: invalid token
  *		the token's user was deleted or has new credentials: invalid token
  *		a module has given the roles: they decide, not those of a stored user
  *		no user has the certificate's name: permission denied, except for
@@ -35,6 +36,7 @@
 /* this layer and below */
 #include "auth/authorize.h"
 #include "auth/authstate.h"
+#include "auth/login.h"
 #include "common/limits.h"
 #include "lease/lease.h"
 
@@ -136,6 +138,11 @@ caller_find(Caller *caller, const Identity *identity)
 		(limits_open(identity->limits, &items) & LIMITS_REPLACE_ROLES) != 0;
 	caller->error = ERR_USER_EMPTY;
 	caller->has_name = false;
+	if (login_is_revoked(caller->v, identity->login_index))
+	{
+		caller->error = ERR_INVALID_AUTH_TOKEN;
+		return;
+	}
 	switch (identity->kind)
 	{
 		case IDENTITY_TOKEN:

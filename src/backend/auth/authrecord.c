@@ -33,7 +33,6 @@
 #include "authentry.h"
 #include "storage/bdb/tables.h"
 
-#define AUTH_RECORD_VERSION 1
 #define CRC_BYTES 4
 #define CRC_CHUNK_BYTES (1u << 30)
 
@@ -47,8 +46,6 @@ enum
 	USER_RECORD_ALL_FLAGS = 1
 };
 
-static void put_crc(Buf *out, size_t start, Bytes name);
-static bool open_record(Bytes name, Bytes record, Cursor *cur);
 static uint32_t record_crc(Bytes name, Bytes body);
 static uint32_t crc_add(uint32_t crc, Bytes b);
 
@@ -84,7 +81,7 @@ user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out)
 	buf_put_varint(out, user->nroles);
 	while (role_names_next(&cursor, &role))
 		buf_put_bytes(out, role);
-	put_crc(out, start, cowitem_key(&user->item));
+	authrecord_close(out, start, cowitem_key(&user->item));
 }
 
 void
@@ -104,7 +101,7 @@ role_encode(const RoleEntry *role, Buf *out)
 		buf_put_bytes(out, range.begin);
 		buf_put_bytes(out, keyrange_wire_end(&range));
 	}
-	put_crc(out, start, cowitem_key(&role->item));
+	authrecord_close(out, start, cowitem_key(&role->item));
 }
 
 const char *
@@ -136,7 +133,7 @@ user_load(StoreVersion *draft, Bytes name, Bytes record)
 	Bytes	   *roles;
 	bool		sound;
 
-	if (!open_record(name, record, &cur) ||
+	if (!authrecord_open(name, record, &cur) ||
 		auth_user(draft, name) != NULL ||
 		!get_user(&cur, &parts) ||
 		!get_count(&cur, ROLE_NAME_MIN_BYTES, AUTH_MAX_USER_ROLES, &nroles))
@@ -162,7 +159,7 @@ role_load(StoreVersion *draft, Bytes name, Bytes record)
 	RolePerm   *perms;
 	bool		sound;
 
-	if (!open_record(name, record, &cur) ||
+	if (!authrecord_open(name, record, &cur) ||
 		auth_role(draft, name) != NULL ||
 		!get_count(&cur, PERM_MIN_BYTES, UINT64_MAX, &nperms))
 		return false;
@@ -183,8 +180,8 @@ role_load(StoreVersion *draft, Bytes name, Bytes record)
 /* ---- the frame ---- */
 
 /* Append the checksum of the record that began at `start` of out. */
-static void
-put_crc(Buf *out, size_t start, Bytes name)
+void
+authrecord_close(Buf *out, size_t start, Bytes name)
 {
 	Assert(start <= out->len && name.len <= AUTH_MAX_NAME_BYTES);
 	buf_put_u32(out, record_crc(name, bytes_make(out->data + start,
@@ -192,8 +189,8 @@ put_crc(Buf *out, size_t start, Bytes name)
 }
 
 /* Check name, checksum and version.  Afterwards cur is behind the version. */
-static bool
-open_record(Bytes name, Bytes record, Cursor *cur)
+bool
+authrecord_open(Bytes name, Bytes record, Cursor *cur)
 {
 	Cursor		tail;
 	Bytes		body;

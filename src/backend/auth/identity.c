@@ -83,7 +83,7 @@ resolve_token(const StoreVersion *v, Bytes token, MemContext *mcx,
 		return false;
 	/* all logins of that time are void */
 	is_stale = grant.login_index != 0 &&
-		grant.login_index <= v->logins_void_index;
+		grant.login_index <= v->logins.void_index;
 	/* the user was deleted, or has a new password */
 	if (grant.identity.kind == IDENTITY_TOKEN)
 	{
@@ -96,5 +96,6 @@ resolve_token(const StoreVersion *v, Bytes token, MemContext *mcx,
 	*is_due = grant.is_due;
 	/* copy it, because the request outlives the grant */
 	*identity = identity_copy(mcx, &grant.identity);
+	identity->login_index = grant.login_index;
 	return true;
 }

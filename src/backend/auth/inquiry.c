@@ -15,7 +15,7 @@
 void
 inquiry_encode(const Inquiry *inquiry, Buf *out)
 {
-	Assert(inquiry->kind >= INQUIRY_LOGIN && inquiry->kind <= INQUIRY_LIST_TOKENS);
+	Assert(inquiry->kind >= INQUIRY_LOGIN && inquiry->kind <= INQUIRY_TOKEN_IF_KNOWN);
 	buf_put_u8(out, (uint8_t) inquiry->kind);
 	buf_put_u8(out, (uint8_t) inquiry->place);
 	buf_put_bytes(out, inquiry->user);

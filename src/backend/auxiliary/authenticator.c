@@ -3,7 +3,7 @@
  *	  The process that checks passwords and tokens for all backends.
  *
  *	backend --mailbox--> authenticator --> hashing threads (auth/hashpool.c)
- *	                          |      \--> token cache (auth/token.c)
+ *	                          |      \--> logins in the store (auth/login.c)
  *	                          |       \-> processes of modules (modules.c)
  *	                          v
  *	                     raft worker: log entries for tokens
@@ -12,7 +12,7 @@
  * entry that makes a token known to all members (raft/worker/consensus.c).
  *
  * If this process dies, the logins that it was working on fail, and clients may repeat them.
- * The token cache is in shared memory and survives.  Backends go on with the tokens that
+ * Tokens are in the store and survive.  Backends go on with the tokens that
  * they know, unless modules have a say about tokens (livegrants_begin()).
  */
 #include "server.h"
@@ -63,6 +63,7 @@ AuthenticatorMain(const AuxiliaryStart *start)
 	choose_modules();
 	logins_begin();
 	tokens_begin();
+	idletime_begin();
 	audits_begin();
 	while (auxiliary_wait(work()))
 		continue;
@@ -100,7 +101,9 @@ work(void)
 	reload_if_asked();
 	next_ms = modules_work();
 	note_hooks();
-	next_ms = clock_earlier(next_ms, tokens_work());
+	next_ms = clock_earlier(next_ms, pulse_work());
+	tokens_work();
+	next_ms = clock_earlier(next_ms, idletime_work());
 	/* after the tokens, which may add a grant with an end */
 	next_ms = clock_earlier(next_ms, livegrants_work());
 	next_ms = clock_earlier(next_ms, logins_work());
@@ -204,7 +207,6 @@ ErrCode
 identity_of_grant(const ModuleReport *grant, const StoreVersion *v, Identity *identity)
 {
 	const UserEntry *user = grant->is_stored ? auth_user(v, grant->user) : NULL;
-	Buf			owner;
 	bool		fits;
 
 	*identity = (Identity) {
@@ -216,9 +218,7 @@ identity_of_grant(const ModuleReport *grant, const StoreVersion *v, Identity *id
 	if (grant->user.len == 0 || (grant->is_stored && user == NULL))
 		return ERR_AUTH_FAILED;
 	/* proofs and tokens have room for so much */
-	buf_init(&owner, NULL);
-	fits = token_owner_encode(identity, &owner);
-	buf_free(&owner);
+	fits = token_owner_fits(identity->user, identity->roles);
 	if (!fits)
 		elog_error("a module has given a user more roles than a token can have: %d bytes "
 				   "with the name are possible", TOKEN_MAX_OWNER_BYTES);

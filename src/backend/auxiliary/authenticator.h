@@ -5,6 +5,8 @@
  *	authenticator.c   start, reload, answers
  *	logins.c          passwords: logins, and hashes of new passwords
  *	tokens.c          whose token is this?
+ *	idletime.c        for how long have simple tokens not been used?
+ *	pulse.c           is this member up to date?
  *	livegrants.c      tokens of others that clients go on using
  *	audits.c          events for the modules that keep an audit
  */
@@ -18,6 +20,7 @@
 #include "auth/hba.h"
 #include "auth/inquiry.h"
 #include "auth/jwt.h"
+#include "auth/login.h"
 #include "auxiliary/modules.h"
 #include "claviger/module.h"
 #include "storage/ipc/mailbox.h"
@@ -80,8 +83,22 @@ extern int64_t hashtime_refusal_ms(int64_t begun_ms);
 
 /* ---- tokens.c ---- */
 extern void tokens_begin(void);
+extern void tokens_work(void);
+
+/* ---- idletime.c ---- */
+extern void idletime_begin(void);
+/* The time until the login expires without use; 0 or less: it has. */
+extern int64_t idletime_left_ms(const StoreVersion *v, const LoginInfo *login);
+extern void idletime_note_use(const StoreVersion *v, const LoginInfo *login);
 /* Returns how long to sleep at most; -1: until woken. */
-extern int64_t tokens_work(void);
+extern int64_t idletime_work(void);
+
+/* ---- pulse.c ---- */
+
+/* The applied index when this process first found the member up to date; UINT64_MAX before. */
+extern uint64_t pulse_first_index(void);
+/* Returns how long to sleep at most; -1: until woken. */
+extern int64_t pulse_work(void);
 
 /* ---- audits.c ---- */
 extern void audits_begin(void);

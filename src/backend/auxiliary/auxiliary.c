@@ -56,6 +56,8 @@ static uint64_t last_id;
 static uint32_t noutstanding;
 static Buf	entry;
 
+static bool submit(SubmitKind kind, Bytes payload, AuxiliaryDoneFn done,
+				   void *arg);
 static void set_signals(void);
 static void sleep_until(int64_t until_ms);
 static void read_signals(void);
@@ -120,20 +122,17 @@ auxiliary_wait_outstanding(int64_t timeout_ms)
 bool
 auxiliary_propose(LogOp *op, AuxiliaryDoneFn done, void *arg)
 {
-	Proposal   *place = &proposals[(last_id + 1) % PLACES];
-
-	Assert(noutstanding <= PLACES);
-	if (place->id != 0)
-		return false;
 	op->identity = (Identity) {.kind = IDENTITY_INTERNAL};
 	entry.len = 0;
 	logop_encode(op, &entry);
-	if (entry.len > (uint64_t) guc_max_request_bytes ||
-		!ring_submit(SUBMIT_LOGOP, last_id + 1, buf_bytes(&entry)))
-		return false;
-	*place = (Proposal) {.id = ++last_id,.done = done,.arg = arg};
-	noutstanding++;
-	return true;
+	return entry.len <= (uint64_t) guc_max_request_bytes &&
+		submit(SUBMIT_LOGOP, buf_bytes(&entry), done, arg);
+}
+
+bool
+auxiliary_read_barrier(AuxiliaryDoneFn done, void *arg)
+{
+	return submit(SUBMIT_READ, BYTES_EMPTY, done, arg);
 }
 
 bool
@@ -150,6 +149,19 @@ auxiliary_end(void)
 {
 	elog_debug("ends");
 	_exit(0);
+}
+
+static bool
+submit(SubmitKind kind, Bytes payload, AuxiliaryDoneFn done, void *arg)
+{
+	Proposal   *place = &proposals[(last_id + 1) % PLACES];
+
+	Assert(noutstanding <= PLACES);
+	if (place->id != 0 || !ring_submit(kind, last_id + 1, payload))
+		return false;
+	*place = (Proposal) {.id = ++last_id,.done = done,.arg = arg};
+	noutstanding++;
+	return true;
 }
 
 /* ---- waiting ---- */

@@ -33,6 +33,7 @@
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/injection.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -555,16 +556,17 @@ static bool
 propose_login(PasswordWork *work, const Identity *identity, int64_t expires_s)
 {
 	LogOp		op = {
-		.kind = identity->kind == IDENTITY_GRANT || expires_s != 0 ?
-		LOGOP_AUTHENTICATE_GRANT : LOGOP_AUTHENTICATE,
+		.kind = LOGOP_LOGIN,
 		.authenticate.user = identity->user,
 		.authenticate.cred_rev = identity->cred_rev,
 		.authenticate.ttl_sec = (uint32_t) guc_auth_token_ttl,
 		.authenticate.is_stored = identity->kind == IDENTITY_TOKEN,
 		.authenticate.roles = identity->roles,
 		.authenticate.expires_s = expires_s,
+		.authenticate.issued_ms = clock_realtime_ms(),
+		.authenticate.max_logins = (uint32_t) guc_token_cache_size,
+		.authenticate.max_per_user = (uint32_t) guc_token_max_per_user,
 	};
-
 
 	buf_append(&work->user, identity->user.data, identity->user.len);
 	token_make_random(work->random, op.authenticate.token_hash);
@@ -582,6 +584,7 @@ on_login(void *arg, const Completion *done)
 		refuse(work, done->error);
 		return;
 	}
+	(void) INJECTION_POINT("login-applied");
 	/* "<random>.<index>", as in etcd */
 	snprintf(token, sizeof(token), "%s.%" PRIu64, work->random, done->index);
 	tell_outcome(work, CLAV_OK);

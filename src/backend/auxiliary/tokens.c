@@ -2,15 +2,15 @@
  * tokens.c
  *	  Whose token is this?
  *
- *	token --> simple? token cache --.
+ *	token --> simple? its login ----.
  *	      \-> JWT of the server? ---+--> may its user come from there? --> verdict, proof
  *	       \-> rules with modules --'        (claviger_hba.conf)
  *	                                                 what else does a module say?
  *
- * The user of a simple token is in the token cache; a JWT contains its user.  In a
- * cluster this member may lag behind, so that it has not yet applied the login that made the
- * token, or the new password of its user.  Therefore the authenticator waits up to LAG_MS
- * before it refuses such a token.
+ * The user of a simple token is in the store; a JWT contains its user.  In a cluster this
+ * member may lag behind, so that it has not yet applied the login that made the token, or the
+ * new password of its user.  So a backend first asks with INQUIRY_TOKEN_IF_KNOWN, which refuses
+ * nothing, and asks again after a read barrier (request/confirm.c).
  *
  * A token that is not the server's own may be one of another issuer.  The modules that the rules
  * name are asked in their order, until one does not answer "not mine".  The rule counts only if
@@ -24,8 +24,8 @@
  */
 #include "server.h"
 
-/* system */
-#include <sys/queue.h>
+/* libraries */
+#include <openssl/crypto.h>
 
 /* lib and utils */
 #include "utils/clock.h"
@@ -40,7 +40,6 @@
 #include "auth/proof.h"
 #include "auth/rules.h"
 #include "auth/token.h"
-#include "auth/tokenfeed.h"
 #include "auth/tokenlist.h"
 #include "authenticator.h"
 #include "auxiliary/auxiliary.h"
@@ -48,25 +47,11 @@
 #include "storage/cow/store.h"
 #include "storage/ipc/wakeup.h"
 
-/* how long to wait for the log entry of a token, and how often to look */
-#define LAG_MS 1000
-#define LAG_LOOK_MS 5
-
 /* of a list of tokens, which must fit into a mailbox with one token more */
 #define MAX_LIST_BYTES (16 * 1024)
 
-/* backends have a token without an entry in the cache checked again after this time */
+/* backends have a token without a login checked again after this time */
 #define GOOD_MS 60000
-
-/* a token whose log entry this member may not have applied yet; on the heap */
-typedef struct EarlyToken
-{
-	STAILQ_ENTRY(EarlyToken) link;
-	Asker		asker;
-	int64_t		until_ms;
-	size_t		len;
-	uint8_t		token[];
-} EarlyToken;
 
 /* a token that modules are asked about; on the heap */
 typedef struct TokenWork
@@ -91,27 +76,22 @@ typedef struct TokenWork
 	int64_t		recheck_s;
 } TokenWork;
 
-static STAILQ_HEAD(, EarlyToken) early_tokens =
-	STAILQ_HEAD_INITIALIZER(early_tokens);
-
 /*
- * By slot and place: the beginning of the hash of the simple token that the client has shown last, or 0.  Allocated with room
+ * By slot and place: the login index of the simple token that the client has shown last, or 0.  Allocated with room
  * for all; only the pages that are used take memory.
  */
 static uint64_t (*shown)[PROOF_TOKENS];
 
+static void end_revoked(const StoreVersion *v);
 static void take_tokens(void);
-static void on_revoked(const uint8_t hash[TOKEN_HASH_BYTES]);
-static uint64_t mark_of(const uint8_t hash[TOKEN_HASH_BYTES]);
-static void judge(const Asker *asker, Bytes token);
+static void judge(const Asker *asker, Bytes token, bool may_lag);
 static void list_tokens(const Asker *asker, const Inquiry *inquiry);
+static void put_tokens(const StoreVersion *v, uint64_t place, Buf *list);
 static void check_connection(const Asker *asker, Bytes text, Verdict *verdict);
 static void answer_hashes(const Asker *asker, Bytes list);
-static bool check_token(Bytes token, Verdict *verdict);
-static bool check_simple(Bytes token, const StoreVersion *v, Verdict *verdict);
+static bool check_token(Bytes token, const StoreVersion *v, Verdict *verdict);
+static void use_login(const LoginInfo *login, const StoreVersion *v, Verdict *verdict);
 static bool check_jwt(Bytes token, const StoreVersion *v, Verdict *verdict);
-static void put_off(const Asker *asker, Bytes token);
-static void look_at_early_tokens(void);
 static void conclude(const Asker *asker, Bytes token, Verdict *verdict);
 static TokenWork *begin_work(const Asker *asker, Bytes token);
 static void ask_next_issuer(TokenWork *work);
@@ -126,47 +106,39 @@ static void answer_token(const Asker *asker, const Verdict *verdict);
 void
 tokens_begin(void)
 {
-	token_cache_open();
 	shown = xcalloc(control_sizes()->nslots, sizeof(*shown));
-	tokenfeed_on_revoked(on_revoked);
 	mailbox_serve(MAILBOX_TOKENS);
 }
 
-int64_t
+void
 tokens_work(void)
 {
-	tokenfeed_take();
+	end_revoked(store_pin());
+	store_unpin();
 	take_tokens();
-	look_at_early_tokens();
-	return STAILQ_EMPTY(&early_tokens) ? -1 : LAG_LOOK_MS;
 }
 
-/* End what runs with the token. */
+/* End what runs with revoked tokens.  Each revocation has a new auth revision. */
 static void
-on_revoked(const uint8_t hash[TOKEN_HASH_BYTES])
+end_revoked(const StoreVersion *v)
 {
-	uint64_t	mark = mark_of(hash);
+	static uint64_t auth_revision;
 
+	if (v->logins.revoked.nitems == 0 || v->auth_revision == auth_revision)
+		return;
+	auth_revision = v->auth_revision;
 	for (int slot = 0; slot < (int) control_sizes()->nslots; slot++)
 	{
 		for (uint32_t place = 0; place < proof_count(slot); place++)
 		{
-			if (shown[slot][place] != mark)
+			if (!login_is_revoked(v, shown[slot][place]))
 				continue;
+			shown[slot][place] = 0;
 			livegrants_forget(slot, place);
 			proof_revoke_token(slot, place);
 			wakeup_send(slot);
 		}
 	}
-}
-
-static uint64_t
-mark_of(const uint8_t hash[TOKEN_HASH_BYTES])
-{
-	uint64_t	mark;
-
-	memcpy(&mark, hash, sizeof(mark));
-	return mark;
 }
 
 static void
@@ -189,8 +161,8 @@ take_tokens(void)
 		asker.place = inquiry.place;
 		if (inquiry.kind == INQUIRY_STORED_HASHES)
 			answer_hashes(&asker, inquiry.secret);
-		else if (inquiry.kind == INQUIRY_TOKEN)
-			judge(&asker, inquiry.secret);
+		else if (inquiry.kind == INQUIRY_TOKEN || inquiry.kind == INQUIRY_TOKEN_IF_KNOWN)
+			judge(&asker, inquiry.secret, inquiry.kind != INQUIRY_TOKEN);
 		else if (inquiry.kind == INQUIRY_LIST_TOKENS)
 			list_tokens(&asker, &inquiry);
 		else
@@ -198,28 +170,34 @@ take_tokens(void)
 	}
 }
 
+/*
+ * A token from this member's future gets no verdict while the member cannot
+ * catch up.  It may be valid, so no module must see it either.
+ */
 static void
-judge(const Asker *asker, Bytes token)
+judge(const Asker *asker, Bytes token, bool may_lag)
 {
+	const StoreVersion *v = store_pin();
+	bool		has_leader = atomic_load(&store_raft_status()->leader_id) != 0;
+	bool		is_early = false;
 	Verdict		verdict;
 
 	if (token.len > 0 && token.data[0] == '\0')
 		check_connection(asker, token, &verdict);
-	else if (!check_token(token, &verdict))
-	{
-		put_off(asker, token);
-		return;
-	}
-	conclude(asker, token, &verdict);
+	else
+		is_early = !check_token(token, v, &verdict);
+	if (may_lag ? is_early || verdict.error != ERR_NONE : is_early && !has_leader)
+		answer_error(asker, ERR_NOT_CHECKED);
+	else
+		conclude(asker, token, &verdict);
+	store_unpin();
 }
 
 static void
 list_tokens(const Asker *asker, const Inquiry *inquiry)
 {
-	static TokenInfo info;
 	AccessOp	need = {.need = NEED_ADMIN};
-	uint32_t	place = 0;
-	bool		has_more = true;
+	uint64_t	place = 0;
 	Buf			list;
 
 	if (!proof_permits(asker->slot, asker->generation, &(AccessList) {.ops = &need,.n = 1}))
@@ -231,29 +209,41 @@ list_tokens(const Asker *asker, const Inquiry *inquiry)
 		memcpy(&place, inquiry->user.data, sizeof(place));
 	if (inquiry->secret.len == TOKEN_HASH_BYTES)
 	{
-		answer_error(asker, token_cache_has(inquiry->secret.data) ? ERR_NONE : ERR_INVALID_AUTH_TOKEN);
+		answer_error(asker, login_find_hash(store_pin(), inquiry->secret.data) != NULL ?
+					 ERR_NONE : ERR_INVALID_AUTH_TOKEN);
+		store_unpin();
 		return;
 	}
 	buf_init(&list, NULL);
-	buf_put_u32(&list, 0);
-	while (list.len < MAX_LIST_BYTES && (has_more = token_cache_next(&place, &info)))
-	{
-		const Identity owner = token_owner(&info);
-		ListedToken token = {
-			.user = owner.user,
-			.is_granted = owner.kind == IDENTITY_GRANT,
-			.login_index = info.login_index,
-			.left_ms = info.good_ms,
-		};
-
-		memcpy(token.hash, info.hash, TOKEN_HASH_BYTES);
-		listed_token_put(&token, &list);
-	}
-	if (!has_more)
-		place = 0;
-	memcpy(list.data, &place, sizeof(place));
+	put_tokens(store_pin(), place, &list);
+	store_unpin();
 	answer(asker, &(Verdict) {.text = buf_bytes(&list)});
 	buf_free(&list);
+}
+
+/* One part of the list: the valid tokens whose login index is above `place`. */
+static void
+put_tokens(const StoreVersion *v, uint64_t place, Buf *list)
+{
+	const LoginInfo *login = NULL;
+
+	buf_put_u64(list, 0);
+	while (list->len < MAX_LIST_BYTES && (login = login_after(v, place)) != NULL)
+	{
+		ListedToken token = {
+			.user = login->owner.user,
+			.is_granted = login->owner.kind == IDENTITY_GRANT,
+			.login_index = login->index,
+			.left_ms = idletime_left_ms(v, login),
+		};
+
+		place = login->index;
+		memcpy(token.hash, login->hash, TOKEN_HASH_BYTES);
+		if (token.left_ms > 0)
+			listed_token_put(&token, list);
+	}
+	if (login != NULL)
+		memcpy(list->data, &place, sizeof(place));
 }
 
 /* Is this the user whom the connection has proved? */
@@ -322,45 +312,42 @@ answer_hashes(const Asker *asker, Bytes list)
 }
 
 /*
- * Find the user of the token.  The verdict is valid until the next call.  Returns false if
- * this member may not have applied the log entry of the token yet: then the verdict is a
- * refusal, and the caller tries again for some time.
+ * Find the user of the token.  The verdict is valid until the next call, while the version is
+ * pinned.  Returns false if the token claims to be newer than the version.
  */
 static bool
-check_token(Bytes token, Verdict *verdict)
+check_token(Bytes token, const StoreVersion *v, Verdict *verdict)
 {
-	const StoreVersion *v = store_pin();
-	uint64_t	login_index;
-	bool		is_known;
+	uint8_t		hash[TOKEN_HASH_BYTES];
+	uint64_t	index;
+	const LoginInfo *login;
 
 	*verdict = (Verdict) {.error = ERR_INVALID_AUTH_TOKEN};
 	/* where tokens are JWTs, those for the grants of modules are simple */
-	is_known = own_jwt() == NULL || token_login_index(token, &login_index) ?
-		check_simple(token, v, verdict) : check_jwt(token, v, verdict);
-	store_unpin();
-	return is_known;
+	if (!token_parse(token, hash, &index))
+		return own_jwt() == NULL || check_jwt(token, v, verdict);
+	login = login_find(v, index);
+	/* a member without a token provider takes no tokens of the others */
+	if (login != NULL && guc_auth_token[0] != '\0' &&
+		CRYPTO_memcmp(login->hash, hash, sizeof(hash)) == 0)
+		use_login(login, v, verdict);
+	return index <= v->applied_index;
 }
 
-static bool
-check_simple(Bytes token, const StoreVersion *v, Verdict *verdict)
+/* Leaves the verdict as it is if the login has expired. */
+static void
+use_login(const LoginInfo *login, const StoreVersion *v, Verdict *verdict)
 {
-	static TokenInfo info;		/* the verdict borrows from it */
-	uint64_t	login_index;
-
-	tokenfeed_take();
-	/* a leader has applied every login whose client has its token */
-	if (!token_cache_lookup(token, &info))
-		return !token_login_index(token, &login_index) ||
-			login_index <= v->applied_index || auxiliary_is_leader();
+	if (idletime_left_ms(v, login) <= 0)
+		return;
+	idletime_note_use(v, login);
 	*verdict = (Verdict) {
-		.identity = token_owner(&info),
-		.login_index = info.login_index,
-		.good_ms = info.good_ms,
-		.is_revocable = info.expires_s != 0,
-		.expires_s = info.expires_s,
-		.mark = mark_of(info.hash),
+		.identity = login->owner,
+		.login_index = login->index,
+		.good_ms = idletime_left_ms(v, login),
+		.is_revocable = login->expires_s != 0,
+		.expires_s = login->expires_s,
 	};
-	return true;
 }
 
 static bool
@@ -376,12 +363,10 @@ check_jwt(Bytes token, const StoreVersion *v, Verdict *verdict)
 		elog_debug("refused a JWT: %s", why);
 		return true;
 	}
-	if (claims.revision > v->auth_revision && !auxiliary_is_leader())
-		return false;
 	user = auth_user(v, bytes_make(claims.user, claims.user_len));
 	/* the user was deleted, or added again, or has a new password */
 	if (user == NULL || user->cred_rev > claims.revision)
-		return true;
+		return claims.revision <= v->auth_revision;
 	*verdict = (Verdict) {
 		.identity = {
 			.kind = IDENTITY_TOKEN,
@@ -392,44 +377,7 @@ check_jwt(Bytes token, const StoreVersion *v, Verdict *verdict)
 	};
 	if (claims.expires_s < now_ms / 1000 + GOOD_MS / 1000)
 		verdict->good_ms = claims.expires_s * 1000 - now_ms;
-	return true;
-}
-
-static void
-put_off(const Asker *asker, Bytes token)
-{
-	EarlyToken *early = xmalloc(sizeof(*early) + token.len);
-
-	early->asker = *asker;
-	early->until_ms = clock_monotonic_ms() + LAG_MS;
-	early->len = token.len;
-	memcpy(early->token, token.data, token.len);
-	STAILQ_INSERT_TAIL(&early_tokens, early, link);
-}
-
-static void
-look_at_early_tokens(void)
-{
-	int64_t		now_ms = clock_monotonic_ms();
-	STAILQ_HEAD(, EarlyToken) all = STAILQ_HEAD_INITIALIZER(all);
-
-	STAILQ_CONCAT(&all, &early_tokens);
-	while (!STAILQ_EMPTY(&all))
-	{
-		EarlyToken *early = STAILQ_FIRST(&all);
-		Verdict		verdict;
-
-		STAILQ_REMOVE_HEAD(&all, link);
-		if (!check_token(bytes_make(early->token, early->len), &verdict) &&
-			early->until_ms > now_ms)
-		{
-			STAILQ_INSERT_TAIL(&early_tokens, early, link);
-			continue;
-		}
-		conclude(&early->asker, bytes_make(early->token, early->len), &verdict);
-		secret_wipe(early->token, early->len);
-		free(early);
-	}
+	return claims.revision <= v->auth_revision;
 }
 
 /* ---- modules ---- */
@@ -635,7 +583,7 @@ finish(TokenWork *work)
 	 * others.
 	 */
 	else if (work->begun_serial != rules_serial())
-		judge(&work->asker, work->token);
+		judge(&work->asker, work->token, false);
 	else
 	{
 		answer_token(&work->asker, &work->verdict);
@@ -677,10 +625,12 @@ answer_token(const Asker *asker, const Verdict *verdict)
 	/* if a renewal could not be checked, the backend goes on with the earlier grant */
 	if (limited.error != ERR_NOT_CHECKED)
 		livegrants_forget(asker->slot, asker->place);
-	shown[asker->slot][asker->place] = verdict->mark;
 	if (limited.error == ERR_NONE)
+	{
+		shown[asker->slot][asker->place] = verdict->login_index;
 		proof_set_token(asker->slot, asker->generation, asker->place,
 						&limited.identity);
+	}
 	answer(asker, &limited);
 	/* the grant of a login has an end, too; for this one, no module can be asked again */
 	if (limited.error == ERR_NONE && verdict->expires_s != 0)

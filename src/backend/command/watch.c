@@ -480,6 +480,13 @@ on_ended(Watch *watch, const StoreVersion *v, ErrCode error)
 	StreamWatch *sw = (StreamWatch *) watch;
 	WatchStream *stream = sw->stream;
 
+	/* end the whole stream, so that the client logs in again and resumes */
+	if (error == ERR_TOKEN_REVOKED)
+	{
+		watch_take_out(sw);
+		request_resume(stream->req, request_fail(stream->req, error));
+		return;
+	}
 	fields.len = 0;
 	pbwire_put_int(&fields, WATCH_ID, sw->id);
 	pbwire_put_int(&fields, WATCH_CANCELED, 1);

@@ -72,7 +72,7 @@ struct Portal
 	EngineReader reader;
 	uint64_t	auth_stamp;		/* store_auth_stamp() when the query began */
 	Buf			tokens;			/* EngineReader.tokens */
-	uint32_t	next_place;		/* of the list; 0: it is complete */
+	uint64_t	next_place;		/* of the list; 0: it is complete */
 	EngineQuery *query;
 	const ConsoleValue *held;	/* a row that the client has had no room for */
 	AdminPlan	plan;

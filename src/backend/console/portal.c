@@ -388,7 +388,7 @@ on_tokens(void *arg, const AskResult *result)
 	Portal	   *portal = arg;
 	Cursor		list = cursor_make(result->answer);
 
-	if (result->error == ERR_NONE && cursor_get_u32(&list, &portal->next_place))
+	if (result->error == ERR_NONE && cursor_get_u64(&list, &portal->next_place))
 		buf_append(&portal->tokens, list.pos, cursor_left(&list));
 	note_result(portal, result);
 	session_resume(portal->prepared->session);

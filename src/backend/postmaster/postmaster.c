@@ -499,8 +499,6 @@ create_shared_memory(void)
 		.auxiliary_slots = AUXILIARY_SLOTS,
 		.max_connections = (uint32_t) guc_effective_max_connections(),
 		.max_request_bytes = (uint32_t) guc_max_request_bytes,
-		.token_cache_entries = (uint32_t) guc_token_cache_size,
-		.token_max_per_user = (uint32_t) guc_token_max_per_user,
 	};
 
 	if (!store_create((size_t) guc_effective_shared_memory()))

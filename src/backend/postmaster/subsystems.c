@@ -8,10 +8,9 @@
 #include "server.h"
 
 /* this layer and below */
+#include "auth/freshness.h"
 #include "auth/hashcipher.h"
 #include "auth/proof.h"
-#include "auth/token.h"
-#include "auth/tokenfeed.h"
 #include "auth/usage.h"
 #include "comm/validity.h"
 #include "postmaster/subsystems.h"

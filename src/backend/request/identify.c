@@ -22,6 +22,7 @@
 
 /* this layer and below */
 #include "auth/grant.h"
+#include "auth/login.h"
 #include "auth/proof.h"
 #include "auth/usage.h"
 #include "audit.h"
@@ -162,6 +163,8 @@ request_recheck(Request *req, const StoreVersion *v, const AccessList *access)
 	ErrCode		error = ERR_NONE;
 
 	Assert(request_is_permitted(req));
+	if (login_is_revoked(v, req->identity.login_index))
+		return ERR_TOKEN_REVOKED;
 	/* authorize() checks that the user still exists and has the same password */
 	if (req->identity.kind == IDENTITY_NONE)
 		error = identity_error(req, v);

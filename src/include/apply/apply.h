@@ -54,7 +54,7 @@ typedef struct ApplyState ApplyState;
 
 /*
  * Called after loading, before the first batch.  Entries up to replay_index
- * were in the log at start; a login among them makes no token.  Also restarts
+ * were in the log at start; a login among them is_inherited.  Also restarts
  * the removal after the last compaction, which a crash may have interrupted.
  */
 extern ApplyState *apply_create(const ApplyPersist *persist,

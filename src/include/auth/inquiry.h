@@ -30,8 +30,9 @@ typedef enum InquiryKind
 	INQUIRY_SET = 9,			/* user: name of a setting, secret: its value; place 1: take it back */
 	INQUIRY_RELOAD = 10,		/* read settings, rules and certificates again */
 
-	INQUIRY_LIST_TOKENS = 11	/* to the authenticator, for administrators: see auth/tokenlist.h;
+	INQUIRY_LIST_TOKENS = 11,	/* to the authenticator, for administrators: see auth/tokenlist.h;
 								 * secret: only say whether there is a token with this hash */
+	INQUIRY_TOKEN_IF_KNOWN = 12 /* as TOKEN, but ERR_NOT_CHECKED unless it is a valid one of the server */
 } InquiryKind;
 
 /* user and secret together: a token of 16 kB, and a name beside it */
@@ -66,9 +67,8 @@ typedef struct Verdict
 	uint64_t	login_index;	/* TOKEN: log index of the login; 0: a JWT */
 	int64_t		good_ms;		/* TOKEN: how long the backend may use this verdict */
 	bool		is_revocable;	/* TOKEN: running watches end with it; see auth/proof.h */
-	/* these stay in the authenticator */
+	/* this stays in the authenticator */
 	int64_t		expires_s;		/* TOKEN: end of the grant, since 1970; 0: none */
-	uint64_t	mark;			/* TOKEN: of a simple token; see tokens.c */
 } Verdict;
 
 extern void inquiry_encode(const Inquiry *inquiry, Buf *out);

@@ -2,7 +2,7 @@
  * tokenlist.h
  *	  The authenticator's list of valid tokens, as it answers INQUIRY_LIST_TOKENS.
  *
- * The answer is the place to go on from (u32; 0: the list is complete), and then the tokens.  The inquiry's `user` is that
+ * The answer is the place to go on from (u64; 0: the list is complete), and then the tokens.  The inquiry's `user` is that
  * place, or empty.
  */
 #ifndef AUTH_TOKENLIST_H

@@ -83,6 +83,9 @@ extern bool auxiliary_wait_outstanding(int64_t timeout_ms);
  */
 extern bool auxiliary_propose(LogOp *op, AuxiliaryDoneFn done, void *arg);
 
+/* The same for a read barrier: done is called when this member is up to date. */
+extern bool auxiliary_read_barrier(AuxiliaryDoneFn done, void *arg);
+
 /* Is the store loaded, and this member the leader?  Only then propose. */
 extern bool auxiliary_is_leader(void);
 

@@ -9,7 +9,7 @@
  *
  * Format: version byte, kind (u16), identity kind (u8), user (bytes),
  * credential revision (varint), in version 2 the roles (bytes), in version 3 the roles if it is a
- * grant and the limits (bytes), then the operation.  No password and no token is ever in it: passwords are PHC strings,
+ * grant and the limits (bytes), in version 4 also the login index (varint), then the operation.  No password and no token is ever in it: passwords are PHC strings,
  * tokens SHA-256 hashes.
  */
 #ifndef COMMON_LOGOP_H
@@ -50,6 +50,7 @@ typedef struct Identity
 								 * writes them */
 	Bytes		limits;			/* what modules have added to the rights: common/limits.h;
 								 * empty: nothing */
+	uint64_t	login_index;	/* of its simple token (auth/login.h), or 0 */
 } Identity;
 
 /*
@@ -67,6 +68,10 @@ typedef enum PermType
 } PermType;
 
 #define TOKEN_HASH_BYTES 32
+
+/* Add to LogOp.login_uses: a login, and its age when it was used last. */
+#define LOGIN_USE_BYTES 16
+extern void login_uses_add(Buf *uses, uint64_t index, int64_t age_ms);
 
 /*
  * the remaining time of a lease, for members that start or become leader later
@@ -137,11 +142,17 @@ typedef struct LogOp
 			uint8_t		token_hash[TOKEN_HASH_BYTES];	/* of the random part; all that TOKEN_REVOKE has */
 			uint32_t	ttl_sec;
 
-			/* AUTHENTICATE_GRANT: a module has proved who the user is */
+			/* not AUTHENTICATE: a module may have proved who the user is */
 			bool		is_stored;	/* else cred_rev is 0, and roles are those given */
 			Bytes		roles;	/* as in Identity */
 			int64_t		expires_s;	/* of the grant, since 1970; 0: never */
+
+			/* LOGIN: clock and settings of the member that proposes it */
+			int64_t		issued_ms;	/* since 1970 */
+			uint32_t	max_logins; /* at least 1 */
+			uint32_t	max_per_user;	/* at least 1 */
 		}			authenticate;
+		Bytes		login_uses; /* LOGINS_USED, LOGINS_EXPIRED */
 		struct
 		{
 			Bytes		user;

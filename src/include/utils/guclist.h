@@ -115,7 +115,7 @@ GUC_BOOL(peer_allow_unauthenticated, false, GUC_START, "Allow members without ch
 GUC_GROUP("Authentication")
 GUC_STRING(auth_token, "simple", GUC_START, "Token provider: simple; jwt,sign-method=METHOD,pub-key=FILE,priv-key=FILE,ttl=TIME; or empty for certificates only.")
 GUC_INT(auth_token_ttl, 300, 1, 31536000, "s", GUC_START, "Idle time after which a simple token opens no new request; running watches go on.")
-GUC_INT(token_cache_size, 65536, 256, 16777216, "", GUC_START, "Tokens that the shared cache holds.")
+GUC_INT(token_cache_size, 65536, 256, 16777216, "", GUC_START, "Simple tokens that the cluster holds.")
 GUC_INT(token_max_per_user, 10000, 1, 16777216, "", GUC_START, "Tokens that one user may hold.")
 GUC_INT(argon2_memory, 19456, 8, 4194304, "KiB", GUC_RELOAD, "Memory of one password hash.")
 GUC_INT(argon2_iterations, 2, 1, 1000, "", GUC_RELOAD, "Passes of one password hash.")

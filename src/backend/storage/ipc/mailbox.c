@@ -131,7 +131,6 @@ mailbox_ask(MailboxLane lane, Bytes question)
 {
 	int			slot = control_own_slot();
 	Mailbox    *own = mailbox(slot, lane);
-	uint32_t	service;
 
 	Assert(question.len <= MAILBOX_MAX_BYTES);
 	counter = (counter + 1) & ((UINT64_C(1) << COUNTER_BITS) - 1);
@@ -145,7 +144,14 @@ mailbox_ask(MailboxLane lane, Bytes question)
 	atomic_store(&own->asked, awaited[lane]);
 	set_pending(lane, slot);
 	(void) INJECTION_POINT("mailbox-asked");
-	service = atomic_load(&services[lane].slot);
+	mailbox_wake_service(lane);
+}
+
+void
+mailbox_wake_service(MailboxLane lane)
+{
+	uint32_t	service = atomic_load(&services[lane].slot);
+
 	/* without a service: the next one looks at all slots */
 	if (service != 0 && service <= nslots)
 		wakeup_send((int) service - 1);

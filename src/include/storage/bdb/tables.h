@@ -10,6 +10,7 @@
  *	table      key                          record
  *	auth       "authEnabled"                u8 0 or 1
  *	           "authRevision"               u64 big-endian
+ *	           name of 8 bytes, log index   logins: auth/login.c
  *	authUsers  user name                    user_encode()
  *	authRoles  role name                    role_encode()
  *	key        mod revision u64be, sub u32be  mvcc/kvrecord.h

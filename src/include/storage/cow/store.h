@@ -41,6 +41,16 @@ typedef struct VersionLog
 								 * exist */
 } VersionLog;
 
+/* the logins behind simple tokens; see auth/login.c */
+typedef struct LoginTable
+{
+	CowTree		by_index;
+	CowTree		by_use;
+	CowTree		by_owner;
+	CowTree		revoked;
+	uint64_t	void_index;		/* log index: logins up to here are void */
+} LoginTable;
+
 typedef struct StoreVersion
 {
 	uint64_t	number;			/* draft counter; also the stamp of new nodes */
@@ -57,6 +67,7 @@ typedef struct StoreVersion
 	CowTree		roles;
 	uint64_t	auth_revision;	/* 1 in a fresh store */
 	bool		auth_enabled;
+	LoginTable	logins;
 
 	/* LeaseEntry (lease/lease.h), AlarmEntry, MemberEntry (member/member.h) */
 	CowTree		leases;
@@ -72,8 +83,6 @@ typedef struct StoreVersion
 
 	uint64_t	applied_index;
 	uint64_t	applied_term;
-	uint64_t	logins_void_index;	/* log index: tokens of logins up to here
-									 * are void */
 	uint64_t	live_bytes;		/* keys, values and headers that are reachable */
 } StoreVersion;
 

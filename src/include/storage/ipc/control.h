@@ -104,8 +104,6 @@ typedef struct ControlSizes
 	uint32_t	auxiliary_slots;	/* the first ones: for auxiliary processes only */
 	uint32_t	max_connections;	/* for /metrics */
 	uint32_t	max_request_bytes;
-	uint32_t	token_cache_entries;
-	uint32_t	token_max_per_user; /* 0: no limit */
 } ControlSizes;
 
 /* one for each line of subsystemlist.h */

@@ -80,6 +80,8 @@ typedef struct MailboxQuestion
 
 /* This process answers the questions of this lane from now on. */
 extern void mailbox_serve(MailboxLane lane);
+/* Wake the process that does; any process and thread may call this. */
+extern void mailbox_wake_service(MailboxLane lane);
 
 /*
  * The next question, or false if there is none.  A question that a broken backend
