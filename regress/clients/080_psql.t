@@ -35,6 +35,8 @@ def backslash_commands(console):
     says(console, r'\d keys', r'View "public.keys"\n', r' key +\| text +\| +\| not null', r' version +\| bigint')
     says(console, r'\d+ keys', r' key +\| text .* The key')
     says(console, r'\dvS pg_cl*', r' pg_catalog \| pg_class +\| view')
+    done = console.psql(r'\dt')
+    TAP.ok(done.returncode == 0 and 'ERROR' not in done.stderr, r'\dt, which lists no views', done.stderr)
     says(console, r'\dn', r' public \| root')
     says(console, r'\dp keys', r' public \| keys +\| view')
     says(console, r'\conninfo', r'connected to database "claviger" as user "app"')

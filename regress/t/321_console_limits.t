@@ -155,6 +155,15 @@ def test_addresses():
     TAP.equal(server.stop(), 0, 'stops in order')
 
 
+def too_many_rows():
+    server = console.Server(['--console-max-rows=100']).start()
+    client = console.Client(server)
+    TAP.equal(client.error(ENDLESS % 'x'), '54000', 'console_max_rows ends a query without end')
+    TAP.equal(len(client.ask(ENDLESS % 'x' + ' LIMIT 100')), 100, 'so many rows are permitted')
+    server.kill9()
+
+
+too_many_rows()
 server = console.Server().start()
 server.set_up()
 console.Client(server).ask("CREATE ROLE r; GRANT READWRITE ON KEY 'a' TO r; CREATE USER alice PASSWORD 'alice' IN ROLE r")

@@ -7,6 +7,9 @@
 /* libraries */
 #include "etcdserverpb.pb-c.h"
 
+/* lib and utils */
+#include "utils/guc.h"
+
 /* this layer and below */
 #include "execute_internal.h"
 
@@ -31,6 +34,7 @@ static uint64_t auth_stamp(void);
 static void end_query(Portal *portal);
 static ExecuteResult read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows,
 							   ConsoleError *error);
+static ExecuteResult refuse_more_rows(Portal *portal, ConsoleError *error);
 static bool has_setting(const Portal *portal, ConsoleError *error);
 static ExecuteResult list_rows(Portal *portal, uint32_t max_rows, const RowSink *rows);
 static bool put_row(Portal *portal, const ConsoleValue *values, uint32_t n, const RowSink *rows);
@@ -468,11 +472,24 @@ read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *
 			portal->state = PORTAL_DONE;
 			return step == ENGINE_DONE && has_setting(portal, error) ? finish(portal) : EXECUTE_FAILED;
 		}
+		if (portal->nrows >= (uint64_t) guc_console_max_rows)
+			return refuse_more_rows(portal, error);
 		if (!put_row(portal, portal->held, portal->prepared->statement->ncolumns, rows))
 			return EXECUTE_FULL;
 		portal->held = NULL;
 	}
 	return suspend(portal);
+}
+
+/* Most clients keep all rows in memory, so a query without end would harm them before its time is over. */
+static ExecuteResult
+refuse_more_rows(Portal *portal, ConsoleError *error)
+{
+	end_query(portal);
+	portal->state = PORTAL_DONE;
+	(void) console_fail(error, "54000", "the query has more than %" PRId64 " rows", guc_console_max_rows);
+	snprintf(error->hint, sizeof(error->hint), "Use LIMIT, or raise the setting console_max_rows.");
+	return EXECUTE_FAILED;
 }
 
 /* False with the error set, if SHOW has found nothing. */

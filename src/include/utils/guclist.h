@@ -66,6 +66,7 @@ GUC_INT(max_concurrent_streams, 1000, 1, 4294967295, "", GUC_RELOAD, "Greatest n
 GUC_INT(max_connections, 1000, 1, 60000, "", GUC_START, "Greatest number of client connections.")
 GUC_INT(shared_memory_size, 0, 0, INT64_MAX, "bytes", GUC_START, "Address space reserved for the store; 0 means four times the quota and 8 GiB more.")
 GUC_INT(snapshot_max_age, 10000, 100, 3600000, "ms", GUC_RELOAD, "Longest time one request may read one snapshot of the store.")
+GUC_INT(console_max_rows, 10000000, 1, INT64_MAX, "", GUC_RELOAD, "Most rows that one query of the console may return.")
 GUC_INT(snapshot_min_rate, 1048576, 1, INT64_MAX, "bytes", GUC_RELOAD, "Bytes that the receiver of a snapshot must take each second once snapshot_max_age is over.")
 GUC_STRING(auto_compaction_mode, "periodic", GUC_START, "What auto_compaction_retention counts: periodic (time) or revision.")
 GUC_STRING(auto_compaction_retention, "0", GUC_START, "History that automatic compaction leaves: hours or a duration (5m), or a number of revisions; 0 means it is off.")
