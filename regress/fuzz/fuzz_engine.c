@@ -122,12 +122,6 @@ receive(World *w, Bytes bytes, MemContext *mcx)
 	m.from = 2 + m.from % 2;
 	(void) engine_receive(w->engine, w->now_ms, &m, &update);
 	follow(w, &update, writes);
-	if (w->is_installing && writes)
-	{
-		engine_snapshot_installed(w->engine, w->now_ms, &update);
-		w->is_installing = false;
-		follow(w, &update, false);
-	}
 	if (w->now_ms >= engine_deadline_ms(w->engine))
 	{
 		engine_tick(w->engine, w->now_ms, &update);

@@ -1,6 +1,6 @@
 /*
  * agreed.c
- *	  The one sequence: what any member has committed, and what was promised.
+ *	  The one sequence: what any member has committed.
  *
  * The first member that commits an index fixes what is there for all.
  */
@@ -13,19 +13,9 @@
 #include "sim.h"
 
 uint64_t	agreed_last = 1;
-uint64_t	acknowledged_last;
-uint64_t	nacknowledged;
-
-typedef struct Promise
-{
-	uint64_t	index;
-	uint64_t	term;
-} Promise;
 
 static Agreed *agreed;
 static size_t agreed_cap;
-static Promise *promises;
-static size_t promises_cap;
 
 const Agreed *
 agreed_at(uint64_t index)
@@ -51,6 +41,8 @@ agreed_commit(uint64_t member, const LogEntry *entry)
 		}
 		agreed[++agreed_last] = (Agreed) {entry->term, entry->type,
 			bytes_keep(entry->data)};
+		if (entry->type == ENTRY_COMMAND)
+			ledger_commit(entry);
 		return;
 	}
 	known = &agreed[entry->index];
@@ -61,28 +53,16 @@ agreed_commit(uint64_t member, const LogEntry *entry)
 				  entry->index, entry->term, known->term);
 }
 
-void
-agreed_acknowledge(uint64_t index, uint64_t term)
+Bytes
+agreed_operation(uint64_t index)
 {
-	if (nacknowledged == promises_cap)
-	{
-		promises_cap = promises_cap == 0 ? 4096 : promises_cap * 2;
-		promises = xrealloc(promises, promises_cap * sizeof(*promises));
-	}
-	promises[nacknowledged++] = (Promise) {index, term};
-	if (index > acknowledged_last)
-		acknowledged_last = index;
-}
+	const Agreed *entry = agreed_at(index);
+	Bytes		command = raft_entry_command(&(LogEntry) {
+		.type = entry->type,
+		.data = entry->data,
+	});
 
-void
-agreed_check_acknowledged(void)
-{
-	for (uint64_t i = 0; i < nacknowledged; i++)
-	{
-		if (promises[i].index > agreed_last ||
-			agreed[promises[i].index].term != promises[i].term)
-			violation("entry %" PRIu64 " of term %" PRIu64
-					  " was acknowledged and is not there", promises[i].index,
-					  promises[i].term);
-	}
+	if (command.len > 0)
+		command.len -= sizeof(uint64_t);
+	return command;
 }

@@ -1,6 +1,6 @@
 /*
  * client.c
- *	  Clients: they write to whoever says that it leads, and read there.
+ *	  Clients: they write and read at all members.
  *
  * Operations are real log operations.  The first ones switch authentication
  * on; names and revisions of the rest are guesses, so that many are refused
@@ -23,24 +23,24 @@
 #define NKEYS 30
 #define NLEASES 6
 
-/* the waiter of the script's last operation; others have 0 */
-#define END_OF_SCRIPT 1
-
+static uint64_t script_end;		/* request id of the script's last operation */
+static uint64_t script_again_us;
 static bool script_is_done;
 static MemContext *scratch;
 static uint32_t txn_key;		/* of the transaction being made */
 
 static void submit(Member *m);
 static uint32_t make_script(Bytes *commands);
-static Bytes encode(const LogOp *op);
+static void guarded_operation(LogOp *op);
+static void random_lease_operation(LogOp *op);
+static Identity random_identity(void);
+static void random_kv_operation(LogOp *op);
 static void random_kvop(KvOp *op, unsigned depth, bool in_txn);
 static Bytes next_txn_key(void);
+static void random_auth_operation(LogOp *op);
 static KeyRange random_range(void);
 static Bytes random_name(char c, uint32_t n);
-static Identity random_identity(void);
-static void random_lease_operation(LogOp *op);
-static void random_kv_operation(LogOp *op);
-static void random_auth_operation(LogOp *op);
+static Bytes encode(const LogOp *op);
 
 void
 client_run(void)
@@ -51,12 +51,11 @@ client_run(void)
 	{
 		Member	   *m = &members[i];
 
-		if (!m->is_used || !m->is_alive || m->role != ENGINE_LEADER ||
-			now_us < m->paused_until)
+		if (!m->is_used || !m->is_alive || now_us < m->paused_until)
 			continue;
-		/* an old leader, too: it may not know */
-		submit(m);
-		if (m->role == ENGINE_LEADER && chance(500))
+		if (chance(m->role == ENGINE_LEADER ? 400 : 120))
+			submit(m);
+		if (chance(m->role == ENGINE_LEADER ? 300 : 100))
 			member_read(m);
 	}
 	mcx_reset(scratch);
@@ -69,6 +68,8 @@ submit(Member *m)
 	RaftEntry  *entries[16];
 	uint32_t	n;
 
+	if (!script_is_done && now_us < script_again_us)
+		return;
 	if (!script_is_done)
 		n = make_script(commands);
 	else
@@ -78,21 +79,20 @@ submit(Member *m)
 			commands[i] = client_operation();
 	}
 	for (uint32_t i = 0; i < n; i++)
-	{
-		entries[i] = raft_entry_create(commands[i]);
-		entries[i]->has_waiter = true;
-	}
+		entries[i] = ledger_write(m, commands[i]);
 	if (!script_is_done)
-		entries[n - 1]->waiter.request_id = END_OF_SCRIPT;
+	{
+		script_end = entries[n - 1]->waiter.request_id;
+		script_again_us = now_us + 300 * MS;
+	}
 	member_submit(m, entries, n);
 }
 
 void
-client_acknowledge(const RaftEntry *entry)
+client_acknowledge(const Member *m, const RaftEntry *entry)
 {
-	agreed_acknowledge(entry->log.index, entry->log.term);
-	script_is_done = script_is_done ||
-		entry->waiter.request_id == END_OF_SCRIPT;
+	ledger_acknowledge(m, entry);
+	script_is_done = script_is_done || entry->waiter.request_id == script_end;
 }
 
 /* ---- operations ---- */
@@ -129,6 +129,8 @@ make_script(Bytes *commands)
 	commands[n++] = encode(&role);
 	commands[n++] = encode(&perm);
 	commands[n++] = encode(&user_role);
+	role.role.name = GUARDED_NAME;
+	commands[n++] = encode(&role);
 	commands[n++] = encode(&enable);
 	return n;
 }
@@ -157,9 +159,37 @@ client_operation(void)
 		random_auth_operation(&op);
 	else if (dice < 400)
 		random_lease_operation(&op);
+	else if (dice < 480)
+		guarded_operation(&op);
 	else
 		random_kv_operation(&op);
 	return encode(&op);
+}
+
+/* Grant the right to the guarded key, revoke it, or make use of it. */
+static void
+guarded_operation(LogOp *op)
+{
+	Buf			roles;
+
+	if (chance(300))
+	{
+		op->kind = chance(500) ? LOGOP_ROLE_GRANT_PERMISSION :
+			LOGOP_ROLE_REVOKE_PERMISSION;
+		op->role.name = GUARDED_NAME;
+		op->role.perm_type = PERM_READWRITE;
+		op->role.range = keyrange_make(GUARDED_NAME, BYTES_EMPTY);
+		return;
+	}
+	buf_init(&roles, scratch);
+	role_names_add(&roles, GUARDED_NAME);
+	op->kind = LOGOP_PUT;
+	op->put.key = GUARDED_NAME;
+	op->identity = (Identity) {
+		.kind = IDENTITY_GRANT,
+		.user = B("guest"),
+		.roles = buf_bytes(&roles),
+	};
 }
 
 /* few leases, so that they come and go with keys on them */

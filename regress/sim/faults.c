@@ -247,13 +247,15 @@ static void
 add_member(Member *leader)
 {
 	EngineChange c = {.kind = CHANGE_ADD};
-	Member	   *m = member_make(BYTES_EMPTY);
+	Member	   *m = member_make(leader->configuration);
 
 	if (m == NULL)
 		return;
 	c.member.id = m->id;
-	c.member.role = chance(150) ? MEMBER_VOTER : MEMBER_LEARNER;
+	c.member.role = MEMBER_LEARNER;
 	snprintf(c.member.address, sizeof(c.member.address), "m%" PRIu64, m->id);
+	if (leader->applied > 1)
+		member_fetch(m, leader);
 	member_boot(m);
 	if (member_change(leader, &c) != ENGINE_CHANGE_PROPOSED)
 		member_forget(m);

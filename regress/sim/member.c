@@ -24,6 +24,7 @@
 
 #define ELECTION_MS 150
 #define HEARTBEAT_MS 15
+#define REQUEST_TIMEOUT_MS 1000
 #define SEGMENT_BYTES ((uint64_t) 128 * 1024)
 #define CLUSTER_ID 1
 /* entries of one message at most */
@@ -36,15 +37,14 @@ static uint64_t next_id = 1;
 static uint64_t torn_left;		/* bytes that a torn write still gets to disk */
 
 static uint64_t clock_ms(const Member *m);
+static void arm_timer(Member *m);
 static bool step(Member *m, const NodeEvent *event);
 static void follow(Member *m, const NodeUpdate *update);
 static void write_later(Member *m, const NodeUpdate *update);
 static void fetch_later(Member *m, const EngineInstall *install);
 static void send_later(Member *m, const NodeUpdate *update);
 static void apply_later(Member *m, const NodeUpdate *update);
-static void check_reads(const Member *m, const NodeUpdate *update);
 static void send_append(Member *m, EngineMessage *message);
-static void send_snapshot(Member *m, EngineMessage *message);
 static void send_encoded(Member *m, const EngineMessage *message);
 static void load_entries(const Member *m, const EngineMessage *piece,
 						 LogEntry *entries);
@@ -53,6 +53,7 @@ static void disk_start(Member *m);
 static void disk_drop(Member *m);
 static int	append(RaftLog *log, const DiskOp *op);
 static void write_entries(Member *m, const DiskOp *op);
+static int64_t torn_pwrite(int fd, const void *data, size_t n, int64_t offset);
 static void write_torn(Member *m, const DiskOp *op);
 static void write_state(Member *m, const DiskOp *op);
 static void apply_batch(Member *m, NodeEvent *event);
@@ -60,8 +61,8 @@ static void drop_committed(Member *m);
 static void note_history(Member *m, HistoryKind kind, uint64_t index);
 static LogOptions log_options(const Member *m, const LogIo *io);
 static void load_log(Member *m);
-static void remove_segments(const Member *m);
 static void load_entry(void *arg, const LogEntry *entry);
+static void remove_segments(const Member *m);
 
 /* ---- coming and going ---- */
 
@@ -84,15 +85,12 @@ member_make(Bytes configuration)
 		.life = life, .clock_permille = 1000};
 	m->clock_offset_ms = between(0, 100000);
 	snprintf(m->dir, sizeof(m->dir), "%s/%" PRIu64, options.dir, m->id);
-	if (configuration.len > 0)
-	{
-		m->durable_index = m->durable_term = m->durable_configuration_index = 1;
-		m->durable_configuration = configuration;
-	}
+	m->durable_index = m->durable_term = m->durable_configuration_index = 1;
+	m->durable_configuration = configuration;
 	log = log_options(m, NULL);
 	if (mkdir(m->dir, 0700) != 0 ||
 		!log_create(&log, m->durable_index + 1, error, sizeof(error)) ||
-		vote_create(m->dir, m->durable_index > 0 ? 1 : 0, 0) != 0)
+		vote_create(m->dir, 1, 0) != 0)
 		violation("could not make %s: %s %s", m->dir, error, strerror(errno));
 	return m;
 }
@@ -106,7 +104,6 @@ member_boot(Member *m)
 		.election_timeout_ms = ELECTION_MS,
 		.heartbeat_ms = HEARTBEAT_MS,
 		.seed = (uint32_t) rnd(),
-		.is_joining = m->durable_index == 0,
 		.applied_index = m->durable_index,
 		.applied_term = m->durable_term,
 		.configuration = m->durable_configuration,
@@ -137,8 +134,8 @@ member_boot(Member *m)
 	trace("%" PRIu64 " starts at %" PRIu64 ", log %" PRIu64 " to %" PRIu64
 		  ", term %" PRIu64, m->id, m->applied, m->first_kept,
 		  log_last_index(m->log), start.term);
-	if (!node_start(m->node, &start, clock_ms(m), &update, error,
-					sizeof(error)))
+	if (!node_start(m->node, &(NodeStart) {start, rnd(), REQUEST_TIMEOUT_MS},
+					clock_ms(m), &update, error, sizeof(error)))
 		violation("member %" PRIu64 " cannot start: %s", m->id, error);
 	follow(m, &update);
 }
@@ -282,7 +279,8 @@ follow(Member *m, const NodeUpdate *update)
 		send_later(m, update);
 	if (update->committed != NULL)
 		apply_later(m, update);
-	check_reads(m, update);
+	for (uint32_t i = 0; i < update->nanswers; i++)
+		ledger_answer(m, &update->answers[i]);
 	if (update->first_kept > 0)
 	{
 		m->first_kept = update->first_kept;
@@ -316,19 +314,22 @@ fetch_later(Member *m, const EngineInstall *install)
 		violation("member %" PRIu64 " gets a state that is not committed",
 				  m->id);
 	counts.installs++;
-	/* the state that comes holds what these would do */
-	drop_committed(m);
 	m->is_installing = true;
 	op->install = *install;
-	op->install.configuration = bytes_keep(install->configuration);
 	disk_queue(m, op);
 }
 
+/* As in the server, other messages may overtake entries. */
 static void
 send_later(Member *m, const NodeUpdate *update)
 {
 	for (uint32_t i = 0; i < update->nmessages; i++)
 	{
+		if (update->messages[i].kind != MESSAGE_APPEND)
+		{
+			send_encoded(m, &update->messages[i]);
+			continue;
+		}
 		if (m->nout == m->cap_out)
 		{
 			m->cap_out = m->cap_out == 0 ? 16 : m->cap_out * 2;
@@ -336,7 +337,7 @@ send_later(Member *m, const NodeUpdate *update)
 		}
 		m->out[m->nout++] = update->messages[i];
 	}
-	if (m->flush_is_due)
+	if (m->flush_is_due || m->nout == 0)
 		return;
 	/* the sockets are mostly ready, but not always */
 	m->flush_is_due = true;
@@ -361,46 +362,15 @@ apply_later(Member *m, const NodeUpdate *update)
 	m->last_to_apply = update->last_committed;
 }
 
-/* A read has to see what was acknowledged when it began. */
-static void
-check_reads(const Member *m, const NodeUpdate *update)
-{
-	for (uint32_t i = 0; i < update->nanswers; i++)
-	{
-		const NodeAnswer *answer = &update->answers[i];
-
-		if (!answer->is_served)
-			continue;
-		if (m->applied < answer->waiter.request_id)
-			violation("member %" PRIu64 " serves a read at %" PRIu64 ", but %"
-					  PRIu64 " was acknowledged before it began", m->id,
-					  m->applied, answer->waiter.request_id);
-		counts.reads++;
-	}
-}
-
 /* ---- messages ---- */
 
 void
 member_on_flush(Member *m)
 {
-	EngineMessage *out = m->out;
-	uint32_t	n = m->nout;
-
-	/* sending a snapshot may make more of them */
-	m->out = NULL;
-	m->nout = m->cap_out = 0;
+	for (uint32_t i = 0; i < m->nout; i++)
+		send_append(m, &m->out[i]);
+	m->nout = 0;
 	m->flush_is_due = false;
-	for (uint32_t i = 0; i < n; i++)
-	{
-		if (out[i].kind == MESSAGE_APPEND)
-			send_append(m, &out[i]);
-		else if (out[i].kind == MESSAGE_SNAPSHOT)
-			send_snapshot(m, &out[i]);
-		else
-			send_encoded(m, &out[i]);
-	}
-	free(out);
 }
 
 static void
@@ -417,22 +387,6 @@ send_append(Member *m, EngineMessage *message)
 		piece.append.entries = entries;
 		send_encoded(m, &piece);
 	} while (message->append.nentries > 0);
-}
-
-/* The applied state is what this member can give. */
-static void
-send_snapshot(Member *m, EngineMessage *message)
-{
-	NodeUpdate	update;
-	bool		is_filled;
-
-	is_filled = node_fill_snapshot(m->node, clock_ms(m), m->applied,
-								   m->applied_term,
-								   (uint32_t) between(1, 400), message,
-								   &update);
-	follow(m, &update);
-	if (is_filled)
-		send_encoded(m, message);
 }
 
 static void
@@ -617,36 +571,37 @@ write_torn(Member *m, const DiskOp *op)
 	log_close(torn);
 }
 
-/* The fetched state takes the place of the member's own, at once. */
+/* The fetch is over, well or not, and the member starts over. */
 static void
 write_state(Member *m, const DiskOp *op)
 {
-	LogOptions	log = log_options(m, NULL);
-	char		error[1024];
+	const Member *from = member_by_id(op->install.from);
 
-	if (chance(150))
-	{
-		/* the stream broke: there is no event for that */
+	member_crash(m);
+	if (from != NULL && from->is_alive && from->applied >= op->install.index &&
+		chance(850))
+		member_fetch(m, from);
+	else
 		trace("%" PRIu64 " could not fetch the state", m->id);
-		member_crash(m);
-		member_boot(m);
-		return;
-	}
-	log_close(m->log);
+	member_boot(m);
+}
+
+void
+member_fetch(Member *m, const Member *from)
+{
+	LogOptions	log = log_options(m, NULL);
+	char		error[1024] = "";
+
 	remove_segments(m);
-	if (!log_create(&log, op->install.index + 1, error, sizeof(error)) ||
-		(m->log = log_load(&log, op->install.index, NULL, NULL, error,
-						   sizeof(error))) == NULL)
-		violation("member %" PRIu64 ": %s", m->id, error);
-	m->durable_index = m->applied = m->reported = op->install.index;
-	m->durable_term = m->applied_term = op->install.term;
-	m->durable_configuration = m->configuration = op->install.configuration;
-	m->durable_configuration_index = m->configuration_index =
-		op->install.configuration_index;
-	m->first_kept = m->applied + 1;
-	m->is_installing = false;
-	note_history(m, HISTORY_INSTALL, m->applied);
-	step(m, &(NodeEvent) {.kind = NODE_INSTALLED});
+	if (!log_create(&log, from->applied + 1, error, sizeof(error)) ||
+		(m->term < from->applied_term &&
+		 vote_store(m->dir, from->applied_term, 0) != 0))
+		violation("member %" PRIu64 " cannot take a state: %s", m->id, error);
+	m->durable_index = from->applied;
+	m->durable_term = from->applied_term;
+	m->durable_configuration = from->configuration;
+	m->durable_configuration_index = from->configuration_index;
+	note_history(m, HISTORY_INSTALL, from->applied);
 }
 
 /* The tables are durable: the node may forget, and the log be trimmed. */
@@ -706,7 +661,7 @@ apply_batch(Member *m, NodeEvent *event)
 				agreed_at(entry->log.index)->data;
 		}
 		if (entry->has_waiter)
-			client_acknowledge(entry);
+			client_acknowledge(m, entry);
 		free(entry);
 		entry = next;
 	}
@@ -735,10 +690,7 @@ member_submit(Member *m, RaftEntry **entries, uint32_t n)
 		.submit.n = n,
 	};
 
-	if (step(m, &event))
-		return;
-	for (uint32_t i = 0; i < n; i++)
-		free(entries[i]);
+	step(m, &event);
 }
 
 void
@@ -746,7 +698,7 @@ member_read(Member *m)
 {
 	step(m, &(NodeEvent) {
 		.kind = NODE_READ,
-		.read.request_id = acknowledged_last,
+		.read = ledger_read(m),
 	});
 }
 
@@ -822,7 +774,7 @@ load_entry(void *arg, const LogEntry *entry)
 
 	if (m->first_kept == 0)
 		m->first_kept = entry->index;
-	(void) node_load(m->node, entry);
+	node_load(m->node, entry);
 }
 
 /* segments and spares, not the vote */

@@ -187,10 +187,10 @@ take_without(const char *arg)
 
 		if (strncmp(p, "reads", 5) == 0)
 		{
-			options.without |= 1u << 12;
+			options.without |= 1u << 0;
 			p += 5;
 		}
-		else if (guard >= 1 && guard <= 11)
+		else if (guard >= 1 && guard <= 13)
 		{
 			options.without |= 1u << guard;
 			p = end;

@@ -57,6 +57,8 @@ static size_t nimages;
 static ApplyState *apply;
 static uint64_t naccepted;
 static uint64_t nrefused;
+static ErrCode *results;		/* by index, of the run without faults */
+static uint64_t last_result;
 
 static void collect_images(void);
 static const Rows *image_at(uint64_t index);
@@ -66,6 +68,8 @@ static void load_world(uint64_t log_last);
 static void go_through(const Member *m);
 static void go_through_canonical(void);
 static void apply_batch(uint64_t to);
+static void check_result(uint64_t index, ErrCode error);
+static void check_guarded_key(uint64_t index, ErrCode error);
 static void set_progress(void);
 static void set_number(Bytes name, uint64_t number);
 static void finish(Buf *state);
@@ -123,6 +127,7 @@ replay_check(void)
 		violation("no shared memory for the replay");
 	control_attach_slot(control_claim_slot());
 	store_use_populate_thread(false);
+	results = xcalloc(agreed_last + 1, sizeof(*results));
 	collect_images();
 	go_through_canonical();
 	finish(&want);
@@ -300,14 +305,53 @@ apply_batch(uint64_t to)
 		const Agreed *entry = agreed_at(index);
 		ApplyResult result;
 
-		apply_entry(apply, index, entry->term, entry->type == ENTRY_COMMAND ?
-					entry->data : BYTES_EMPTY, index % 5 == 0, &result);
+		apply_entry(apply, index, entry->term, agreed_operation(index),
+					index % 5 == 0, &result);
+		check_result(index, result.error);
 		naccepted += entry->type == ENTRY_COMMAND && result.error == ERR_NONE;
 		nrefused += result.error != ERR_NONE;
 		if (result.body != NULL)
 			store_retire(result.body, result.body_len);
 	}
 	apply_batch_end(apply);
+}
+
+/* Each member would give a client the same answer. */
+static void
+check_result(uint64_t index, ErrCode error)
+{
+	if (index > last_result)
+	{
+		results[last_result = index] = error;
+		check_guarded_key(index, error);
+	}
+	else if (results[index] != error)
+		violation("members decide differently on entry %" PRIu64, index);
+}
+
+/*
+ * The key is written exactly while the right to it is granted.  ledger.c sees to
+ * it that a request stands behind each revocation that was acknowledged before.
+ */
+static void
+check_guarded_key(uint64_t index, ErrCode error)
+{
+	static bool is_granted;
+	MemContext *mcx = mcx_create(NULL, "operation");
+	Bytes		operation = agreed_operation(index);
+	LogOp		op = {0};
+
+	if (operation.len > 0 && !logop_decode(operation, &op, mcx))
+		violation("entry %" PRIu64 " is no operation", index);
+	if ((op.kind == LOGOP_ROLE_GRANT_PERMISSION ||
+		 op.kind == LOGOP_ROLE_REVOKE_PERMISSION) && error == ERR_NONE &&
+		bytes_equal(op.role.name, GUARDED_NAME))
+		is_granted = op.kind == LOGOP_ROLE_GRANT_PERMISSION;
+	if (op.kind == LOGOP_PUT && bytes_equal(op.put.key, GUARDED_NAME) &&
+		store_draft()->auth_enabled && is_granted != (error == ERR_NONE))
+		violation("entry %" PRIu64 " is %s", index, is_granted ?
+				  "refused after a grant" : "allowed after a revocation");
+	mcx_destroy(mcx);
 }
 
 /* what the persist thread writes beside the rows of a batch */

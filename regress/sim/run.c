@@ -62,7 +62,6 @@ run_seed(uint64_t seed)
 			heal();
 		run_event(&event);
 	}
-	agreed_check_acknowledged();
 	verdict = judge();
 	if (verdict == SIM_OK && options.apply_every > 0 &&
 		seed % options.apply_every == 0)
@@ -164,8 +163,7 @@ run_member_event(Member *m, const Event *event)
 			member_on_apply(m);
 			break;
 		case EVENT_RESUME:
-			if (m->role == ENGINE_LEADER)
-				member_read(m);
+			member_read(m);
 			break;
 		default:
 			break;
@@ -212,6 +210,7 @@ judge(void)
 
 		if (m == NULL || m->applied != agreed_last)
 			return SIM_NOT_CONVERGED;
+		ledger_check(m, phases.rest_at - SEC);
 	}
 	if (phases.probe == 0 || phases.probe > agreed_last ||
 		agreed_at(phases.probe)->term != phases.probe_term)

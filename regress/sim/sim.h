@@ -95,14 +95,30 @@ typedef struct Agreed
 } Agreed;
 
 extern uint64_t agreed_last;	/* index; the first state is at 1 */
-extern uint64_t acknowledged_last;
-extern uint64_t nacknowledged;
 
 extern const Agreed *agreed_at(uint64_t index);
 /* committed at a member; violation if another one has it otherwise */
 extern void agreed_commit(uint64_t member, const LogEntry *entry);
-extern void agreed_acknowledge(uint64_t index, uint64_t term);
-extern void agreed_check_acknowledged(void);
+/* the log operation of an entry; empty if it has none */
+extern Bytes agreed_operation(uint64_t index);
+
+/* ---- ledger.c: each request of a client, and what became of it ---- */
+
+extern uint64_t acknowledged_last;	/* index; also of what a read has seen */
+extern uint64_t nacknowledged;
+
+struct Member;
+
+/* An entry with a waiter.  Its command is the operation and the waiter's id. */
+extern RaftEntry *ledger_write(const struct Member *m, Bytes operation);
+extern RaftWaiter ledger_read(const struct Member *m);
+/* a command is committed for the first time */
+extern void ledger_commit(const LogEntry *entry);
+/* a member has applied an entry with a waiter */
+extern void ledger_acknowledge(const struct Member *m, const RaftEntry *entry);
+extern void ledger_answer(const struct Member *m, const NodeAnswer *answer);
+/* Violation unless all have their answer, those from since_us on a good one. */
+extern void ledger_check(const struct Member *m, uint64_t since_us);
 
 /* ---- member.c ---- */
 
@@ -173,7 +189,7 @@ typedef struct Member
 	uint64_t	configuration_index;
 	bool		is_installing;
 
-	EngineMessage *out;			/* not yet sent */
+	EngineMessage *out;			/* appends that are not yet sent */
 	uint32_t	nout;
 	uint32_t	cap_out;
 	bool		flush_is_due;
@@ -201,8 +217,10 @@ typedef struct Counts
 
 extern Counts counts;
 
-/* a place for a member; with a first state (configuration), or joining */
+/* a place for a member; with the cluster's first state */
 extern Member *member_make(Bytes configuration);
+/* the applied state of another member replaces that of m, which is down */
+extern void member_fetch(Member *m, const Member *from);
 extern void member_boot(Member *m);
 extern void member_crash(Member *m);
 extern void member_forget(Member *m);
@@ -245,7 +263,9 @@ extern void network_heal(void);
 
 extern void client_run(void);
 /* a member has applied an entry that a client waits for */
-extern void client_acknowledge(const RaftEntry *entry);
+extern void client_acknowledge(const Member *m, const RaftEntry *entry);
+/* One role gets and loses the right to one key, and a grant has this role. */
+#define GUARDED_NAME BYTES_LITERAL("guarded")
 extern Bytes client_operation(void);	/* a random log operation */
 extern void fault_run(void);
 extern void fault_heal(void);

@@ -808,10 +808,14 @@ test_followers_snapshot(void **state)
 	assert_null(update.install);
 	assert_true(receive(engine, append(3, 50, 2, entries_of(51, 2, 3), 2, 50)));
 	assert_int_equal(update.nentries, 0);
-	engine_snapshot_installed(engine, ++now, &update);
+	/* the state has come, and the member starts over */
+	engine_destroy(engine);
+	disk.applied_index = 50;
+	disk.applied_term = 2;
+	disk.first_index = 51;
+	disk.n = 0;
+	engine = start_engine();
 	assert_int_equal(update.commit_index, 50);
-	assert_int_equal(sent(MESSAGE_APPEND_RESULT, PEER)->append_result.last_index,
-					 50);
 	assert_true(receive(engine, append(3, 50, 2, entries_of(51, 2, 3), 2, 50)));
 	assert_int_equal(update.nentries, 2);
 	assert_int_equal(engine_last_index(engine), 52);
@@ -826,20 +830,18 @@ test_followers_snapshot(void **state)
 static void
 test_joining(void **state)
 {
-	EngineStart start = {
-		.id = OWN_ID,
-		.address = "http://host0:2380",
-		.election_timeout_ms = 1000,
-		.heartbeat_ms = 100,
-		.seed = 1,
-		.is_joining = true,
-		.first_index = 1,
+	const EngineMember others[] = {
+		{PEER, MEMBER_VOTER, "peer"},
+		{OTHER, MEMBER_VOTER, "other"},
 	};
 	EngineMessage vote = {.kind = MESSAGE_VOTE,.term = 8};
 	RaftEngine *engine;
 
-	engine = engine_create(&start, now, &update, error, sizeof(error));
-	assert_non_null(engine);
+	/* the first state of a new member may be older than its configuration */
+	disk_init(3);
+	disk.configuration.len = 0;
+	engine_configuration_encode(others, 2, &disk.configuration);
+	engine = start_engine();
 	for (int i = 0; i < 5; i++)
 	{
 		now = engine_deadline_ms(engine);
@@ -857,7 +859,7 @@ test_joining(void **state)
 	assert_true(receive(engine, vote));
 	assert_true(sent(MESSAGE_VOTE_RESULT, PEER)->vote_result.is_granted);
 	assert_int_equal(update.voted_for, PEER);
-	assert_int_equal(engine_nvoters(engine), 0);
+	assert_int_equal(engine_nvoters(engine), 2);
 	/* once in a term */
 	vote.from = OTHER;
 	assert_true(receive(engine, vote));
@@ -868,9 +870,6 @@ test_joining(void **state)
 	assert_int_equal(sent(MESSAGE_APPEND_RESULT, PEER)->append_result.rejected,
 					 7);
 	engine_destroy(engine);
-	start.nentries = 1;
-	start.entries = entries_of(1, 1, 1);
-	assert_null(engine_create(&start, now, &update, error, sizeof(error)));
 }
 
 static void
@@ -916,7 +915,7 @@ test_nonsense_is_refused(void **state)
 	REFUSED(append(3, 2, 2, entries, 1, 2));
 	/* a vote that was not asked for */
 	REFUSED(vote_result(9, true, false));
-	REFUSED(((EngineMessage) {.kind = (EngineMessageKind) 9,.term = 2}));
+	REFUSED(((EngineMessage) {.kind = (EngineMessageKind) 99,.term = 2}));
 	REFUSED(((EngineMessage) {.kind = MESSAGE_READ,.term = 0}));
 	REFUSED(((EngineMessage) {.kind = MESSAGE_READ,.term = 2,.from = OWN_ID}));
 	m = append(3, 2, 2, NULL, 0, 2);
@@ -1289,8 +1288,44 @@ scene_g11(void)
 	return well;
 }
 
+/* G12: two ticks soon after each other, and then a write */
+static bool
+scene_g12(void)
+{
+	RaftEngine *engine = start_ready_leader();
+	bool		well;
+
+	engine_tick(engine, ++now, &update);
+	engine_tick(engine, ++now, &update);
+	submit(engine, 1);
+	well = sent(MESSAGE_APPEND, PEER) != NULL;
+	/* a leader that hears nothing still resigns */
+	for (int i = 0; i < 21; i++)
+		engine_tick(engine, now += 100, &update);
+	assert_int_not_equal(update.role, ENGINE_LEADER);
+	engine_destroy(engine);
+	return well;
+}
+
+/* G13: the next leader acknowledges the last entries in two steps */
+static bool
+scene_g13(void)
+{
+	RaftEngine *engine = start_ready_leader();
+	bool		well;
+
+	submit(engine, 2);
+	assert_true(engine_transfer(engine, ++now, PEER, &update));
+	assert_true(receive(engine, append_result(PEER, 2, 0, 3)));
+	assert_true(receive(engine, append_result(PEER, 2, 0, 4)));
+	well = sent(MESSAGE_TIMEOUT_NOW, PEER) != NULL;
+	engine_destroy(engine);
+	return well;
+}
+
 static bool (*const scenes[]) (void) = {NULL, scene_g1, scene_g2, scene_g3,
-	scene_g4, scene_g5, scene_g6, scene_g7, scene_g8, scene_g9, scene_g10, scene_g11};
+	scene_g4, scene_g5, scene_g6, scene_g7, scene_g8, scene_g9, scene_g10,
+	scene_g11, scene_g12, scene_g13};
 
 static void
 test_guards(void **state)
@@ -1381,7 +1416,8 @@ test_messages_as_bytes(void **state)
 	assert_false(engine_message_decode(buf_bytes(&buf), &got, mcx));
 	buf_free(&buf);
 
-	for (int kind = MESSAGE_APPEND_RESULT; kind <= MESSAGE_READ_RESULT; kind++)
+	for (int kind = MESSAGE_APPEND_RESULT; kind <= MESSAGE_READ_INDEX_RESULT;
+		 kind++)
 	{
 		m = (EngineMessage) {.kind = (EngineMessageKind) kind,.from = 3,
 			.to = UINT64_MAX,.term = 5};
@@ -1391,6 +1427,11 @@ test_messages_as_bytes(void **state)
 			m.vote_result.is_granted = true;
 		else if (kind == MESSAGE_SNAPSHOT)
 			m.snapshot.configuration = some[1];
+		else if (kind == MESSAGE_FORWARD)
+		{
+			m.forward.commands = some;
+			m.forward.ncommands = lengthof(some);
+		}
 		else
 			m.append_result.rejected = 1234567;
 		check_coding(&m, mcx);
@@ -1403,7 +1444,7 @@ test_messages_as_bytes(void **state)
 		buf.data[0]++;
 		assert_false(engine_message_decode(buf_bytes(&buf), &got, mcx));
 		buf.data[0]--;
-		buf.data[1] = 9;
+		buf.data[1] = 99;
 		assert_false(engine_message_decode(buf_bytes(&buf), &got, mcx));
 		buf_free(&buf);
 	}

@@ -947,12 +947,62 @@ test_short_writes_are_carried_on(void **state)
 	load_and_close(60);
 }
 
+/* Read from first to the end of the log, as for a member that lags. */
+static void
+read_to_end(RaftLog *log, LogCursor *cursor, uint64_t first)
+{
+	Buf			room = {0};
+
+	memset(&found, 0, sizeof(found));
+	while (found.last < log_last_index(log))
+		assert_int_equal(log_read(log, cursor, size_max(first, found.last + 1),
+								  &room, check_entry, NULL), 0);
+	assert_int_equal(found.first, first);
+	buf_free(&room);
+}
+
+static void
+test_entries_are_read_again(void **state)
+{
+	LogOptions	options = make_options(NULL);
+	LogCursor	cursor = {0};
+	Buf			room = {0};
+	char		path[512];
+	RaftLog    *log;
+	int			fd;
+
+	assert_true(log_create(&options, 1, error, sizeof(error)));
+	log = log_load(&options, 0, NULL, NULL, error, sizeof(error));
+	assert_int_equal(append_range(log, 1, 200, 1), 0);
+	read_to_end(log, &cursor, 195);
+	assert_int_equal(append_range(log, 150, 160, 2), 0);
+	assert_int_equal(append_range(log, 90, 120, 3), 0);
+	for (uint64_t first = 120; first > 0; first--)
+	{
+		read_to_end(log, &cursor, first);
+		for (uint64_t i = first; i <= 120; i++)
+			assert_int_equal(found.terms[i], i < 90 ? 1 : 3);
+	}
+	assert_int_equal(log_read(log, &cursor, 121, &room, NULL, NULL), ERANGE);
+
+	file_path(path, sizeof(path), 1);
+	fd = open(path, O_WRONLY);
+	assert_int_equal(pwrite(fd, "damage", 6, SEGMENT_HEADER_BYTES + 44), 6);
+	close(fd);
+	assert_int_equal(log_read(log, &cursor, 1, &room, NULL, NULL), EBADMSG);
+	assert_int_equal(log_trim(log, 80), 0);
+	assert_int_equal(log_read(log, &cursor, 1, &room, NULL, NULL), ERANGE);
+	buf_free(&room);
+	log_close(log);
+}
+
 int
 main(void)
 {
 #define LOG_TEST(fn) cmocka_unit_test_setup_teardown(fn, set_up, tear_down)
 	const struct CMUnitTest tests[] = {
 		LOG_TEST(test_round_trip),
+		LOG_TEST(test_entries_are_read_again),
 		LOG_TEST(test_wrong_batches_are_refused),
 		LOG_TEST(test_record_larger_than_a_segment),
 		LOG_TEST(test_recycling),

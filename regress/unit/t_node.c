@@ -22,6 +22,8 @@
 #define OWN_ID 1
 #define PEER 2
 #define OTHER 3
+#define ORIGIN 0x0102030405060708
+#define TIMEOUT_MS 7000
 
 static RaftNode *node;
 static NodeUpdate update;
@@ -79,8 +81,9 @@ start(uint32_t nvoters, const LogEntry *log, uint32_t n)
 	written = 0;
 	node = node_create(1);
 	for (uint32_t i = 0; i < n; i++)
-		assert_non_null(node_load(node, &log[i]));
-	if (!node_start(node, &s, now, &update, error, sizeof(error)))
+		node_load(node, &log[i]);
+	if (!node_start(node, &(NodeStart) {s, ORIGIN, TIMEOUT_MS}, now, &update,
+					error, sizeof(error)))
 		fail_msg("%s", error);
 	follow();
 	buf_free(&configuration);
@@ -94,11 +97,11 @@ tear_down(void **state)
 	return 0;
 }
 
+/* True if the entries go into the log at once. */
 static bool
 submit(uint32_t n)
 {
 	RaftEntry  *entries[16];
-	bool		is_taken;
 
 	for (uint32_t i = 0; i < n; i++)
 	{
@@ -106,19 +109,14 @@ submit(uint32_t n)
 		entries[i]->has_waiter = true;
 		entries[i]->waiter.request_id = 100 + i;
 	}
-	is_taken = step((NodeEvent) {
+	step((NodeEvent) {
 		.kind = NODE_SUBMIT,
 		.submit.entries = entries,
 		.submit.n = n,
 	});
-	for (uint32_t i = 0; i < n; i++)
-	{
-		if (is_taken)
-			assert_ptr_equal(update.entries[i], entries[i]);
-		else
-			free(entries[i]);
-	}
-	return is_taken;
+	for (uint32_t i = 0; i < update.nentries; i++)
+		assert_ptr_equal(update.entries[i], entries[i]);
+	return update.nentries == n;
 }
 
 static void
@@ -154,11 +152,11 @@ applied(uint64_t index)
 }
 
 static void
-expect_answer(uint32_t i, uint64_t request_id, bool is_served)
+expect_answer(uint32_t i, uint64_t request_id, NodeOutcome outcome)
 {
 	assert_true(i < update.nanswers);
 	assert_int_equal(update.answers[i].waiter.request_id, request_id);
-	assert_int_equal(update.answers[i].is_served, is_served);
+	assert_int_equal(update.answers[i].outcome, outcome);
 }
 
 static void
@@ -237,7 +235,7 @@ test_sole_voter(void **state)
 	assert_int_equal(update.nanswers, 0);
 	applied(2);
 	assert_true(update.is_ready);
-	expect_answer(0, 7, true);
+	expect_answer(0, 7, OUTCOME_READ);
 	assert_false(update.wants_applied);
 }
 
@@ -260,7 +258,7 @@ test_entries_go_from_log_to_apply(void **state)
 	assert_int_equal(update.nanswers, 0);
 	assert_true(update.wants_applied);
 	applied(5);
-	expect_answer(0, 8, true);
+	expect_answer(0, 8, OUTCOME_READ);
 	/* the same news again is harmless */
 	persisted(first_write);
 	assert_null(update.committed);
@@ -299,8 +297,6 @@ checkpoint(uint64_t index, uint32_t keep)
 static void
 test_log_is_trimmed(void **state)
 {
-	EngineMessage m = {.kind = MESSAGE_SNAPSHOT,.to = PEER,.term = 2};
-
 	start_ready();
 	assert_true(submit(10));
 	persisted(written);
@@ -309,12 +305,6 @@ test_log_is_trimmed(void **state)
 	assert_int_equal(checkpoint(5, 10), 0);
 	assert_int_equal(checkpoint(6, 2), 5);
 	assert_int_equal(checkpoint(6, 2), 0);
-
-	/* A state was sent at 12; the tables still need what comes after 8. */
-	assert_true(node_fill_snapshot(node, ++now, 12, 2, 1, &m, &update));
-	assert_int_equal(m.snapshot.index, 12);
-	assert_int_equal(update.first_kept, 0);
-	assert_int_equal(checkpoint(8, 1), 9);
 }
 
 /* ---- with peers ---- */
@@ -405,14 +395,14 @@ test_one_round_for_all_reads_that_wait(void **state)
 	assert_null(sent(MESSAGE_READ, PEER));
 	answer_round(first);
 	assert_int_equal(update.nanswers, 1);
-	expect_answer(0, 1, true);
+	expect_answer(0, 1, OUTCOME_READ);
 	second = sent(MESSAGE_READ, PEER)->read.seq;
 	answer_round(first);
 	assert_int_equal(update.nanswers, 0);
 	answer_round(second);
 	assert_int_equal(update.nanswers, 2);
-	expect_answer(0, 2, true);
-	expect_answer(1, 3, true);
+	expect_answer(0, 2, OUTCOME_READ);
+	expect_answer(1, 3, OUTCOME_READ);
 }
 
 static void
@@ -441,25 +431,129 @@ test_lost_round_begins_again(void **state)
 }
 
 static void
-test_who_loses_office_answers_all(void **state)
+receive_commit(uint64_t from, uint64_t term, uint64_t index)
 {
+	assert_true(receive((EngineMessage) {
+		.kind = MESSAGE_COMMIT,
+		.from = from,
+		.term = term,
+		.commit.index = index,
+	}));
+}
+
+static void
+test_requests_go_to_the_next_leader(void **state)
+{
+	EngineMessage result = {.kind = MESSAGE_READ_INDEX_RESULT,.from = OTHER,
+	.term = 3,.read.index = 3};
+
 	start_leader();
 	read_begins(1);
 	assert_true(submit(2));
 	receive_entry(OTHER, 3, 2, 3, 3);
 	assert_int_equal(update.role, ENGINE_FOLLOWER);
 	assert_false(update.is_ready);
-	assert_int_equal(update.nanswers, 3);
-	expect_answer(0, 100, false);
-	expect_answer(1, 101, false);
-	expect_answer(2, 1, false);
-	assert_int_equal(update.last_index, 3);
+	assert_int_equal(update.nanswers, 0);
+	result.read.seq = sent(MESSAGE_READ_INDEX, OTHER)->read.seq;
 
-	/* and takes nothing more */
+	/* nothing is forwarded while the two entries may still come back */
 	assert_false(submit(1));
-	assert_int_equal(update.last_index, 3);
-	read_begins(2);
-	expect_answer(0, 2, false);
+	assert_null(sent(MESSAGE_FORWARD, OTHER));
+	persisted(written);
+	receive_commit(OTHER, 3, 3);
+	expect_committed(3, 3);
+	assert_int_equal(sent(MESSAGE_FORWARD, OTHER)->forward.ncommands, 3);
+	step((NodeEvent) {.kind = NODE_CONNECTED,.connected_to = PEER});
+	assert_int_equal(update.nmessages, 0);
+
+	assert_true(receive(result));
+	assert_int_equal(update.nanswers, 0);
+	applied(3);
+	expect_answer(0, 1, OUTCOME_READ);
+
+	step((NodeEvent) {.kind = NODE_CONNECTED,.connected_to = OTHER});
+	assert_int_equal(sent(MESSAGE_FORWARD, OTHER)->forward.first_ticket, 1);
+	now += TIMEOUT_MS;
+	step((NodeEvent) {.kind = NODE_TIMER});
+	expect_answer(0, 100, OUTCOME_TIMEOUT);
+	assert_int_equal(update.held.bytes, 0);
+}
+
+/* With five members a third leader can commit what the second has replaced. */
+static void
+test_replaced_proposal_is_committed_after_all(void **state)
+{
+	start_leader();
+	assert_true(submit(1));
+	receive_entry(OTHER, 3, 2, 3, 3);
+	receive_entry(PEER, 4, 2, 3, 2);
+	receive_entry(PEER, 4, 2, 4, 4);
+	persisted(written);
+	receive_commit(PEER, 4, 4);
+	assert_true(update.committed->has_waiter);
+	assert_int_equal(update.committed->waiter.request_id, 100);
+	assert_null(sent(MESSAGE_FORWARD, PEER));
+	expect_committed(3, 4);
+}
+
+/* PEER forwards two commands.  Returns how many the leader takes. */
+static uint32_t
+forward_two(uint64_t term, uint64_t oldest_ticket, uint64_t first_ticket)
+{
+	const Bytes commands[] = {BYTES_LITERAL("a"), BYTES_LITERAL("b")};
+
+	assert_true(receive((EngineMessage) {
+		.kind = MESSAGE_FORWARD,
+		.term = term,
+		.forward = {ORIGIN + 1, oldest_ticket, first_ticket, 2, commands},
+	}));
+	return update.nentries;
+}
+
+static void
+test_leader_takes_tickets_once_and_in_order(void **state)
+{
+	start_leader();
+	assert_int_equal(forward_two(1, 1, 1), 0);
+	assert_int_equal(forward_two(2, 1, 2), 0);
+	assert_int_equal(forward_two(2, 1, 1), 2);
+	assert_int_equal(forward_two(2, 1, 1), 0);
+	assert_int_equal(forward_two(2, 1, 2), 1);
+	assert_true(bytes_equal(raft_entry_command(&update.entries[0]->log),
+							BYTES_LITERAL("b")));
+	/* the follower has given up the tickets between */
+	assert_int_equal(forward_two(2, 9, 9), 2);
+	assert_int_equal(forward_two(2, 4, 4), 0);
+}
+
+static void
+test_requests_without_a_leader(void **state)
+{
+	RaftEntry  *entry = raft_entry_create(BYTES_LITERAL("revoke"));
+
+	start(3, NULL, 0);
+	entry->has_waiter = entry->is_leader_only = true;
+	step((NodeEvent) {.kind = NODE_SUBMIT,.submit = {&entry, 1}});
+	expect_answer(0, 0, OUTCOME_NOT_LEADER);
+	assert_false(submit(1));
+	read_begins(1);
+	now += TIMEOUT_MS;
+	step((NodeEvent) {.kind = NODE_TIMER});
+	expect_answer(0, 100, OUTCOME_NO_LEADER);
+	expect_answer(1, 1, OUTCOME_TIMEOUT);
+}
+
+/* Two of three are a majority, if they are in the same term. */
+static void
+test_read_of_a_follower(void **state)
+{
+	start_leader();
+	assert_true(receive((EngineMessage) {.kind = MESSAGE_READ_INDEX,.term = 2}));
+	assert_int_equal(sent(MESSAGE_READ_INDEX_RESULT, PEER)->read.index, 2);
+	assert_true(receive((EngineMessage) {.kind = MESSAGE_READ_INDEX,.term = 3}));
+	assert_null(sent(MESSAGE_READ_INDEX_RESULT, PEER));
+	answer_round(sent(MESSAGE_READ, PEER)->read.seq);
+	assert_int_equal(sent(MESSAGE_READ_INDEX_RESULT, PEER)->read.index, 2);
 }
 
 static void
@@ -514,11 +608,9 @@ test_state_takes_the_place_of_the_log(void **state)
 	/* the log still reports what it was given before */
 	persisted(old_write);
 	assert_null(update.committed);
-	step((NodeEvent) {.kind = NODE_INSTALLED});
-	assert_int_equal(update.last_index, 20);
-	assert_null(update.committed);
 	receive_entry(PEER, 3, 3, 21, 3);
-	assert_int_equal(update.last_index, 21);
+	assert_int_equal(update.nentries, 0);
+	assert_null(update.committed);
 }
 
 int
@@ -533,7 +625,11 @@ main(void)
 		NODE_TEST(test_replaced_entry_that_comes_back),
 		NODE_TEST(test_one_round_for_all_reads_that_wait),
 		NODE_TEST(test_lost_round_begins_again),
-		NODE_TEST(test_who_loses_office_answers_all),
+		NODE_TEST(test_requests_go_to_the_next_leader),
+		NODE_TEST(test_replaced_proposal_is_committed_after_all),
+		NODE_TEST(test_leader_takes_tickets_once_and_in_order),
+		NODE_TEST(test_requests_without_a_leader),
+		NODE_TEST(test_read_of_a_follower),
 		NODE_TEST(test_append_is_cut),
 		NODE_TEST(test_state_takes_the_place_of_the_log),
 	};

@@ -4,7 +4,7 @@
  *	  it refuses, and what is there after it was killed.  And the data
  *	  directory it works on.
  */
-/* needs: raft raft/worker member alarm apply mvcc lease auth watch/registry watch/watchtree storage/cow comm/validity storage/ipc storage/bdb utils/guc utils/injection common request/callhistory postmaster/subsystems */
+/* needs: raft raft/worker member alarm apply mvcc lease auth watch/registry watch/watchtree storage/cow peer comm storage/ipc storage/bdb utils/guc utils/injection common request/callhistory postmaster/subsystems */
 #include "server.h"
 
 /* system */
@@ -350,7 +350,7 @@ test_nonsense_is_refused(void **state)
 	assert_int_equal(ask_op(&op, NULL), ERR_INTERNAL);
 	assert_int_equal(ask_op(&publish, NULL), ERR_INTERNAL);
 	assert_int_equal(ask(SUBMIT_CLUSTER, BYTES_LITERAL("x"), NULL),
-					 ERR_UNIMPLEMENTED);
+					 ERR_INTERNAL);
 	/* and nothing of it has come into the log */
 	assert_false(holds("a", "1"));
 	put("a", "2");

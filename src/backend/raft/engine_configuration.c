@@ -122,6 +122,19 @@ engine_configuration_to_raft(Bytes encoded, struct raft_configuration *c)
 }
 
 uint32_t
+engine_nmembers(const RaftEngine *engine)
+{
+	return engine->raft.configuration.n;
+}
+
+uint64_t
+engine_member_id(const RaftEngine *engine, uint32_t i)
+{
+	Assert(i < engine->raft.configuration.n);
+	return engine->raft.configuration.servers[i].id;
+}
+
+uint32_t
 engine_nvoters(const RaftEngine *engine)
 {
 	const struct raft_configuration *c = &engine->raft.configuration;
@@ -252,6 +265,12 @@ engine_propose_configuration(RaftEngine *engine, uint64_t now_ms,
 	return result;
 }
 
+bool
+engine_is_caught_up(const RaftEngine *engine, uint64_t id)
+{
+	return engine->raft.state == RAFT_LEADER && guard5_is_caught_up(engine, id);
+}
+
 /* May the cluster change now?  change_members() looks at the change itself. */
 static EngineChangeResult
 check_change(const RaftEngine *engine, const EngineChange *change,
@@ -259,8 +278,7 @@ check_change(const RaftEngine *engine, const EngineChange *change,
 {
 	EngineChangeResult result;
 
-	if (engine->raft.state != RAFT_LEADER ||
-		raft_transferee(&engine->raft) != 0)
+	if (!engine_may_submit(engine))
 		return ENGINE_CHANGE_NOT_LEADER;
 	if (engine->raft.configuration_uncommitted_index != 0)
 		return ENGINE_CHANGE_IN_PROGRESS;

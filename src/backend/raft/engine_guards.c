@@ -311,11 +311,48 @@ guard11_is_old(const RaftEngine *engine, const EngineMessage *m)
 }
 
 /*
+ * G12: since when do answers count as signs of life at this tick of a leader?
+ * 0: since the time that the library has noted.
+ *
+ * The library takes a member for lost if it has not answered since the last
+ * tick, which may have been a millisecond ago.  A lost member gets entries with
+ * its next heartbeat only.  So in a quiet cluster a write would wait for up to a
+ * heartbeat interval.  With this guard the library judges by a whole election
+ * timeout.
+ */
+uint64_t
+guard12_contacts_since(const RaftEngine *engine, uint64_t now_ms)
+{
+	uint64_t	timeout_ms = engine->raft.election_timeout;
+
+	if (!guard_is_on(12) || engine->raft.state != RAFT_LEADER ||
+		now_ms - engine->raft.election_timer_start >= timeout_ms)
+		return 0;
+	return now_ms < timeout_ms ? 1 : now_ms - timeout_ms + 1;
+}
+
+/*
+ * G13: is this the next leader, and has it the whole log now?
+ *
+ * The library tells the next leader once to begin its election, at the first
+ * acknowledgement of any entry.  The member ignores that while it is writing
+ * later entries.  So under load a transfer would fail, after it has stopped all
+ * writes for an election timeout.
+ */
+bool
+guard13_may_take_over(const RaftEngine *engine, uint64_t id)
+{
+	return guard_is_on(13) && engine->raft.state == RAFT_LEADER &&
+		raft_transferee(&engine->raft) == id &&
+		engine_match_index(engine, id) == engine->last_index;
+}
+
+/*
  * Not a guard: the simulator leaves read rounds out, to see that it notices
  * stale reads.
  */
 bool
-guard12_needs_round(void)
+guard0_needs_round(void)
 {
-	return guard_is_on(12);
+	return guard_is_on(0);
 }

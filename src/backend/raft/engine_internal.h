@@ -155,6 +155,9 @@ extern uint64_t guard9_base(const RaftEngine *engine, const EngineMessage *m);
 extern uint64_t guard10_term(const RaftEngine *engine, uint64_t term,
 							 bool is_granted);
 extern bool guard11_is_old(const RaftEngine *engine, const EngineMessage *m);
-extern bool guard12_needs_round(void);
+extern uint64_t guard12_contacts_since(const RaftEngine *engine,
+									   uint64_t now_ms);
+extern bool guard13_may_take_over(const RaftEngine *engine, uint64_t id);
+extern bool guard0_needs_round(void);
 
 #endif							/* ENGINE_INTERNAL_H */

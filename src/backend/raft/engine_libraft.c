@@ -8,7 +8,7 @@
  *
  *	events, and who owns their memory						this file
  *	messages from and to other members						engine_receive.c
- *	what the library needs around it, G1 to G11				engine_guards.c
+ *	what the library needs around it, G1 to G13				engine_guards.c
  *	who is a member											engine_configuration.c
  *	index and term of the log								engine_log.c
  *	messages as bytes										engine_message.c
@@ -16,9 +16,11 @@
  * One call may take several steps, whose entries and messages are gathered into
  * one update, in order.
  *
- * A new term for a sole voter --------------------------- libraft makes a sole
- * voter leader without a new term, at the start and after the voter has lost
- * leadership.  Two different entries could then carry the same index and term:
+ * A new term for a sole voter
+ * ---------------------------
+ * libraft makes a sole voter leader without a new term, at the start and after
+ * the voter has lost leadership.  Two different entries could then carry the
+ * same index and term:
  * one that a crash has lost, and one written after it.  A learner might hold
  * the first.  So the engine raises the term before, and the sole voter votes
  * for itself, as any candidate does.
@@ -59,28 +61,24 @@ static_assert((int) RAFT_COMMAND == ENTRY_COMMAND &&
  */
 #define INSTALL_SNAPSHOT_TIMEOUTS 30
 
+static void set_up(RaftEngine *engine, const EngineStart *start);
 static bool check_start(const EngineStart *start, char *error,
 						size_t error_size);
-static bool check_joining(const EngineStart *start, char *error,
-						  size_t error_size);
-static bool configuration_fits(const EngineStart *start,
-							   const LogEntry *entry);
+static bool configuration_fits(const EngineStart *start, const LogEntry *entry);
 static bool leads_alone(const EngineStart *start);
-static void set_up(RaftEngine *engine, const EngineStart *start);
 static void step_start(RaftEngine *engine, const EngineStart *start,
 					   uint64_t now_ms);
 static void take_own_term(RaftEngine *engine, uint64_t now_ms);
-static void fill_metadata(const RaftEngine *engine,
-						  struct raft_snapshot_metadata *md, uint64_t index,
-						  uint64_t term);
-static void step(RaftEngine *engine, uint64_t now_ms,
-				 struct raft_event *event);
+static uint64_t furthest_voter(const RaftEngine *engine);
+static void step(RaftEngine *engine, uint64_t now_ms, struct raft_event *event);
+static void move_base(RaftEngine *engine, uint64_t now_ms);
 static void take_entries(RaftEngine *engine, const struct raft_update *u);
 static void take_entry(RaftEngine *engine, uint64_t index,
 					   const struct raft_entry *from);
 static void take_install(RaftEngine *engine, const struct raft_update *u);
-static void move_base(RaftEngine *engine, uint64_t now_ms);
-static uint64_t furthest_voter(const RaftEngine *engine);
+static void fill_metadata(const RaftEngine *engine,
+						  struct raft_snapshot_metadata *md, uint64_t index,
+						  uint64_t term);
 static void engine_step_base(RaftEngine *engine, uint64_t now_ms,
 							 uint64_t index, uint32_t keep);
 
@@ -94,12 +92,7 @@ engine_create(const EngineStart *start, uint64_t now_ms, EngineUpdate *update,
 	RaftEngine *engine;
 
 	Assert(start->id != 0 && start->election_timeout_ms > 0);
-	if (start->is_joining && start->applied_index == 0)
-	{
-		if (!check_joining(start, error, error_size))
-			return NULL;
-	}
-	else if (!check_start(start, error, error_size))
+	if (!check_start(start, error, error_size))
 		return NULL;
 	if (leads_alone(start))
 	{
@@ -140,9 +133,8 @@ set_up(RaftEngine *engine, const EngineStart *start)
 	engine->last_index = start->first_index - 1;
 	engine->base_index = start->applied_index;
 	engine->base_term = start->applied_term;
-	if (start->applied_index > 0)
-		engine_note_configuration(engine, start->configuration_index,
-								  start->configuration);
+	engine_note_configuration(engine, start->configuration_index,
+							  start->configuration);
 }
 
 void
@@ -217,19 +209,6 @@ check_start(const EngineStart *start, char *error, size_t error_size)
 	return true;
 }
 
-/* A member without a state may have voted, but has no log. */
-static bool
-check_joining(const EngineStart *start, char *error, size_t error_size)
-{
-	if (start->nentries == 0 && start->first_index == 1 &&
-		start->configuration.len == 0 &&
-		(start->term > 0 || start->voted_for == 0))
-		return true;
-	snprintf(error, error_size, "there is a log of %u entries, but no state "
-			 "before it", start->nentries);
-	return false;
-}
-
 /*
  * Can this configuration entry of the log be decoded?  Those that the tables
  * hold already are given without data.
@@ -287,11 +266,8 @@ step_start(RaftEngine *engine, const EngineStart *start, uint64_t now_ms)
 	}
 	engine->persisted = engine->last_index;
 
-	if (start->applied_index > 0)
-	{
-		fill_metadata(engine, &md, start->applied_index, start->applied_term);
-		event.start.metadata = &md;
-	}
+	fill_metadata(engine, &md, start->applied_index, start->applied_term);
+	event.start.metadata = &md;
 	event.start.term = start->term;
 	event.start.voted_for = start->voted_for;
 	event.start.start_index = start->first_index;
@@ -310,10 +286,16 @@ void
 engine_tick(RaftEngine *engine, uint64_t now_ms, EngineUpdate *update)
 {
 	struct raft_event event = {.type = RAFT_TIMEOUT};
+	uint64_t	noted_ms = engine->raft.election_timer_start;
+	uint64_t	since_ms = guard12_contacts_since(engine, now_ms);
 
 	engine_update_begin(engine);
 	take_own_term(engine, now_ms);
+	if (since_ms != 0)
+		engine->raft.election_timer_start = since_ms;
 	engine_step(engine, now_ms, &event);
+	if (since_ms != 0)
+		engine->raft.election_timer_start = noted_ms;
 	engine_update_end(engine, update);
 }
 
@@ -349,10 +331,7 @@ bool
 engine_submit(RaftEngine *engine, uint64_t now_ms, const Bytes *commands,
 			  uint32_t n, EngineUpdate *update)
 {
-	bool		may_submit = n > 0 && engine->raft.state == RAFT_LEADER &&
-		raft_transferee(&engine->raft) == 0;
-
-	if (!may_submit)
+	if (n == 0 || !engine_may_submit(engine))
 	{
 		*update = (EngineUpdate) {0};
 		return false;
@@ -361,6 +340,13 @@ engine_submit(RaftEngine *engine, uint64_t now_ms, const Bytes *commands,
 	engine_step_submit(engine, now_ms, RAFT_COMMAND, commands, n);
 	engine_update_end(engine, update);
 	return true;
+}
+
+bool
+engine_may_submit(const RaftEngine *engine)
+{
+	return engine->raft.state == RAFT_LEADER &&
+		raft_transferee(&engine->raft) == 0;
 }
 
 void
@@ -415,32 +401,12 @@ engine_compacted(RaftEngine *engine, uint64_t now_ms, uint64_t index,
 	engine_update_end(engine, update);
 }
 
-void
-engine_snapshot_installed(RaftEngine *engine, uint64_t now_ms,
-						  EngineUpdate *update)
-{
-	struct raft_event event = {.type = RAFT_PERSISTED_SNAPSHOT};
-
-	engine_update_begin(engine);
-	if (engine->is_installing)
-	{
-		engine->is_installing = false;
-		engine->persisted = engine->base_index;
-		fill_metadata(engine, &event.persisted_snapshot.metadata,
-					  engine->base_index, engine->base_term);
-		event.persisted_snapshot.last = true;
-		engine_step(engine, now_ms, &event);
-	}
-	engine_update_end(engine, update);
-}
-
 bool
 engine_transfer(RaftEngine *engine, uint64_t now_ms, uint64_t target,
 				EngineUpdate *update)
 {
 	struct raft_event event = {.type = RAFT_TRANSFER};
-	bool		may_transfer = engine->raft.state == RAFT_LEADER &&
-		raft_transferee(&engine->raft) == 0;
+	bool		may_transfer = engine_may_submit(engine);
 
 	if (may_transfer && target == 0)
 		target = furthest_voter(engine);

@@ -12,6 +12,10 @@
  *	  snapshot			index, term, configuration index, configuration (bytes)
  *	  timeout now		last index, last term
  *	  read, its result	seq
+ *	  read index		seq; its result: seq, index
+ *	  commit			index
+ *	  forward			origin, oldest ticket, first ticket, n (u32), n commands
+ *						(bytes)
  *
  * Numbers are little-endian; "bytes" is a length (u32) and the bytes.  An
  * entry's index is not sent: it follows from prev index.  The encoder writes
@@ -40,6 +44,7 @@ static uint8_t message_flags(const EngineMessage *m);
 static bool take_flags(EngineMessage *m, uint8_t flags);
 static bool get_append(Cursor *cur, EngineMessage *m, MemContext *mcx);
 static bool get_entry(Cursor *cur, LogEntry *entry);
+static bool get_forward(Cursor *cur, EngineMessage *m, MemContext *mcx);
 static void put_data(Buf *out, Bytes data);
 static bool get_data(Cursor *cur, Bytes *data);
 static bool get_two(Cursor *cur, uint64_t *a, uint64_t *b);
@@ -91,7 +96,23 @@ engine_message_encode(const EngineMessage *m, Buf *out)
 			break;
 		case MESSAGE_READ:
 		case MESSAGE_READ_RESULT:
+		case MESSAGE_READ_INDEX:
 			buf_put_u64(out, m->read.seq);
+			break;
+		case MESSAGE_READ_INDEX_RESULT:
+			buf_put_u64(out, m->read.seq);
+			buf_put_u64(out, m->read.index);
+			break;
+		case MESSAGE_COMMIT:
+			buf_put_u64(out, m->commit.index);
+			break;
+		case MESSAGE_FORWARD:
+			buf_put_u64(out, m->forward.origin);
+			buf_put_u64(out, m->forward.oldest_ticket);
+			buf_put_u64(out, m->forward.first_ticket);
+			buf_put_u32(out, m->forward.ncommands);
+			for (uint32_t i = 0; i < m->forward.ncommands; i++)
+				put_data(out, m->forward.commands[i]);
 			break;
 	}
 }
@@ -139,7 +160,17 @@ engine_message_decode(Bytes encoded, EngineMessage *m, MemContext *mcx)
 			break;
 		case MESSAGE_READ:
 		case MESSAGE_READ_RESULT:
+		case MESSAGE_READ_INDEX:
 			is_whole = cursor_get_u64(&cur, &m->read.seq);
+			break;
+		case MESSAGE_READ_INDEX_RESULT:
+			is_whole = get_two(&cur, &m->read.seq, &m->read.index);
+			break;
+		case MESSAGE_COMMIT:
+			is_whole = cursor_get_u64(&cur, &m->commit.index);
+			break;
+		case MESSAGE_FORWARD:
+			is_whole = get_forward(&cur, m, mcx);
 			break;
 	}
 	return is_whole && cursor_left(&cur) == 0 && take_flags(m, flags);
@@ -207,6 +238,28 @@ get_entry(Cursor *cur, LogEntry *entry)
 	return cursor_get_u64(cur, &entry->term) &&
 		cursor_get_u8(cur, &entry->type) &&
 		get_data(cur, &entry->data);
+}
+
+static bool
+get_forward(Cursor *cur, EngineMessage *m, MemContext *mcx)
+{
+	Bytes	   *commands;
+	uint32_t	n;
+
+	if (!cursor_get_u64(cur, &m->forward.origin) ||
+		!get_two(cur, &m->forward.oldest_ticket, &m->forward.first_ticket) ||
+		!cursor_get_u32(cur, &n) || n == 0 ||
+		n > cursor_left(cur) / sizeof(uint32_t))
+		return false;
+	commands = mcx_alloc(mcx, n * sizeof(*commands));
+	m->forward.commands = commands;
+	m->forward.ncommands = n;
+	for (uint32_t i = 0; i < n; i++)
+	{
+		if (!get_data(cur, &commands[i]))
+			return false;
+	}
+	return true;
 }
 
 static void

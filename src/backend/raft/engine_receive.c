@@ -43,6 +43,7 @@ static void step_append(RaftEngine *engine, uint64_t now_ms,
 						const EngineMessage *m);
 static void receive_append_result(RaftEngine *engine, uint64_t now_ms,
 								  EngineMessage m);
+static void receive_commit(RaftEngine *engine, const EngineMessage *m);
 static void receive_vote(RaftEngine *engine, uint64_t now_ms,
 						 const EngineMessage *m);
 static void receive_vote_result(RaftEngine *engine, uint64_t now_ms,
@@ -58,6 +59,7 @@ static EngineMessage *add_message(RaftEngine *engine, EngineMessageKind kind,
 static void take_message(RaftEngine *engine, const struct raft_message *m);
 static void take_append_result(RaftEngine *engine, EngineMessage *out,
 							   const struct raft_append_entries_result *r);
+static void describe_snapshot(const RaftEngine *engine, EngineMessage *m);
 
 bool
 engine_receive(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m,
@@ -102,9 +104,15 @@ is_sane(const RaftEngine *engine, const EngineMessage *m)
 				m->snapshot.configuration_index > 0 &&
 				m->snapshot.configuration_index <= m->snapshot.index &&
 				is_configuration(m->snapshot.configuration);
+		case MESSAGE_FORWARD:
+			return m->forward.oldest_ticket <= m->forward.first_ticket &&
+				m->forward.first_ticket < UINT64_MAX - m->forward.ncommands;
 		case MESSAGE_TIMEOUT_NOW:
 		case MESSAGE_READ:
 		case MESSAGE_READ_RESULT:
+		case MESSAGE_COMMIT:
+		case MESSAGE_READ_INDEX:
+		case MESSAGE_READ_INDEX_RESULT:
 			return true;
 	}
 	return false;
@@ -215,8 +223,14 @@ receive(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 				*add_message(engine, answer.kind, answer.to, answer.term) =
 					answer;
 			break;
+		case MESSAGE_COMMIT:
+			receive_commit(engine, m);
+			break;
 		case MESSAGE_READ_RESULT:
-			/* the node gives it to read_round_note() */
+		case MESSAGE_FORWARD:
+		case MESSAGE_READ_INDEX:
+		case MESSAGE_READ_INDEX_RESULT:
+			/* these are for the node */
 			break;
 	}
 }
@@ -323,6 +337,29 @@ receive_append_result(RaftEngine *engine, uint64_t now_ms, EngineMessage m)
 		.features = FEATURE_CAPACITY,
 	};
 	step_message(engine, now_ms, &message);
+	if (guard13_may_take_over(engine, m.from))
+	{
+		uint64_t	term = raft_current_term(&engine->raft);
+		EngineMessage *out = add_message(engine, MESSAGE_TIMEOUT_NOW, m.from,
+										 term);
+
+		out->timeout_now.last_index = engine->last_index;
+		out->timeout_now.last_term = term;
+	}
+}
+
+/*
+ * The library tells followers of a commit with the next entries or heartbeat
+ * only, so the node has a message of its own.  If this log has the committed
+ * entry, it also has all entries before it (Raft paper, section 5.3).
+ */
+static void
+receive_commit(RaftEngine *engine, const EngineMessage *m)
+{
+	if (engine->raft.state == RAFT_FOLLOWER && !engine->is_installing &&
+		m->commit.index > engine->raft.commit_index &&
+		engine_entry_term(engine, m->commit.index) == m->term)
+		engine->raft.commit_index = m->commit.index;
 }
 
 /*
@@ -463,19 +500,6 @@ engine_append_is_current(const RaftEngine *engine, const EngineMessage *m)
 		  engine_entry_term(engine, prev) == m->append.prev_term));
 }
 
-void
-engine_snapshot_message(RaftEngine *engine, EngineMessage *m)
-{
-	const AppliedConfiguration *c = engine_configuration_at(engine,
-															engine->base_index);
-
-	Assert(m->kind == MESSAGE_SNAPSHOT && c != NULL);
-	m->snapshot.index = engine->base_index;
-	m->snapshot.term = engine->base_term;
-	m->snapshot.configuration_index = c->index;
-	m->snapshot.configuration = buf_bytes(&c->encoded);
-}
-
 bool
 engine_read_begin(RaftEngine *engine, ReadRound *round, EngineUpdate *update)
 {
@@ -511,8 +535,28 @@ engine_read_is_done(const RaftEngine *engine, const ReadRound *round)
 		raft_current_term(&engine->raft) != round->term)
 		return false;
 	n = engine_members(engine, members, ENGINE_MAX_MEMBERS);
-	return !guard12_needs_round() ||
+	return !guard0_needs_round() ||
 		read_round_is_done(round, engine->raft.id, members, n);
+}
+
+/*
+ * The question is as good as an answer to a round: its sender was in this term
+ * after its reads had begun.
+ */
+uint64_t
+engine_read_without_round(const RaftEngine *engine,
+						  const EngineMessage *question)
+{
+	ReadRound	round = {
+		.term = question->term,
+		.nanswers = 1,
+		.answers = {question->from},
+	};
+
+	Assert(question->kind == MESSAGE_READ_INDEX);
+	return engine_has_committed_in_term(engine) &&
+		engine_read_is_done(engine, &round) ?
+		raft_commit_index(&engine->raft) : 0;
 }
 
 void
@@ -579,7 +623,7 @@ take_message(RaftEngine *engine, const struct raft_message *m)
 		case RAFT_INSTALL_SNAPSHOT:
 			out = add_message(engine, MESSAGE_SNAPSHOT, m->server_id,
 							  m->install_snapshot.term);
-			engine_snapshot_message(engine, out);
+			describe_snapshot(engine, out);
 			break;
 		case RAFT_TIMEOUT_NOW:
 			out = add_message(engine, MESSAGE_TIMEOUT_NOW, m->server_id,
@@ -614,4 +658,18 @@ take_append_result(RaftEngine *engine, EngineMessage *out,
 	}
 	if (is_old)
 		engine->was_rejected = true;
+}
+
+/* Name the oldest state that the entries in the log can follow. */
+static void
+describe_snapshot(const RaftEngine *engine, EngineMessage *m)
+{
+	const AppliedConfiguration *c = engine_configuration_at(engine,
+															engine->base_index);
+
+	Assert(m->kind == MESSAGE_SNAPSHOT && c != NULL);
+	m->snapshot.index = engine->base_index;
+	m->snapshot.term = engine->base_term;
+	m->snapshot.configuration_index = c->index;
+	m->snapshot.configuration = buf_bytes(&c->encoded);
 }

@@ -47,6 +47,7 @@
 #define MAX_SPARES 3
 #define NEW_FILE "new.tmp"
 #define SPARE_STEP_BYTES ((size_t) 1024 * 1024)
+#define READ_STEP_BYTES ((size_t) 1024 * 1024)
 /* a write buffer larger than this is given back after use */
 #define KEEP_BUFFER_BYTES ((size_t) 4 * 1024 * 1024)
 #define FILE_MODE 0600
@@ -56,6 +57,7 @@ typedef struct SegmentInfo
 	uint64_t	number;
 	uint64_t	first_index;
 	uint64_t	size;
+	SegmentChain begin;			/* before the first record */
 } SegmentInfo;
 
 struct RaftLog
@@ -98,6 +100,7 @@ static RaftLog *log_make(const LogOptions *options);
 static bool list_dir(RaftLog *log, char *error, size_t error_size);
 static void add_spare(RaftLog *log, uint64_t number);
 static bool read_headers(RaftLog *log, char *error, size_t error_size);
+static int	read_file(const char *path, uint64_t offset, size_t size, Buf *out);
 static bool read_segment(RaftLog *log, uint32_t i, Loader *loader,
 						 char *error, size_t error_size);
 static bool check_bounds(const RaftLog *log, uint64_t min_index, char *error,
@@ -260,6 +263,46 @@ log_append(RaftLog *log, const LogEntry *entries, uint32_t n)
 	}
 	release_buffer(log);
 	return 0;
+}
+
+int
+log_read(const RaftLog *log, LogCursor *cursor, uint64_t first, Buf *room,
+		 void (*fn) (void *arg, const LogEntry *entry), void *arg)
+{
+	const SegmentInfo *info = &log->segments[log->nsegments - 1];
+	uint64_t	end = log->next_index;	/* of the segment's entries that count */
+	uint64_t	offset;
+	uint64_t	left;
+	char		path[PATH_BYTES];
+	LogEntry	entry;
+
+	if (first < log_first_index(log) || first >= end)
+		return ERANGE;
+	for (; info->first_index > first; info--)
+		end = info->first_index < end ? info->first_index : end;
+	if (cursor->segment != info->number || cursor->index > first)
+		*cursor = (LogCursor) {info->number, info->first_index, info->begin};
+	segment_path(log, info->number, path);
+	offset = cursor->chain.offset;
+	left = (end == log->next_index ? log->chain.offset : info->size) - offset;
+
+	/* the loop repeats if one record is larger than a step */
+	for (size_t size = READ_STEP_BYTES;; size *= 2)
+	{
+		int			rc = read_file(path, offset, size_min(size, left), room);
+
+		for (; rc == 0 && cursor->index < end &&
+			 segment_next(buf_bytes(room), offset, &cursor->chain, &entry);
+			 cursor->index++)
+		{
+			if (entry.index >= first)
+				fn(arg, &entry);
+		}
+		if (rc != 0 || cursor->chain.offset > offset)
+			return rc;
+		if (size >= left)
+			return EBADMSG;
+	}
 }
 
 int
@@ -506,44 +549,40 @@ read_headers(RaftLog *log, char *error, size_t error_size)
 		}
 		info->first_index = header.first_index;
 		info->size = header.size;
+		info->begin = segment_chain_begin(&header);
 	}
 	return true;
 }
 
 /*
- * Read the first size bytes of a file.  NULL with errno set, also if it is
- * shorter.
+ * Replace the contents of *out by size bytes of a file.  Returns 0 or an errno,
+ * EIO if the file is shorter.
  */
-static uint8_t *
-read_file(const char *path, uint64_t size)
+static int
+read_file(const char *path, uint64_t offset, size_t size, Buf *out)
 {
-	uint8_t    *data = xmalloc((size_t) size);
 	int			fd = open(path, O_RDONLY | O_CLOEXEC);
-	uint64_t	got = 0;
+	int			rc = 0;
 
 	if (fd < 0)
-		goto failed;
-	while (got < size)
+		return errno;
+	/* pages that are read ahead could miss a write that bypasses the cache */
+	if (offset > 0)
+		(void) posix_fadvise(fd, 0, 0, POSIX_FADV_RANDOM);
+	out->len = 0;
+	buf_reserve(out, size);
+	while (rc == 0 && out->len < size)
 	{
-		ssize_t		n = pread(fd, data + got, (size_t) (size - got),
-							  (off_t) got);
+		ssize_t		n = pread(fd, out->data + out->len, size - out->len,
+							  (off_t) (offset + out->len));
 
-		if (n <= 0)
-		{
-			if (n == 0)
-				errno = EIO;
-			goto failed;
-		}
-		got += (uint64_t) n;
+		if (n > 0)
+			out->len += (size_t) n;
+		else
+			rc = n == 0 ? EIO : errno;
 	}
 	close(fd);
-	return data;
-
-failed:
-	if (fd >= 0)
-		close(fd);
-	free(data);
-	return NULL;
+	return rc;
 }
 
 /*
@@ -560,18 +599,20 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 	SegmentScan scan;
 	const char *why;
 	char		path[PATH_BYTES];
-	uint8_t    *data;
+	Buf			data = {0};
 	Bytes		file;
+	int			rc;
 
 	segment_path(log, info->number, path);
-	data = read_file(path, info->size);
-	if (data == NULL)
+	rc = read_file(path, 0, (size_t) info->size, &data);
+	if (rc != 0)
 	{
 		snprintf(error, error_size, "could not read log segment \"%s\": %s",
-				 path, strerror(errno));
+				 path, strerror(rc));
+		buf_free(&data);
 		return false;
 	}
-	file = bytes_make(data, (size_t) info->size);
+	file = buf_bytes(&data);
 	if (info->first_index > log->next_index)
 	{
 		char		before[PATH_BYTES];
@@ -582,7 +623,7 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 				 "; restore the log from a backup, or remove the data "
 				 "directory and let the member join again", before,
 				 log->next_index, path, info->first_index);
-		free(data);
+		buf_free(&data);
 		return false;
 	}
 	loader->limit = is_last ? UINT64_MAX : lowest_first_index(log, i + 1) - 1;
@@ -590,7 +631,7 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 		scan = (SegmentScan) {.end = SEGMENT_DAMAGED,.why = why};
 	else
 		segment_scan(file, &header, deliver, loader, &scan);
-	free(data);
+	buf_free(&data);
 	/* Only the segment of log_create() has its name before its first batch. */
 	if (scan.end != SEGMENT_DAMAGED && scan.end_batch == 1 && info->number > 1)
 	{
@@ -777,7 +818,7 @@ append_new_segment(RaftLog *log, const LogEntry *entries, uint32_t n,
 	log->chain = chain;
 	log->is_closed = false;
 	add_segment(log, (SegmentInfo) {header.number, header.first_index,
-									header.size});
+									header.size, segment_chain_begin(&header)});
 	return 0;
 }
 

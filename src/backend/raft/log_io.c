@@ -4,7 +4,7 @@
  *
  * Writes bypass the page cache (O_DIRECT) where the file system allows it.  A
  * small write and its sync then take half the processor time, and the log,
- * which is not read again, pushes no other pages out of the cache.
+ * which is seldom read again, pushes no other pages out of the cache.
  *
  * O_DIRECT writes whole blocks.  So the beginning of the last block is kept
  * here and written again together with the bytes that follow, as the page cache

@@ -16,10 +16,8 @@
  * still be reading it, so its memory is released when the log has reported a
  * write that came later (RaftEntry.serial).
  *
- * Reads.  The leader asks the voters whether they are still in its term, once
- * for all reads that wait (Raft thesis, section 6.4; raft/readround.h).  A
- * read that comes during a round waits for the next one.  A sole voter needs
- * to ask nobody, so its rounds end where they begin.
+ * node_proposals.c and node_reads.c keep the requests of this member until a
+ * leader has dealt with them.
  */
 #include "server.h"
 
@@ -29,69 +27,26 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "raft/node.h"
-#include "readround.h"
+#include "node_internal.h"
 
-struct RaftNode
-{
-	RaftEngine *engine;
-	uint32_t	election_timeout_ms;
+/* election timeouts after which a silent leader counts as none */
+#define SILENT_LEADER_TIMEOUTS 2
 
-	/* entries that are not committed yet */
-	RaftEntry **entries;		/* circular, by index */
-	uint32_t	cap_entries;	/* power of two */
-	uint64_t	first;
-	uint64_t	unsaved;
-	uint64_t	next;
-	uint64_t	last_serial;
-	RaftEntry  *replaced;		/* the log may still read these */
-
-	uint64_t	applied;
-	uint64_t	first_kept;		/* as last reported */
-
-	/* reads in the order of their arrival; the round is for the first nasked */
-	RaftWaiter *reads;
-	uint32_t	nreads;
-	uint32_t	cap_reads;
-	uint32_t	nasked;
-	ReadRound	round;
-	uint64_t	ask_again_ms;
-
-	/* index, term and configurations of the log, until node_start() */
-	LogEntry   *loaded;
-	uint32_t	nloaded;
-	uint32_t	cap_loaded;
-
-	/* what the update of this step points to */
-	NodeUpdate	update;
-	RaftEntry **written;
-	uint32_t	cap_written;
-	EngineMessage *messages;
-	uint32_t	cap_messages;
-	NodeAnswer *answers;
-	uint32_t	cap_answers;
-	Bytes	   *commands;		/* for engine_submit() */
-	uint32_t	cap_commands;
-};
-
-static void begin_update(RaftNode *node);
+static void begin_update(RaftNode *node, uint64_t now_ms);
 static void end_update(RaftNode *node, NodeUpdate *update);
 static bool step_engine(RaftNode *node, uint64_t now_ms,
 						const NodeEvent *event);
-static bool submit(RaftNode *node, uint64_t now_ms, RaftEntry **entries,
-				   uint32_t n);
+static bool receive(RaftNode *node, const EngineMessage *m);
 static bool note_persisted(RaftNode *node, uint64_t now_ms, uint64_t serial,
 						   EngineUpdate *u);
 static void note_checkpoint(RaftNode *node, uint64_t index);
 static void take_update(RaftNode *node, const EngineUpdate *u,
-						RaftEntry **submitted);
+						RaftEntry *submitted);
+static uint64_t living_leader(const RaftNode *node, const EngineUpdate *u);
 static void take_entries(RaftNode *node, const EngineUpdate *u,
-						 RaftEntry **submitted);
+						 RaftEntry *submitted);
 static void hand_over_committed(RaftNode *node);
-static void serve_reads(RaftNode *node, uint64_t now_ms);
-static void answer_reads(RaftNode *node, uint32_t n, bool is_served);
-static void add_answer(RaftNode *node, const RaftWaiter *waiter,
-					   bool is_served);
+static void announce_commit(RaftNode *node);
 static void add_entry(RaftNode *node, RaftEntry *entry);
 static void replace_from(RaftNode *node, uint64_t index);
 static void free_replaced(RaftNode *node, uint64_t serial);
@@ -122,10 +77,9 @@ node_create(uint64_t applied_index)
 	return node;
 }
 
-const RaftEntry *
+void
 node_load(RaftNode *node, const LogEntry *entry)
 {
-	RaftEntry  *copy = NULL;
 	LogEntry	loaded = *entry;
 
 	Assert(node->engine == NULL);
@@ -133,38 +87,44 @@ node_load(RaftNode *node, const LogEntry *entry)
 	loaded.data = BYTES_EMPTY;
 	if (entry->index > node->applied)
 	{
-		copy = raft_entry_create(entry->data);
+		RaftEntry  *copy = raft_entry_create(entry->data);
+
 		loaded.data = copy->log.data;
 		copy->log = loaded;
+		node_count(node, copy, 1);
 		add_entry(node, copy);
 		node->unsaved = node->next;
 	}
 	array_reserve(NULL, node->loaded, node->cap_loaded, node->nloaded + 1);
 	node->loaded[node->nloaded++] = loaded;
-	return copy;
 }
 
 bool
-node_start(RaftNode *node, const EngineStart *start, uint64_t now_ms,
+node_start(RaftNode *node, const NodeStart *start, uint64_t now_ms,
 		   NodeUpdate *update, char *error, size_t error_size)
 {
-	EngineStart with_log = *start;
+	EngineStart with_log = start->engine;
 	EngineUpdate u;
 
-	Assert(node->engine == NULL && start->applied_index == node->applied);
+	Assert(node->engine == NULL && with_log.applied_index == node->applied);
 	if (node->nloaded > 0)
 		with_log.first_index = node->loaded[0].index;
 	with_log.entries = node->loaded;
 	with_log.nentries = node->nloaded;
 	node->first_kept = with_log.first_index;
-	node->election_timeout_ms = start->election_timeout_ms;
+	node->id = with_log.id;
+	node->election_timeout_ms = with_log.election_timeout_ms;
+	node->committed_term = with_log.applied_term;
+	node->timeout_ms = start->timeout_ms;
+	/* so that the node takes no answer that was meant for an earlier start */
+	node->origin = node->reads.seq = start->origin;
 	node->engine = engine_create(&with_log, now_ms, &u, error, error_size);
 	free(node->loaded);
 	node->loaded = NULL;
 	node->cap_loaded = 0;
 	if (node->engine == NULL)
 		return false;
-	begin_update(node);
+	begin_update(node, now_ms);
 	take_update(node, &u, NULL);
 	end_update(node, update);
 	return true;
@@ -180,7 +140,8 @@ node_destroy(RaftNode *node)
 		free(*entry_at(node, node->first++));
 	free_replaced(node, UINT64_MAX);
 	free(node->entries);
-	free(node->reads);
+	proposals_fini(node);
+	free(node->reads.queue);
 	free(node->loaded);
 	free(node->written);
 	free(node->messages);
@@ -198,19 +159,19 @@ node_step(RaftNode *node, uint64_t now_ms, const NodeEvent *event,
 	bool		is_taken;
 
 	Assert(node->engine != NULL);
-	begin_update(node);
+	begin_update(node, now_ms);
 	is_taken = step_engine(node, now_ms, event);
-	serve_reads(node, now_ms);
 	end_update(node, update);
 	return is_taken;
 }
 
 /* The state stays as the last step left it; the orders begin anew. */
 static void
-begin_update(RaftNode *node)
+begin_update(RaftNode *node, uint64_t now_ms)
 {
 	const NodeUpdate *last = &node->update;
 
+	node->now_ms = now_ms;
 	node->update = (NodeUpdate) {
 		.term = last->term,
 		.voted_for = last->voted_for,
@@ -227,6 +188,11 @@ end_update(RaftNode *node, NodeUpdate *update)
 	NodeUpdate *u = &node->update;
 
 	hand_over_committed(node);
+	if (u->committed != NULL && u->role == ENGINE_LEADER)
+		announce_commit(node);
+	proposals_advance(node);
+	reads_advance(node);
+	u->held = node->held;
 	u->last_index = node->next - 1;
 
 	/*
@@ -236,8 +202,8 @@ end_update(RaftNode *node, NodeUpdate *update)
 	if (u->role == ENGINE_LEADER && !u->is_ready)
 		u->is_ready = engine_entry_term(node->engine, node->applied) ==
 			u->term;
-	u->wants_applied = u->role == ENGINE_LEADER &&
-		(!u->is_ready || node->nreads > 0);
+	u->wants_applied = (u->role == ENGINE_LEADER && !u->is_ready) ||
+		node->reads.nconfirmed > 0;
 	u->entries = node->written;
 	u->messages = node->messages;
 	u->answers = node->answers;
@@ -258,12 +224,11 @@ step_engine(RaftNode *node, uint64_t now_ms, const NodeEvent *event)
 			engine_tick(engine, now_ms, &u);
 			break;
 		case NODE_SUBMIT:
-			return submit(node, now_ms, event->submit.entries,
-						  event->submit.n);
+			for (uint32_t i = 0; i < event->submit.n; i++)
+				proposals_add(node, event->submit.entries[i]);
+			return true;
 		case NODE_READ:
-			array_reserve(NULL, node->reads, node->cap_reads,
-						  node->nreads + 1);
-			node->reads[node->nreads++] = event->read;
+			reads_add(node, &event->read);
 			return true;
 		case NODE_PERSISTED:
 			if (!note_persisted(node, now_ms, event->persisted, &u))
@@ -285,14 +250,12 @@ step_engine(RaftNode *node, uint64_t now_ms, const NodeEvent *event)
 			note_checkpoint(node, event->checkpoint.index);
 			break;
 		case NODE_MESSAGE:
-			if (!engine_receive(engine, now_ms, event->message, &u))
-				return false;
-			read_round_note(&node->round, event->message);
-			break;
-		case NODE_INSTALLED:
-			node->applied = node->first - 1;
-			engine_snapshot_installed(engine, now_ms, &u);
-			break;
+			return receive(node, event->message);
+		case NODE_CONNECTED:
+			if (event->connected_to == node->update.leader_id ||
+				node->update.role == ENGINE_LEADER)
+				node->proposals.repeat_ms = node->reads.ask_again_ms = now_ms;
+			return true;
 		case NODE_CHANGE:
 			node->update.change =
 				engine_propose_configuration(engine, now_ms, event->change,
@@ -307,20 +270,39 @@ step_engine(RaftNode *node, uint64_t now_ms, const NodeEvent *event)
 	return is_taken;
 }
 
-/* Propose the entries.  If the engine refuses, they stay the caller's. */
+/* False if the engine finds that no member can have sent the message. */
 static bool
-submit(RaftNode *node, uint64_t now_ms, RaftEntry **entries, uint32_t n)
+receive(RaftNode *node, const EngineMessage *m)
 {
 	EngineUpdate u;
 
-	array_reserve(NULL, node->commands, node->cap_commands, n);
-	for (uint32_t i = 0; i < n; i++)
-		node->commands[i] = entries[i]->log.data;
-	if (!engine_submit(node->engine, now_ms, node->commands, n, &u))
+	if (!engine_receive(node->engine, node->now_ms, m, &u))
 		return false;
-	Assert(u.nentries == n);
-	take_update(node, &u, entries);
+	if (m->from == u.leader_id &&
+		(m->kind == MESSAGE_APPEND || m->kind == MESSAGE_SNAPSHOT))
+		node->leader_heard_ms = node->now_ms;
+	take_update(node, &u, NULL);
+	if (m->kind == MESSAGE_FORWARD)
+		proposals_receive(node, m);
+	else
+		reads_receive(node, m);
 	return true;
+}
+
+void
+node_append(RaftNode *node, RaftEntry *list)
+{
+	EngineUpdate u;
+	uint32_t	n = 0;
+
+	Assert(engine_may_submit(node->engine));
+	for (const RaftEntry *entry = list; entry != NULL; entry = entry->next)
+	{
+		array_reserve(NULL, node->commands, node->cap_commands, n + 1);
+		node->commands[n++] = entry->log.data;
+	}
+	if (engine_submit(node->engine, node->now_ms, node->commands, n, &u))
+		take_update(node, &u, list);
 }
 
 /*
@@ -363,48 +345,54 @@ note_checkpoint(RaftNode *node, uint64_t index)
 /* ---- what the engine says ---- */
 
 /*
- * Add what the engine wants to this step's update.  submitted: the entries that
- * belong to u->entries, or NULL if the node has to make them.
+ * Add what the engine wants to this step's update.  submitted: a list of the
+ * entries that belong to u->entries, or NULL if the node has to make them.
  */
 static void
-take_update(RaftNode *node, const EngineUpdate *u, RaftEntry **submitted)
+take_update(RaftNode *node, const EngineUpdate *u, RaftEntry *submitted)
 {
 	NodeUpdate *update = &node->update;
-	uint32_t	n = update->nmessages;
+	uint64_t	leader_id = living_leader(node, u);
 
 	Assert(u->term >= update->term);
 	if (u->term != update->term || u->role != ENGINE_LEADER)
-	{
 		update->is_ready = false;
-		node->nasked = 0;
-	}
+	if (u->term != update->term || leader_id != update->leader_id)
+		node->reads.nasked = 0;
 	update->vote_changed = update->vote_changed || u->vote_changed;
 	update->term = u->term;
 	update->voted_for = u->voted_for;
 	update->role = u->role;
-	update->leader_id = u->leader_id;
+	update->leader_id = leader_id;
 	update->commit_index = u->commit_index;
 	if (u->install != NULL)
 	{
 		update->install = u->install;
 		replace_from(node, node->first);
 		node->first = node->unsaved = node->next = u->install->index + 1;
+		node->committed_term = 0;
 	}
 	if (u->nentries > 0)
 		take_entries(node, u, submitted);
-	if (u->nmessages > 0)
-	{
-		array_reserve(NULL, node->messages, node->cap_messages,
-					  n + u->nmessages);
-		memcpy(node->messages + n, u->messages,
-			   u->nmessages * sizeof(*node->messages));
-		update->nmessages += u->nmessages;
-	}
+	node_take_messages(node, u);
+}
+
+/*
+ * The library forgets a leader only when it begins an election, which a learner
+ * never does.  It also names no leader while this member hands over.
+ */
+static uint64_t
+living_leader(const RaftNode *node, const EngineUpdate *u)
+{
+	if (u->role == ENGINE_LEADER)
+		return node->id;
+	return node->now_ms - node->leader_heard_ms <
+		SILENT_LEADER_TIMEOUTS * node->election_timeout_ms ? u->leader_id : 0;
 }
 
 /* Entries for the log; the first one may replace older entries. */
 static void
-take_entries(RaftNode *node, const EngineUpdate *u, RaftEntry **submitted)
+take_entries(RaftNode *node, const EngineUpdate *u, RaftEntry *submitted)
 {
 	uint64_t	first = u->entries[0].index;
 
@@ -416,24 +404,30 @@ take_entries(RaftNode *node, const EngineUpdate *u, RaftEntry **submitted)
 		elog_panic("the raft engine appends at index %" PRIu64
 				   ", but entries up to %" PRIu64 " are committed and the last "
 				   "one is %" PRIu64, first, node->first - 1, node->next - 1);
-	/* one event brings entries once */
-	Assert(node->update.nentries == 0);
+	/* only the first entries of an update replace others */
+	Assert(node->update.nentries == 0 || first == node->next);
 	replace_from(node, first);
-	array_reserve(NULL, node->written, node->cap_written, u->nentries);
+	array_reserve(NULL, node->written, node->cap_written,
+				  node->update.nentries + u->nentries);
 	for (uint32_t i = 0; i < u->nentries; i++)
 	{
 		const LogEntry *log = &u->entries[i];
-		RaftEntry  *entry = submitted != NULL ? submitted[i] :
-			raft_entry_create(log->data);
+		RaftEntry  *entry = submitted;
 
+		if (entry != NULL)
+			submitted = entry->next;
+		else
+		{
+			entry = raft_entry_create(log->data);
+			node_count(node, entry, 1);
+		}
 		entry->log.index = log->index;
 		entry->log.term = log->term;
 		entry->log.type = log->type;
 		entry->serial = ++node->last_serial;
 		add_entry(node, entry);
-		node->written[i] = entry;
+		node->written[node->update.nentries++] = entry;
 	}
-	node->update.nentries = u->nentries;
 }
 
 /*
@@ -443,6 +437,7 @@ static void
 hand_over_committed(RaftNode *node)
 {
 	NodeUpdate *update = &node->update;
+	EntryList	committed = {0};
 
 	/* guard G8: the log has finished with these entries */
 	Assert(update->commit_index < node->unsaved);
@@ -450,75 +445,70 @@ hand_over_committed(RaftNode *node)
 	{
 		RaftEntry  *entry = *entry_at(node, node->first);
 
-		entry->next = NULL;
-		if (update->committed == NULL)
-			update->committed = entry;
-		else
-			update->last_committed->next = entry;
-		update->last_committed = entry;
+		node_count(node, entry, -1);
+		proposals_note_committed(node, entry);
+		node->committed_term = entry->log.term;
+		entry_list_append(&committed, entry);
 	}
+	update->committed = committed.first;
+	update->last_committed = committed.last;
 }
 
-/* ---- reads ---- */
-
-/*
- * Answer the reads whose round is over, and begin a round for those that came
- * in meanwhile.  A round without an answer from the majority begins again after
- * an election timeout, because its messages may have been lost.
- */
+/* Clients of the other members wait for these entries, too. */
 static void
-serve_reads(RaftNode *node, uint64_t now_ms)
+announce_commit(RaftNode *node)
 {
-	EngineUpdate u;
-
-	Assert(node->nasked <= node->nreads);
-	if (node->update.role != ENGINE_LEADER)
-		answer_reads(node, node->nreads, false);
-	while (node->nreads > 0)
+	for (uint32_t i = 0; i < engine_nmembers(node->engine); i++)
 	{
-		if (node->nasked > 0 &&
-			engine_read_is_done(node->engine, &node->round))
-		{
-			if (node->applied < node->round.index)
-				return;
-			answer_reads(node, node->nasked, true);
-			node->nasked = 0;
-		}
-		else if (node->nasked == 0 || now_ms >= node->ask_again_ms)
-		{
-			/* false: no entry of this term is committed yet */
-			if (!engine_read_begin(node->engine, &node->round, &u))
-				return;
-			node->nasked = node->nreads;
-			node->ask_again_ms = now_ms + node->election_timeout_ms;
-			take_update(node, &u, NULL);
-		}
-		else
-			return;
+		uint64_t	id = engine_member_id(node->engine, i);
+
+		if (id != node->id)
+			node_add_message(node, MESSAGE_COMMIT, id)->commit.index =
+				node->update.commit_index;
 	}
 }
 
-/* Answer the n oldest reads. */
-static void
-answer_reads(RaftNode *node, uint32_t n, bool is_served)
+/* ---- the update of this step ---- */
+
+void
+node_take_messages(RaftNode *node, const EngineUpdate *u)
 {
-	Assert(n <= node->nreads);
-	for (uint32_t i = 0; i < n; i++)
-		add_answer(node, &node->reads[i], is_served);
-	node->nreads -= n;
-	if (node->nreads > 0)
-		memmove(node->reads, node->reads + n,
-				node->nreads * sizeof(*node->reads));
+	for (uint32_t i = 0; i < u->nmessages; i++)
+		*node_add_message(node, u->messages[i].kind, u->messages[i].to) =
+			u->messages[i];
 }
 
-/* The update of this step gets one more answer. */
-static void
-add_answer(RaftNode *node, const RaftWaiter *waiter, bool is_served)
+EngineMessage *
+node_add_message(RaftNode *node, EngineMessageKind kind, uint64_t to)
+{
+	uint32_t	n = node->update.nmessages++;
+
+	array_reserve(NULL, node->messages, node->cap_messages, n + 1);
+	node->messages[n] = (EngineMessage) {
+		.kind = kind,
+		.from = node->id,
+		.to = to,
+		.term = node->update.term,
+	};
+	return &node->messages[n];
+}
+
+void
+node_add_answer(RaftNode *node, const RaftWaiter *waiter, NodeOutcome outcome)
 {
 	uint32_t	n = node->update.nanswers++;
 
 	array_reserve(NULL, node->answers, node->cap_answers, n + 1);
-	node->answers[n] = (NodeAnswer) {.waiter = *waiter,.is_served = is_served};
+	node->answers[n] = (NodeAnswer) {.waiter = *waiter,.outcome = outcome};
+}
+
+void
+node_count(RaftNode *node, const RaftEntry *entry, int sign)
+{
+	Assert(sign == 1 || (sign == -1 && node->held.entries > 0));
+	node->held.entries += (uint64_t) sign;
+	node->held.bytes += (uint64_t) sign * raft_entry_bytes(entry);
+	node->held.steps += (uint64_t) sign * entry->steps;
 }
 
 /* ---- entries that are not committed yet ---- */
@@ -549,16 +539,15 @@ add_entry(RaftNode *node, RaftEntry *entry)
 static void
 replace_from(RaftNode *node, uint64_t index)
 {
-	for (uint64_t i = index; i < node->next; i++)
+	while (node->next > index)
 	{
-		RaftEntry  *entry = *entry_at(node, i);
+		RaftEntry  *entry = *entry_at(node, --node->next);
 
-		if (entry->has_waiter)
-			add_answer(node, &entry->waiter, false);
+		node_count(node, entry, -1);
+		proposals_note_replaced(node, entry);
 		entry->next = node->replaced;
 		node->replaced = entry;
 	}
-	node->next = index;
 	if (node->unsaved > index)
 		node->unsaved = index;
 }
@@ -598,7 +587,13 @@ entry_at(const RaftNode *node, uint64_t index)
 uint64_t
 node_deadline_ms(const RaftNode *node)
 {
-	return engine_deadline_ms(node->engine);
+	uint64_t	deadline_ms = engine_deadline_ms(node->engine);
+
+	if (deadline_ms > proposals_deadline_ms(node))
+		deadline_ms = proposals_deadline_ms(node);
+	if (deadline_ms > reads_deadline_ms(node))
+		deadline_ms = reads_deadline_ms(node);
+	return deadline_ms;
 }
 
 const RaftEngine *
@@ -633,26 +628,4 @@ node_cut_append(const RaftNode *node, uint32_t max, EngineMessage *rest,
 												   rest->append.prev_index);
 	}
 	return true;
-}
-
-bool
-node_fill_snapshot(RaftNode *node, uint64_t now_ms, uint64_t index,
-				   uint64_t term, uint32_t keep, EngineMessage *message,
-				   NodeUpdate *update)
-{
-	EngineUpdate u;
-
-	Assert(message->kind == MESSAGE_SNAPSHOT);
-	begin_update(node);
-	if (node->update.role == ENGINE_LEADER &&
-		node->update.term == message->term && index >= message->snapshot.index)
-	{
-		engine_compacted(node->engine, now_ms, index, term, keep, &u);
-		take_update(node, &u, NULL);
-		engine_snapshot_message(node->engine, message);
-		end_update(node, update);
-		return message->snapshot.index <= index;
-	}
-	end_update(node, update);
-	return false;
 }

@@ -75,13 +75,16 @@ typedef struct RecordHeader
 	uint8_t		type;
 } RecordHeader;
 
-static uint32_t crc_of(const uint8_t *data, size_t len, uint32_t seed);
-static void record_encode(SegmentChain *chain, const LogEntry *entry,
-						  uint32_t left, Buf *out);
+static void judge_end(Bytes file, SegmentScan *scan);
 static bool record_peek(Bytes file, uint64_t offset, RecordHeader *h);
 static bool record_is_sound(Bytes file, const SegmentChain *chain,
 							const RecordHeader *h);
-static void judge_end(Bytes file, SegmentScan *scan);
+static LogEntry record_entry(Bytes file, uint64_t offset,
+							 const RecordHeader *h);
+static void record_pass(SegmentChain *chain, const RecordHeader *h);
+static void record_encode(SegmentChain *chain, const LogEntry *entry,
+						  uint32_t left, Buf *out);
+static uint32_t crc_of(const uint8_t *data, size_t len, uint32_t seed);
 
 void
 segment_header_encode(SegmentHeader *header, uint8_t out[SEGMENT_HEADER_BYTES])
@@ -186,13 +189,7 @@ segment_scan(Bytes file, const SegmentHeader *header,
 	while (record_peek(file, scan->chain.offset, &h) &&
 		   record_is_sound(file, &scan->chain, &h))
 	{
-		LogEntry	entry = {
-			.index = h.index,
-			.term = h.term,
-			.type = h.type,
-			.data = bytes_make(file.data + scan->chain.offset +
-							   SEGMENT_RECORD_BYTES, h.length),
-		};
+		LogEntry	entry = record_entry(file, scan->chain.offset, &h);
 
 		/* the checksum is right, so this program wrote the record */
 		if (h.index != scan->next_index || h.term < scan->last_term ||
@@ -204,15 +201,30 @@ segment_scan(Bytes file, const SegmentHeader *header,
 		}
 		if (fn != NULL)
 			fn(arg, &entry);
-		scan->chain.crc = h.crc;
-		scan->chain.batch = h.batch;
-		scan->chain.offset += segment_record_size(h.length);
+		record_pass(&scan->chain, &h);
 		scan->next_index = h.index + 1;
 		scan->last_term = h.term;
 		left = h.left;
 	}
 	scan->end_batch = scan->chain.batch + (left > 0 ? 0 : 1);
 	judge_end(file, scan);
+}
+
+bool
+segment_next(Bytes part, uint64_t part_offset, SegmentChain *chain,
+			 LogEntry *entry)
+{
+	SegmentChain in_part = *chain;
+	RecordHeader h;
+
+	Assert(chain->offset >= part_offset);
+	in_part.offset -= part_offset;
+	if (!record_peek(part, in_part.offset, &h) ||
+		!record_is_sound(part, &in_part, &h))
+		return false;
+	*entry = record_entry(part, in_part.offset, &h);
+	record_pass(chain, &h);
+	return true;
 }
 
 /* Why do the records end at scan->chain.offset?  See the head of this file. */
@@ -278,6 +290,27 @@ record_is_sound(Bytes file, const SegmentChain *chain, const RecordHeader *h)
 	return h->tag == chain->tag &&
 		crc_of(file.data + chain->offset + 4,
 			   SEGMENT_RECORD_BYTES - 4 + h->length, chain->crc) == h->crc;
+}
+
+static LogEntry
+record_entry(Bytes file, uint64_t offset, const RecordHeader *h)
+{
+	return (LogEntry) {
+		.index = h->index,
+		.term = h->term,
+		.type = h->type,
+		.data = bytes_make(file.data + offset + SEGMENT_RECORD_BYTES,
+						   h->length),
+	};
+}
+
+/* Move the chain behind a record. */
+static void
+record_pass(SegmentChain *chain, const RecordHeader *h)
+{
+	chain->crc = h->crc;
+	chain->batch = h->batch;
+	chain->offset += segment_record_size(h->length);
 }
 
 /* Append a record and move the chain behind it; left: records that follow. */

@@ -33,15 +33,6 @@ typedef struct SegmentHeader
 	uint32_t	crc;			/* of the above; set by encode and decode */
 } SegmentHeader;
 
-/* Where the next record goes, and which checksum it continues. */
-typedef struct SegmentChain
-{
-	uint32_t	crc;
-	uint32_t	tag;
-	uint32_t	batch;			/* of the last record */
-	uint64_t	offset;
-} SegmentChain;
-
 typedef enum SegmentEnd
 {
 	SEGMENT_CLEAN,				/* nothing was written behind the last record */
@@ -84,5 +75,13 @@ extern void segment_batch_encode(SegmentChain *chain, const LogEntry *entries,
 extern void segment_scan(Bytes file, const SegmentHeader *header,
 						 void (*fn) (void *arg, const LogEntry *entry),
 						 void *arg, SegmentScan *scan);
+
+/*
+ * Decode the record at chain->offset and move the chain behind it.  part is the
+ * file from part_offset on; the entry's data borrows from it.  False if the
+ * record is not sound, or if part does not hold all of it.
+ */
+extern bool segment_next(Bytes part, uint64_t part_offset, SegmentChain *chain,
+						 LogEntry *entry);
 
 #endif							/* RAFT_SEGMENT_H */

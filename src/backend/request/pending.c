@@ -50,9 +50,6 @@ typedef LIST_HEAD(RequestList, Request) RequestList;
 /* Request.ring_position of a record that waits for room */
 #define PENDING_UNSENT UINT64_MAX
 
-/* the timeout of a replicated request is this and two election timeouts, as in etcd */
-#define REQUEST_TIMEOUT_MS 5000
-
 static RequestList buckets[NBUCKETS];
 static RequestList pending;
 static uint32_t npending;
@@ -79,7 +76,7 @@ pending_init(void)
 int64_t
 request_timeout_ms(void)
 {
-	return REQUEST_TIMEOUT_MS + 2 * guc_election_timeout;
+	return guc_request_timeout_ms();
 }
 
 void

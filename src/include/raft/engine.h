@@ -68,7 +68,11 @@ typedef enum EngineMessageKind
 	MESSAGE_SNAPSHOT = 5,
 	MESSAGE_TIMEOUT_NOW = 6,
 	MESSAGE_READ = 7,
-	MESSAGE_READ_RESULT = 8
+	MESSAGE_READ_RESULT = 8,
+	MESSAGE_COMMIT = 9,
+	MESSAGE_FORWARD = 10,
+	MESSAGE_READ_INDEX = 11,
+	MESSAGE_READ_INDEX_RESULT = 12
 } EngineMessageKind;
 
 /*
@@ -79,12 +83,8 @@ typedef enum EngineMessageKind
  * it asks engine_append_is_current(): another leader may have replaced the
  * entries, or a checkpoint may have removed them.
  *
- * A MESSAGE_SNAPSHOT names the state that a member needs; the state itself
- * travels beside it.  The sender takes its applied state.  If that is older
- * than .index, the sender drops the message, and the engine will ask again.  If
- * it is newer, the sender reports it with engine_compacted() and fills in the
- * message anew with engine_snapshot_message().  While one state is on its way
- * to a member, the sender drops further requests for that member.
+ * A MESSAGE_SNAPSHOT tells a member that the log no longer has the entries that
+ * it needs.  The member fetches a state that reaches .index at least.
  */
 typedef struct EngineMessage
 {
@@ -136,7 +136,20 @@ typedef struct EngineMessage
 		struct
 		{
 			uint64_t	seq;
-		}			read;		/* and its result; raft/readround.h */
+			uint64_t	index;	/* MESSAGE_READ_INDEX_RESULT only */
+		}			read;		/* all four kinds; raft/node_reads.c */
+		struct
+		{
+			uint64_t	index;	/* of an entry of the message's term */
+		}			commit;
+		struct
+		{
+			uint64_t	origin; /* NodeStart.origin of the sender */
+			uint64_t	oldest_ticket;	/* that the sender still waits for */
+			uint64_t	first_ticket;	/* of commands[0] */
+			uint32_t	ncommands;
+			const Bytes *commands;
+		}			forward;	/* raft/node_proposals.c */
 	};
 } EngineMessage;
 
@@ -159,13 +172,8 @@ typedef struct EngineStart
 	uint32_t	election_timeout_ms;
 	uint32_t	heartbeat_ms;
 	uint32_t	seed;
-	/*
-	 * A member that joins and has no state yet: no configuration, no log.  Its
-	 * first state comes as a snapshot from the leader.
-	 */
-	bool		is_joining;
 	/* the tables hold everything up to here */
-	uint64_t	applied_index;	/* 0: none */
+	uint64_t	applied_index;
 	uint64_t	applied_term;
 	Bytes		configuration;	/* encoded, as of configuration_index */
 	uint64_t	configuration_index;
@@ -197,10 +205,10 @@ typedef struct EngineUpdate
 	uint32_t	nmessages;
 
 	/*
-	 * Not NULL: fetch this state, then call engine_snapshot_installed().  Until
-	 * then the engine has no entries, and commit_index is 0.  Log and tables
-	 * stay on disk until the new state has replaced them.  If the fetch fails,
-	 * destroy the engine and create it from disk again.
+	 * Not NULL: fetch this state or a later one.  From now on the engine has no
+	 * entries, and commit_index is 0.  Log and tables stay on disk until the new
+	 * state has replaced them.  When the fetch has ended, well or not, destroy
+	 * the engine and create it from disk again.
 	 */
 	const EngineInstall *install;
 } EngineUpdate;
@@ -229,6 +237,9 @@ extern uint64_t engine_deadline_ms(const RaftEngine *engine);
 extern bool engine_submit(RaftEngine *engine, uint64_t now_ms,
 						  const Bytes *commands, uint32_t n,
 						  EngineUpdate *update);
+
+/* Would engine_submit() take commands now? */
+extern bool engine_may_submit(const RaftEngine *engine);
 
 /*
  * The entries up to index are durable, and the one at index has this term.  The
@@ -266,11 +277,6 @@ extern bool engine_append_is_current(const RaftEngine *engine,
 									 const EngineMessage *message);
 /* term of an entry in the log; 0: not there */
 extern uint64_t engine_entry_term(const RaftEngine *engine, uint64_t index);
-/* fill in a MESSAGE_SNAPSHOT for the state last given to engine_compacted() */
-extern void engine_snapshot_message(RaftEngine *engine, EngineMessage *message);
-/* the state of update->install has replaced this member's own, durably */
-extern void engine_snapshot_installed(RaftEngine *engine, uint64_t now_ms,
-									  EngineUpdate *update);
 
 typedef enum EngineChangeKind
 {
@@ -314,6 +320,8 @@ extern bool engine_transfer(RaftEngine *engine, uint64_t now_ms,
 							uint64_t target, EngineUpdate *update);
 /* the last entry that a member is known to have; 0 unless this one leads */
 extern uint64_t engine_match_index(const RaftEngine *engine, uint64_t id);
+/* Has a member enough of the log to vote?  False unless this one leads. */
+extern bool engine_is_caught_up(const RaftEngine *engine, uint64_t id);
 /* the newest entry of this member, on disk or not */
 extern uint64_t engine_last_index(const RaftEngine *engine);
 /* the first entry that a message may still name; the log may drop the others */
@@ -332,6 +340,12 @@ extern bool engine_read_begin(RaftEngine *engine, struct ReadRound *round,
  */
 extern bool engine_read_is_done(const RaftEngine *engine,
 								const struct ReadRound *round);
+/*
+ * The index for a MESSAGE_READ_INDEX if its sender and this leader are a
+ * majority, so that no round is needed.  Otherwise 0.
+ */
+extern uint64_t engine_read_without_round(const RaftEngine *engine,
+										  const EngineMessage *question);
 
 /*
  * Messages as bytes.  The entries of a MESSAGE_APPEND must be loaded.  A
@@ -344,12 +358,15 @@ extern bool engine_message_decode(Bytes encoded, EngineMessage *message,
 
 #ifdef USE_INJECTION
 /*
- * Leave guards out, to see that they are needed: bits 1 << 1 to 1 << 11 for G1
- * to G11.  With 1 << 12 each read round counts as answered.
+ * Leave guards out, to see that they are needed: bits 1 << 1 to 1 << 13 for G1
+ * to G13.  With 1 << 0 each read round counts as answered.
  */
 extern void engine_test_disable_guards(uint32_t mask);
 #endif
 
+/* The newest configuration in the log, committed or not. */
+extern uint32_t engine_nmembers(const RaftEngine *engine);
+extern uint64_t engine_member_id(const RaftEngine *engine, uint32_t i);
 extern uint32_t engine_nvoters(const RaftEngine *engine);
 extern uint32_t engine_members(const RaftEngine *engine, EngineMember *members,
 							   uint32_t max);

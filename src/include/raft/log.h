@@ -12,6 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "lib/buf.h"
 #include "lib/bytes.h"
 
 typedef struct LogEntry
@@ -23,6 +24,23 @@ typedef struct LogEntry
 } LogEntry;
 
 typedef struct RaftLog RaftLog;
+
+/* Where the next record goes, and which checksum it continues. */
+typedef struct SegmentChain
+{
+	uint32_t	crc;
+	uint32_t	tag;
+	uint32_t	batch;			/* of the last record */
+	uint64_t	offset;
+} SegmentChain;
+
+/* Where log_read() goes on.  All zeros at first; the fields are log.c's. */
+typedef struct LogCursor
+{
+	uint64_t	segment;
+	uint64_t	index;
+	SegmentChain chain;
+} LogCursor;
 
 /* The system calls, so that tests can make the nth one fail. */
 typedef struct LogIo
@@ -66,6 +84,16 @@ extern void log_close(RaftLog *log);
  * refuses all further calls, and the caller ends the process with a PANIC.
  */
 extern int	log_append(RaftLog *log, const LogEntry *entries, uint32_t n);
+
+/*
+ * Read about 1 MB of the log into *room, and call fn for the entries in it from
+ * first on; their data lies in *room.  A segment has no index, so the first
+ * calls may only move the cursor towards that entry.  Returns 0, ERANGE if the
+ * log does not have the entry, EBADMSG if it is damaged, or another errno.
+ */
+extern int	log_read(const RaftLog *log, LogCursor *cursor, uint64_t first,
+					 Buf *room, void (*fn) (void *arg, const LogEntry *entry),
+					 void *arg);
 
 /* recycle segments that hold only entries below first_kept; 0 or an errno */
 extern int	log_trim(RaftLog *log, uint64_t first_kept);

@@ -4,11 +4,11 @@
  *
  * The node is what stands between the engine (raft/engine.h) and its
  * surroundings.  It keeps the entries that are not committed yet, knows which
- * of them are on disk, holds back reads until they may be answered, and says
- * how much of the log may go.  It does no I/O, reads no clock, takes no lock
- * and starts no thread.  The raft worker (raft/worker/consensus.c) and the
- * simulator (regress/sim/member.c) are its two surroundings, so the simulated
- * code is the code that runs.
+ * of them are on disk, brings proposals and reads to the leader, and says how
+ * much of the log may go.  It does no I/O, reads no clock, takes no lock and
+ * starts no thread.  The raft worker (raft/worker/consensus.c) and the simulator
+ * (regress/sim/member.c) are its two surroundings, so the simulated code is the
+ * code that runs.
  *
  * Memory: an entry belongs to the node from NODE_SUBMIT, or from the update
  * that reports it, until an update hands it over as committed.  From then on
@@ -51,6 +51,13 @@ typedef struct RaftEntry
 	bool		has_waiter;
 	RaftWaiter	waiter;
 
+	/* A decision of this member as leader, which no other leader may get. */
+	bool		is_leader_only;
+
+	/* for node_proposals.c */
+	uint64_t	expires_ms;
+	uint64_t	ticket;			/* 0: not forwarded */
+
 	/* estimate of the time that apply needs; 0: little, or unknown */
 	uint64_t	steps;
 
@@ -59,17 +66,34 @@ typedef struct RaftEntry
 
 /* a copy of data as an entry without index; free() releases it */
 extern RaftEntry *raft_entry_create(Bytes data);
+/* The command as it was submitted; empty for the other types of entries. */
+extern Bytes raft_entry_command(const LogEntry *entry);
+
+/* sums over entries, for the limits on memory and on the time of apply */
+typedef struct RaftLoad
+{
+	uint64_t	entries;
+	uint64_t	bytes;
+	uint64_t	steps;
+} RaftLoad;
+
+/* the entry's share in RaftLoad.bytes */
+static inline uint64_t
+raft_entry_bytes(const RaftEntry *entry)
+{
+	return sizeof(*entry) + entry->log.data.len;
+}
 
 typedef enum NodeEventKind
 {
 	NODE_TIMER,					/* node_deadline_ms() has passed */
-	NODE_SUBMIT,				/* propose entries; refused unless leader */
+	NODE_SUBMIT,				/* propose entries, here or at the leader */
 	NODE_READ,					/* a linearizable read */
 	NODE_PERSISTED,				/* the log has synced entries */
 	NODE_APPLIED,
 	NODE_CHECKPOINT,			/* the tables are durable up to an index */
 	NODE_MESSAGE,				/* from a peer; refused if it makes no sense */
-	NODE_INSTALLED,				/* update.install has taken the state's place */
+	NODE_CONNECTED,				/* messages to or from a peer may be lost */
 	NODE_CHANGE,				/* of the configuration; see update.change */
 	NODE_TRANSFER				/* of leadership; refused if impossible */
 } NodeEventKind;
@@ -81,7 +105,7 @@ typedef struct NodeEvent
 	{
 		struct
 		{
-			RaftEntry **entries;	/* the node's, unless refused */
+			RaftEntry **entries;	/* become the node's */
 			uint32_t	n;
 		}			submit;
 		RaftWaiter	read;
@@ -100,16 +124,28 @@ typedef struct NodeEvent
 			uint32_t	keep;	/* entries before index, for slow members */
 		}			checkpoint;
 		const EngineMessage *message;
+		uint64_t	connected_to;
 		const EngineChange *change;
 		uint64_t	transfer_to;	/* 0: the voter with the longest log */
 	};
 } NodeEvent;
 
-/* the node's answer to a read, or to an entry that will not be committed */
+typedef enum NodeOutcome
+{
+	OUTCOME_READ,				/* the read may be served now */
+	OUTCOME_NOT_LEADER,			/* an entry with is_leader_only is refused */
+	OUTCOME_NO_LEADER,			/* none in time: the entry is in no log */
+	OUTCOME_TIMEOUT				/* of a read, or of an entry that may still be
+								 * committed */
+} NodeOutcome;
+
+/*
+ * Each waiter comes back once: with its committed entry, or in such an answer.
+ */
 typedef struct NodeAnswer
 {
 	RaftWaiter	waiter;
-	bool		is_served;		/* false: this member does not lead */
+	NodeOutcome outcome;
 } NodeAnswer;
 
 /* The surroundings carry an update out from top to bottom. */
@@ -122,6 +158,7 @@ typedef struct NodeUpdate
 	uint64_t	leader_id;
 	uint64_t	last_index;
 	uint64_t	commit_index;	/* committed and on disk */
+	RaftLoad	held;			/* the entries that belong to the node */
 	/* Leader, and all that earlier leaders committed is applied. */
 	bool		is_ready;
 	/* Something waits for apply: report NODE_APPLIED as soon as it gets on. */
@@ -130,7 +167,10 @@ typedef struct NodeUpdate
 	/* Store term and vote, and sync them, before anything else. */
 	bool		vote_changed;
 
-	/* Not NULL: fetch this state; see EngineUpdate.install. */
+	/*
+	 * Not NULL: fetch this state or a later one.  The node commits nothing any
+	 * more; create it from disk again when the fetch is over, however it ends.
+	 */
 	const EngineInstall *install;
 
 	/*
@@ -159,22 +199,25 @@ typedef struct NodeUpdate
 
 typedef struct RaftNode RaftNode;
 
+typedef struct NodeStart
+{
+	EngineStart engine;			/* first_index: where an empty log begins */
+	uint64_t	origin;			/* random, new for each start of each member */
+	uint32_t	timeout_ms;		/* of proposals and reads */
+} NodeStart;
+
 /*
  * A start has three steps: create the node, give it each entry of the log, and
  * start it.  applied_index is where the tables stand.
  */
 extern RaftNode *node_create(uint64_t applied_index);
+/* Take a copy of an entry that log_load() has read. */
+extern void node_load(RaftNode *node, const LogEntry *entry);
 /*
- * Take an entry that log_load() has read.  Returns the node's copy if the entry
- * is to be applied once more, else NULL.
+ * Start the engine with the loaded entries.  False with an explanation if log,
+ * vote and tables do not fit together.
  */
-extern const RaftEntry *node_load(RaftNode *node, const LogEntry *entry);
-/*
- * Start the engine.  The node adds the loaded entries to start, whose
- * first_index says where an empty log begins.  False with an explanation if
- * log, vote and tables do not fit together.
- */
-extern bool node_start(RaftNode *node, const EngineStart *start,
+extern bool node_start(RaftNode *node, const NodeStart *start,
 					   uint64_t now_ms, NodeUpdate *update, char *error,
 					   size_t error_size);
 /* The log must not read entries any more. */
@@ -199,13 +242,5 @@ extern const RaftEntry *node_uncommitted(const RaftNode *node, uint64_t index);
  */
 extern bool node_cut_append(const RaftNode *node, uint32_t max,
 							EngineMessage *rest, EngineMessage *piece);
-/*
- * Fill in a MESSAGE_SNAPSHOT for the state that the caller is about to send:
- * the one applied up to index.  False: drop the message, the leader will ask
- * again.
- */
-extern bool node_fill_snapshot(RaftNode *node, uint64_t now_ms, uint64_t index,
-							   uint64_t term, uint32_t keep,
-							   EngineMessage *message, NodeUpdate *update);
 
 #endif							/* RAFT_NODE_H */

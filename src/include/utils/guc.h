@@ -143,4 +143,11 @@ extern int64_t guc_effective_auto_compaction_retention(void);
 extern bool guc_metrics_are_extensive(void);
 extern int64_t guc_effective_shared_memory(void);
 
+/* How long a request waits for the cluster, as in etcd. */
+static inline int64_t
+guc_request_timeout_ms(void)
+{
+	return 5000 + 2 * guc_election_timeout;
+}
+
 #endif							/* UTILS_GUC_H */

@@ -93,6 +93,7 @@ static _Atomic uint64_t pending_entries;
 static _Atomic uint64_t pending_bytes;
 static _Atomic uint64_t pending_steps;
 static _Atomic bool wants_wakeups;
+static _Atomic bool has_member_change;
 
 /* apply thread only */
 static Applied applied[BATCH_ENTRIES];
@@ -130,7 +131,18 @@ applythread_start(ApplyState *apply, uint64_t index)
 void
 applythread_submit(RaftEntry *first, RaftEntry *last)
 {
+	RaftLoad	load = {0};
+
 	Assert(first != NULL && last->next == NULL);
+	for (const RaftEntry *entry = first; entry != NULL; entry = entry->next)
+	{
+		load.entries++;
+		load.bytes += raft_entry_bytes(entry);
+		load.steps += entry->steps;
+	}
+	atomic_fetch_add(&pending_entries, load.entries);
+	atomic_fetch_add(&pending_bytes, load.bytes);
+	atomic_fetch_add(&pending_steps, load.steps);
 	pthread_mutex_lock(&lock);
 	if (tail == NULL)
 		head = first;
@@ -168,30 +180,20 @@ applythread_applied(void)
 	return atomic_load(&applied_index);
 }
 
-void
-applythread_note_proposed(const RaftEntry *entry)
+RaftLoad
+applythread_load(void)
 {
-	atomic_fetch_add(&pending_entries, 1);
-	atomic_fetch_add(&pending_bytes, entry_bytes(entry));
-	atomic_fetch_add(&pending_steps, entry->steps);
+	return (RaftLoad) {
+		.entries = atomic_load(&pending_entries),
+		.bytes = atomic_load(&pending_bytes),
+		.steps = atomic_load(&pending_steps),
+	};
 }
 
-uint64_t
-applythread_pending_entries(void)
+bool
+applythread_take_member_change(void)
 {
-	return atomic_load(&pending_entries);
-}
-
-uint64_t
-applythread_pending_bytes(void)
-{
-	return atomic_load(&pending_bytes);
-}
-
-uint64_t
-applythread_pending_steps(void)
-{
-	return atomic_load(&pending_steps);
+	return atomic_exchange(&has_member_change, false);
 }
 
 void
@@ -330,6 +332,7 @@ apply_batch(RaftEntry *first)
 	Assert(first != NULL);
 	while (first != NULL)
 	{
+		uint64_t	members_stamp = store_draft()->members_stamp;
 		uint64_t	bytes = 0;
 		uint64_t	steps = 0;
 		uint32_t	n = 0;
@@ -345,7 +348,7 @@ apply_batch(RaftEntry *first)
 			applied[n].entry = first;
 			apply_one(first, &applied[n].result);
 			(void) INJECTION_POINT("apply-entry-done");
-			bytes += entry_bytes(first);
+			bytes += raft_entry_bytes(first);
 			steps += first->steps;
 			n++;
 			first = first->next;
@@ -372,7 +375,9 @@ apply_batch(RaftEntry *first)
 		atomic_fetch_sub(&pending_entries, n);
 		atomic_fetch_sub(&pending_bytes, bytes);
 		atomic_fetch_sub(&pending_steps, steps);
-		if (atomic_load(&wants_wakeups))
+		if (store_draft()->members_stamp != members_stamp)
+			atomic_store(&has_member_change, true);
+		if (atomic_load(&wants_wakeups) || atomic_load(&has_member_change))
 			consensus_wake();
 		/* may wait for the disk; all answers have been sent */
 		submit_changes();
@@ -386,11 +391,9 @@ static void
 apply_one(RaftEntry *entry, ApplyResult *result)
 {
 	const LogEntry *log = &entry->log;
-	bool		is_command = log->type == ENTRY_COMMAND;
 
-	apply_entry(apply_state, log->index, log->term,
-				is_command ? log->data : BYTES_EMPTY, entry->has_waiter,
-				result);
+	apply_entry(apply_state, log->index, log->term, raft_entry_command(log),
+				entry->has_waiter, result);
 	if (log->type != ENTRY_CONFIGURATION)
 		return;
 	store_set_configuration(log->data, log->index);

@@ -43,6 +43,7 @@ typedef struct EntryQueue
 	RaftEntry **entries;
 	uint32_t	n;
 	uint32_t	cap;
+	uint64_t	bytes;
 } EntryQueue;
 
 static pthread_t thread;
@@ -54,6 +55,7 @@ static pthread_cond_t has_work;
 static EntryQueue queued;
 static uint64_t trim_to;		/* 0: nothing to trim */
 static uint64_t persisted;		/* serial; 0: nothing new */
+static LogRead *wanted_read;
 static bool is_stopping;
 
 /* log thread only */
@@ -65,9 +67,12 @@ static bool spare_is_missing;	/* the disk is full; a warning was given */
 static uint64_t unprepared_bytes;	/* written since the last step to a spare */
 
 static void *logthread_main(void *arg);
-static bool take_work(uint64_t *trim, bool *is_idle);
+static bool take_work(uint64_t *trim, LogRead **read, bool *is_idle);
 static void wait_for_work(void);
+static bool has_no_work(void);
 static void write_batch(void);
+static void read_entries(LogRead *read);
+static void add_read_entry(void *arg, const LogEntry *entry);
 static void prepare_spare(void);
 static void queue_add(EntryQueue *queue, RaftEntry *const *entries, uint32_t n);
 
@@ -109,6 +114,28 @@ logthread_trim(uint64_t first_kept)
 	pthread_mutex_unlock(&lock);
 }
 
+void
+logthread_read(LogRead *read)
+{
+	atomic_store(&read->is_done, false);
+	pthread_mutex_lock(&lock);
+	Assert(wanted_read == NULL);
+	wanted_read = read;
+	pthread_mutex_unlock(&lock);
+	pthread_cond_signal(&has_work);
+}
+
+uint64_t
+logthread_queued_bytes(void)
+{
+	uint64_t	bytes;
+
+	pthread_mutex_lock(&lock);
+	bytes = queued.bytes;
+	pthread_mutex_unlock(&lock);
+	return bytes;
+}
+
 bool
 logthread_take_persisted(uint64_t *serial)
 {
@@ -137,15 +164,18 @@ static void *
 logthread_main(void *arg)
 {
 	uint64_t	trim;
+	LogRead    *read;
 	bool		is_idle;
 	int			rc;
 
 	(void) pthread_setname_np(pthread_self(), "clav log");
-	while (take_work(&trim, &is_idle))
+	while (take_work(&trim, &read, &is_idle))
 	{
 		atomic_fetch_add(&store_raft_status()->log_writes, 1);
 		if (writing.n > 0)
 			write_batch();
+		if (read != NULL)
+			read_entries(read);
 		if (trim > 0 && (rc = log_trim(raft_log, trim)) != 0)
 			/* PANIC: see the head of this file */
 			elog_panic("could not recycle segments of the log: %s",
@@ -162,20 +192,23 @@ logthread_main(void *arg)
  * was none.  False when the thread is to stop and nothing is left.
  */
 static bool
-take_work(uint64_t *trim, bool *is_idle)
+take_work(uint64_t *trim, LogRead **read, bool *is_idle)
 {
 	EntryQueue	empty = writing;
 	bool		go_on;
 
 	empty.n = 0;
+	empty.bytes = 0;
 	pthread_mutex_lock(&lock);
-	if (queued.n == 0 && trim_to == 0 && !is_stopping)
+	if (has_no_work())
 		wait_for_work();
+	*is_idle = has_no_work();
 	writing = queued;
 	queued = empty;
 	*trim = trim_to;
 	trim_to = 0;
-	*is_idle = writing.n == 0 && *trim == 0 && !is_stopping;
+	*read = wanted_read;
+	wanted_read = NULL;
 	go_on = writing.n > 0 || !is_stopping;
 	pthread_mutex_unlock(&lock);
 	return go_on;
@@ -194,7 +227,7 @@ wait_for_work(void)
 		.tv_nsec = until_ms % 1000 * 1000000,
 	};
 
-	while (queued.n == 0 && trim_to == 0 && !is_stopping)
+	while (has_no_work())
 	{
 		if (has_spare)
 			pthread_cond_wait(&has_work, &lock);
@@ -203,21 +236,30 @@ wait_for_work(void)
 	}
 }
 
+/* The caller holds the lock. */
+static bool
+has_no_work(void)
+{
+	return queued.n == 0 && trim_to == 0 && wanted_read == NULL && !is_stopping;
+}
+
 /* Write and sync the entries in `writing`, and report them to consensus. */
 static void
 write_batch(void)
 {
-	uint64_t	bytes = 0;
-	uint32_t	n = writing.n;
+	uint64_t	bytes = writing.bytes;
+	uint32_t	n = 0;
 	int64_t		begun_us;
 	int			rc;
 
-	Assert(n > 0);
-	array_reserve(NULL, batch, batch_cap, n);
-	for (uint32_t i = 0; i < n; i++)
+	Assert(writing.n > 0);
+	array_reserve(NULL, batch, batch_cap, writing.n);
+	for (uint32_t i = 0; i < writing.n; i++)
 	{
-		batch[i] = writing.entries[i]->log;
-		bytes += batch[i].data.len;
+		/* another leader may have replaced entries while they waited */
+		while (n > 0 && batch[n - 1].index >= writing.entries[i]->log.index)
+			n--;
+		batch[n++] = writing.entries[i]->log;
 	}
 	(void) INJECTION_POINT("logthread-before-append");
 	begun_us = clock_monotonic_us();
@@ -233,7 +275,7 @@ write_batch(void)
 	has_spare = false;
 
 	pthread_mutex_lock(&lock);
-	persisted = writing.entries[n - 1]->serial;
+	persisted = writing.entries[writing.n - 1]->serial;
 	pthread_mutex_unlock(&lock);
 	(void) INJECTION_POINT("logthread-persisted");
 	consensus_wake();
@@ -241,6 +283,32 @@ write_batch(void)
 	unprepared_bytes += bytes;
 	if (unprepared_bytes >= BUSY_STEP_BYTES)
 		prepare_spare();
+}
+
+/* For a member that lags.  The log may have been trimmed since it was asked. */
+static void
+read_entries(LogRead *read)
+{
+	int			rc;
+
+	read->n = 0;
+	rc = log_read(raft_log, &read->cursor, read->first, &read->room,
+				  add_read_entry, read);
+	/* PANIC: the log may be damaged, and another member can lead instead */
+	if (rc != 0 && rc != ERANGE)
+		elog_panic("could not read entry %" PRIu64 " from the log: %s",
+				   read->first, strerror(rc));
+	atomic_store(&read->is_done, true);
+	consensus_wake();
+}
+
+static void
+add_read_entry(void *arg, const LogEntry *entry)
+{
+	LogRead    *read = arg;
+
+	array_reserve(NULL, read->entries, read->cap, read->n + 1);
+	read->entries[read->n++] = *entry;
 }
 
 /* One step; a full disk is a warning, because the running segment has room. */
@@ -275,4 +343,6 @@ queue_add(EntryQueue *queue, RaftEntry *const *entries, uint32_t n)
 	array_reserve(NULL, queue->entries, queue->cap, queue->n + n);
 	memcpy(queue->entries + queue->n, entries, n * sizeof(*entries));
 	queue->n += n;
+	for (uint32_t i = 0; i < n; i++)
+		queue->bytes += entries[i]->log.data.len;
 }

@@ -36,9 +36,9 @@
 #include "worker_internal.h"
 
 #define NICE_VALUE (-5)
+/* The node knows why a request times out, so it answers before the backend. */
+#define ANSWER_AHEAD_MS 250
 #define EXIT_AT_ONCE 2
-#define RESTORE_HINT "Restore the data directory from a backup, or remove it " \
-	"and let the member join again."
 
 static int	death_fd = -1;
 static char tables_dir[PATH_MAX];
@@ -52,7 +52,6 @@ static void on_defragmented(void *arg, uint64_t ticket);
 static RaftLog *load_log(const PersistMeta *meta, RaftNode *node);
 static void take_entry(void *arg, const LogEntry *entry);
 static void start(const PersistMeta *meta, RaftLog *log, RaftNode *node);
-static void own_address(const PersistMeta *meta, char *address);
 
 void
 raft_worker_set_death_fd(int fd)
@@ -88,6 +87,7 @@ RaftWorkerMain(int slot)
 	consensus_run();
 
 	logthread_stop();
+	node_destroy(node);
 	applythread_stop();
 	persist_stop();
 	log_close(log);
@@ -188,22 +188,20 @@ load_log(const PersistMeta *meta, RaftNode *node)
 static void
 take_entry(void *arg, const LogEntry *entry)
 {
-	const RaftEntry *replayed = node_load(arg, entry);
-
-	if (replayed != NULL)
-		applythread_note_proposed(replayed);
+	node_load(arg, entry);
 }
 
 static void
 start(const PersistMeta *meta, RaftLog *log, RaftNode *node)
 {
-	char		address[ENGINE_ADDRESS_BYTES];
 	char		error[1024];
 	ConsensusStart s = {
 		.node = node,
-		.engine = {
+		.options.timeout_ms = (uint32_t) guc_request_timeout_ms() -
+		ANSWER_AHEAD_MS,
+		.options.engine = {
 			.id = meta->member_id,
-			.address = address,
+			.address = "",
 			.election_timeout_ms = (uint32_t) guc_election_timeout,
 			.heartbeat_ms = (uint32_t) guc_heartbeat_interval,
 			.applied_index = meta->applied_index,
@@ -216,36 +214,17 @@ start(const PersistMeta *meta, RaftLog *log, RaftNode *node)
 		.death_fd = death_fd,
 	};
 
-	if (!vote_load(log_dir, &s.engine.term, &s.engine.voted_for, error,
-				   sizeof(error)))
+	if (!vote_load(log_dir, &s.options.engine.term,
+				   &s.options.engine.voted_for, error, sizeof(error)))
 		elog_fatal("%s", error);
-	own_address(meta, address);
-	if (getrandom(&s.engine.seed, sizeof(s.engine.seed), 0) !=
-		(ssize_t) sizeof(s.engine.seed))
+	if (getrandom(&s.options.origin, sizeof(s.options.origin), 0) !=
+		(ssize_t) sizeof(s.options.origin))
 		elog_fatal("could not get random bytes: %s", strerror(errno));
+	s.options.engine.seed = (uint32_t) s.options.origin;
 
 	logthread_start(log);
 	applythread_start(apply_create(&applythread_persist, log_last_index(log)),
 					  meta->applied_index);
 	persist_start_thread();
 	consensus_init(&s);
-}
-
-/* This member's address in the tables' configuration; FATAL if it has none. */
-static void
-own_address(const PersistMeta *meta, char *address)
-{
-	EngineMember members[ENGINE_MAX_MEMBERS];
-	uint32_t	n = engine_configuration_decode(buf_bytes(&meta->configuration),
-												members, ENGINE_MAX_MEMBERS);
-
-	address[0] = '\0';
-	for (uint32_t i = 0; i < n; i++)
-	{
-		if (members[i].id == meta->member_id)
-			memcpy(address, members[i].address, ENGINE_ADDRESS_BYTES);
-	}
-	if (address[0] == '\0')
-		elog_fatal_hint(NULL, RESTORE_HINT, "the tables' cluster configuration "
-						"does not name this member");
 }

@@ -21,38 +21,107 @@
 #include "raft/log.h"
 #include "raft/node.h"
 
-/* the entry's share in the limits on memory */
-static inline uint64_t
-entry_bytes(const RaftEntry *entry)
-{
-	return sizeof(*entry) + entry->log.data.len;
-}
-
 /* ---- consensus.c ---- */
 
 typedef struct ConsensusStart
 {
-	RaftNode   *node;			/* has the entries of the log; taken over */
-	EngineStart engine;			/* borrowed for the call */
+	RaftNode   *node;			/* has the entries of the log */
+	NodeStart	options;		/* borrowed for the call */
 	const char *log_dir;		/* of the vote file */
 	int			death_fd;		/* -1: none */
 } ConsensusStart;
 
+/* as of the node's last update; see NodeUpdate */
+typedef struct ConsensusState
+{
+	RaftNode   *node;			/* for questions; events: consensus_step() */
+	uint64_t	own_id;
+	EngineRole	role;
+	uint64_t	term;
+	uint64_t	leader_id;
+	uint64_t	last_index;
+	uint64_t	commit_index;
+	RaftLoad	held;
+	bool		is_ready;
+	bool		is_stopping;	/* CONTROL_STOP_SIGNAL has come */
+} ConsensusState;
+
+/* Thread: consensus. */
+extern const ConsensusState *const consensus;
+
 extern void consensus_init(const ConsensusStart *start);
-/* until CONTROL_STOP_SIGNAL came and everything proposed is applied */
+/* Returns when the worker is to end. */
 extern void consensus_run(void);
+/* Give the node an event and carry out its update.  False: it was refused. */
+extern bool consensus_step(const NodeEvent *event);
 
 /* Any thread: make consensus look at what the other threads have done. */
 extern void consensus_wake(void);
 /* Thread: persist.  A checkpoint has made the tables durable up to index. */
 extern void consensus_durable(uint64_t index, uint64_t term);
 
+/* ---- submission.c.  Thread: consensus. ---- */
+
+extern void submission_init(void);
+extern void submission_take(bool *has_more);
+/* False if the rings have work.  Otherwise new work wakes the thread. */
+extern bool submission_may_sleep(void);
+/* Do submissions stay in the rings until apply gets on? */
+extern bool submission_awaits_apply(void);
+extern void submission_answer(const RaftWaiter *who, ErrCode error);
+
+/* ---- replicate.c.  Thread: consensus. ---- */
+
+extern void replicate_init(void);
+/* a message of the node's last update */
+extern void replicate_send(const EngineMessage *message);
+/* at the end of each turn */
+extern void replicate_flush(void);
+/* Do the leader's messages stay unread until log and apply get on? */
+extern bool replicate_is_paused(void);
+/* NodeEvent.checkpoint.keep; to be called once for each checkpoint */
+extern uint32_t replicate_entries_to_keep(uint64_t index);
+
+/* ---- roster.c.  Thread: consensus. ---- */
+
+/* FATAL if the cluster has other members and this one cannot listen. */
+extern void roster_init(Bytes configuration);
+/* a configuration has been applied */
+extern void roster_note_configuration(Bytes configuration);
+extern void roster_turn(void);
+/* False if the frame is malformed. */
+extern bool roster_take_progress(uint64_t from, Bytes frame);
+/* Is this the only member, in the log and in what is applied? */
+extern bool roster_is_alone(void);
+/* Is the cluster new, and one of its members part of another cluster? */
+extern bool roster_is_disputed(void);
+/* Begin to hand leadership over.  False: not leader, or no other voter is up. */
+extern bool roster_hand_over(void);
+
 /* ---- logthread.c; called by consensus ---- */
+
+/* a step of log_read(); all zeros at first */
+typedef struct LogRead
+{
+	LogCursor	cursor;
+	uint64_t	first;
+
+	/* the result; n may be 0 */
+	_Atomic bool is_done;
+	LogEntry   *entries;
+	uint32_t	n;
+	uint32_t	cap;
+	Buf			room;
+} LogRead;
 
 extern void logthread_start(RaftLog *log);
 /* entries must stay until they are reported persisted */
 extern void logthread_append(RaftEntry *const *entries, uint32_t n);
 extern void logthread_trim(uint64_t first_kept);
+/* One at a time.  *read is the log thread's until it sets is_done. */
+extern void logthread_read(LogRead *read);
+/* of the entries that wait for the next write */
+extern uint64_t logthread_queued_bytes(void);
 /* serial of the last entry that was synced; false if there is nothing new */
 extern bool logthread_take_persisted(uint64_t *serial);
 extern void logthread_stop(void);	/* finishes what is queued */
@@ -67,11 +136,10 @@ extern void applythread_watch(uint32_t slot, uint64_t generation,
 							  uint64_t request_id, Bytes ops);
 /* the index up to which entries are published */
 extern uint64_t applythread_applied(void);
-/* entries, bytes and estimated steps that are proposed and not yet applied */
-extern void applythread_note_proposed(const RaftEntry *entry);
-extern uint64_t applythread_pending_entries(void);
-extern uint64_t applythread_pending_bytes(void);
-extern uint64_t applythread_pending_steps(void);
+/* the entries that are committed and not yet applied */
+extern RaftLoad applythread_load(void);
+/* Has the member table changed since the last call?  Apply wakes consensus. */
+extern bool applythread_take_member_change(void);
 /* give free memory of store and heap back to the system, soon */
 extern void applythread_trim(void);
 /* from now on wake consensus after each batch, or not */

@@ -1,0 +1,156 @@
+/*
+ * ledger.c
+ *	  Each request of a client, and what became of it.
+ *
+ * A request is answered once, by the member that got it.  It takes effect after
+ * everything that was acknowledged before it began.  A write is committed once
+ * at most, in the order of its member's writes, and not at all if it was refused.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "lib/array.h"
+
+/* this layer and below */
+#include "sim.h"
+
+typedef struct Call
+{
+	uint32_t	slot;
+	uint32_t	life;
+	uint64_t	begun_us;
+	uint64_t	after;			/* acknowledged_last when it began */
+	uint64_t	index;			/* of a write, when it is committed */
+	bool		is_answered;
+	bool		is_refused;		/* the answer says that no log has it */
+	bool		has_succeeded;
+} Call;
+
+uint64_t	acknowledged_last;
+uint64_t	nacknowledged;
+
+static Call *calls;				/* by RaftWaiter.request_id */
+static uint32_t ncalls;
+static uint32_t cap_calls;
+static uint64_t last_committed[MAX_MEMBERS];	/* id, by slot */
+
+static Call *take_answer(const Member *m, const RaftWaiter *waiter);
+static void succeed(const Member *m, Call *call, uint64_t index);
+
+RaftEntry *
+ledger_write(const Member *m, Bytes operation)
+{
+	RaftWaiter	waiter = ledger_read(m);
+	static Buf	command;
+	RaftEntry  *entry;
+
+	command.len = 0;
+	buf_append(&command, operation.data, operation.len);
+	buf_append(&command, &waiter.request_id, sizeof(waiter.request_id));
+	entry = raft_entry_create(buf_bytes(&command));
+	entry->has_waiter = true;
+	entry->waiter = waiter;
+	return entry;
+}
+
+RaftWaiter
+ledger_read(const Member *m)
+{
+	array_reserve(NULL, calls, cap_calls, ncalls + 1);
+	calls[ncalls] = (Call) {
+		.slot = m->slot,
+		.life = m->life,
+		.begun_us = now_us,
+		.after = acknowledged_last,
+	};
+	return (RaftWaiter) {.request_id = ncalls++};
+}
+
+void
+ledger_commit(const LogEntry *entry)
+{
+	uint64_t	id;
+	uint64_t   *last;
+	Call	   *call;
+
+	memcpy(&id, entry->data.data + entry->data.len - sizeof(id), sizeof(id));
+	call = &calls[id];
+	last = &last_committed[call->slot];
+	if (call->index != 0)
+		violation("write %" PRIu64 " is committed twice", id);
+	if (call->is_refused)
+		violation("write %" PRIu64 " was refused, and is committed", id);
+	if (id < *last && calls[*last].life == call->life)
+		violation("write %" PRIu64 " has overtaken %" PRIu64, *last, id);
+	call->index = entry->index;
+	*last = id;
+}
+
+void
+ledger_acknowledge(const Member *m, const RaftEntry *entry)
+{
+	Call	   *call = take_answer(m, &entry->waiter);
+
+	if (call->index != entry->log.index)
+		violation("write %" PRIu64 " is acknowledged by the entry of another",
+				  entry->waiter.request_id);
+	succeed(m, call, call->index);
+	nacknowledged++;
+}
+
+void
+ledger_answer(const Member *m, const NodeAnswer *answer)
+{
+	Call	   *call = take_answer(m, &answer->waiter);
+
+	call->is_refused = answer->outcome == OUTCOME_NOT_LEADER ||
+		answer->outcome == OUTCOME_NO_LEADER;
+	if (call->is_refused && call->index != 0)
+		violation("write %" PRIu64 " was committed, and is refused",
+				  answer->waiter.request_id);
+	if (answer->outcome == OUTCOME_READ)
+	{
+		succeed(m, call, m->applied);
+		counts.reads++;
+	}
+}
+
+void
+ledger_check(const Member *m, uint64_t since_us)
+{
+	for (uint32_t id = 0; id < ncalls; id++)
+	{
+		const Call *call = &calls[id];
+
+		if (call->slot == m->slot && call->life == m->life &&
+			!(call->begun_us < since_us ? call->is_answered : call->has_succeeded))
+			violation("request %u at member %" PRIu64 " has %s", id, m->id,
+					  call->is_answered ? "failed in a healed cluster" :
+					  "no answer");
+	}
+}
+
+static Call *
+take_answer(const Member *m, const RaftWaiter *waiter)
+{
+	Call	   *call = &calls[waiter->request_id];
+
+	if (call->is_answered || call->slot != m->slot || call->life != m->life)
+		violation("member %" PRIu64 " answers request %" PRIu64 ", which does "
+				  "not wait there", m->id, waiter->request_id);
+	call->is_answered = true;
+	return call;
+}
+
+/* The request was decided on the state at index. */
+static void
+succeed(const Member *m, Call *call, uint64_t index)
+{
+	if (index < call->after)
+		violation("member %" PRIu64 " serves a request at %" PRIu64 ", but %"
+				  PRIu64 " was acknowledged before it began", m->id, index,
+				  call->after);
+	call->has_succeeded = true;
+	if (index > acknowledged_last)
+		acknowledged_last = index;
+}

@@ -1,0 +1,572 @@
+/*
+ * submission.c
+ *	  Takes what backends submit out of their rings, checks it, and gives it to
+ *	  the node.
+ *
+ * Memory: when too much is proposed and not yet applied, the rings are left
+ * alone until apply has caught up; backends whose rings are full then stop
+ * reading from their clients.
+ *
+ * Time: each operation is decoded and estimated (mvcc_estimate_steps()) before
+ * it leaves its ring.  An operation is expensive if apply needs more than
+ * CHEAP_STEPS for it.  When apply has about 100 ms of expensive operations
+ * ahead, further ones wait in their rings, each with all that its backend has
+ * submitted behind it; the slot that was put off first has the first turn
+ * afterwards.  Cheap operations of other backends pass, so a writer waits for
+ * 100 ms and one expensive operation, and not for all of them.
+ *
+ * What a backend submits is input from outside.  An entry that cannot be
+ * decoded would be a PANIC in apply, on every member and after every restart,
+ * so each is decoded before it is proposed.
+ *
+ * Thread: consensus.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/injection.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "auth/authorize.h"
+#include "auth/authstate.h"
+#include "auth/proof.h"
+#include "common/logop.h"
+#include "lease/lease.h"
+#include "lease/renewal.h"
+#include "mvcc/mvcc.h"
+#include "storage/bdb/persist.h"
+#include "storage/cow/store.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/ring.h"
+#include "worker_internal.h"
+
+/* one NODE_SUBMIT takes so much at most */
+#define BATCH_ENTRIES 1024
+#define BATCH_BYTES ((uint64_t) 8 * 1024 * 1024)
+/* proposed and not yet applied; above, the rings have to wait */
+#define MAX_PENDING_ENTRIES 10000
+#define MAX_PENDING_BYTES ((uint64_t) 64 * 1024 * 1024)
+/* the same for the estimated steps of expensive operations: about 100 ms */
+#define MAX_PENDING_STEPS 600000
+/* an operation with more steps is expensive */
+#define CHEAP_STEPS 256
+/* what other requests may have added since the refusal */
+#define QUOTA_SLACK_BYTES MAX_PENDING_BYTES
+/* of a lease, up to which its renewal is authorized here too: about 0.2 ms */
+#define RENEWAL_CHECKED_KEYS 1000
+
+typedef struct Intake
+{
+	/* the submission that was let out of its ring last, if it is a LOGOP */
+	MemContext *scratch;		/* what op needs besides the payload */
+	LogOp		op;
+	bool		op_is_sound;
+	uint64_t	op_steps;		/* 0: cheap */
+
+	/* not yet proposed */
+	uint64_t	batch_bytes;
+	uint64_t	batch_steps;	/* of expensive operations */
+
+	/*
+	 * The largest entries that may not be applied: of those up to an index, and
+	 * of those after it.
+	 */
+	uint64_t	largest_until;
+	uint64_t	largest_before;
+	uint64_t	largest_after;
+
+	bool		has_put_off;	/* expensive ones wait in the rings */
+	bool		is_throttled;	/* all wait in the rings */
+} Intake;
+
+static Intake me;
+
+static RingGateAnswer may_leave_ring(const Submission *s);
+static RingGateAnswer put_off(void);
+static uint64_t estimate(const Submission *s);
+static void forget_largest(void);
+static bool may_take_expensive(void);
+static bool log_is_busy(void);
+static bool may_take(void);
+static bool take_one(const Submission *s, const RaftWaiter *who,
+					 RaftEntry **batch, uint32_t *n);
+static void defragment(const Submission *s, const RaftWaiter *who);
+static ErrCode move_leader(const Submission *s, const RaftWaiter *who);
+static ErrCode check_logop(const RaftWaiter *who);
+static ErrCode check_sender(const RaftWaiter *who, const Identity *identity);
+static bool quota_is_near(void);
+static ErrCode authorize_sender(const RaftWaiter *who, const Identity *identity,
+								const StoreVersion *v, const AccessList *needs);
+static bool is_lessors(const LogOp *op);
+static bool is_too_early(const LogOp *op);
+static void renew_lease(const Submission *s, const RaftWaiter *who);
+static void propose(RaftEntry **batch, uint32_t n);
+static RaftLoad unapplied_load(void);
+
+void
+submission_init(void)
+{
+	me.scratch = mcx_create(NULL, "submission");
+	ring_set_submission_gate(may_leave_ring);
+}
+
+/* A throttled thread leaves the rings alone until apply wakes it. */
+bool
+submission_may_sleep(void)
+{
+	return !may_take() || log_is_busy() || ring_arm_submissions();
+}
+
+bool
+submission_awaits_apply(void)
+{
+	return me.is_throttled || me.has_put_off;
+}
+
+void
+submission_answer(const RaftWaiter *who, ErrCode error)
+{
+	ring_complete(who->slot, who->generation, &(Completion) {
+		.request_id = who->request_id,
+		.error = error,
+	});
+}
+
+/*
+ * Take one batch out of the backends' rings and propose it.  has_more: the
+ * rings hold more that can be taken at once.
+ */
+void
+submission_take(bool *has_more)
+{
+	RaftEntry  *batch[BATCH_ENTRIES];
+	uint32_t	n = 0;
+	uint32_t	taken = 0;
+	Submission	s;
+	RaftWaiter	who;
+
+	*has_more = false;
+	me.batch_bytes = 0;
+	me.batch_steps = 0;
+	forget_largest();
+	if (me.has_put_off && may_take_expensive())
+	{
+		me.has_put_off = false;
+		ring_submission_resume();
+	}
+	while (!log_is_busy() && may_take())
+	{
+		if (!ring_submission_next(&who.slot, &who.generation, &s))
+			break;
+		who.request_id = s.request_id;
+		if (take_one(&s, &who, batch, &n))
+		{
+			uint64_t	bytes = raft_entry_bytes(batch[n - 1]);
+
+			me.batch_bytes += bytes;
+			if (bytes > me.largest_after)
+				me.largest_after = bytes;
+		}
+		if (n == BATCH_ENTRIES || me.batch_bytes >= BATCH_BYTES ||
+			++taken == 4 * BATCH_ENTRIES)
+		{
+			*has_more = true;
+			break;
+		}
+	}
+	if (n > 0)
+		propose(batch, n);
+	me.batch_steps = 0;
+	if (me.has_put_off)
+	{
+		/* from now on apply wakes us; what it did before is seen here */
+		applythread_want_wakeups(true);
+		if (may_take_expensive())
+			*has_more = true;
+	}
+}
+
+/*
+ * The gate of the rings: an expensive operation waits while too much is
+ * proposed and not yet applied.  The function decodes the operation for
+ * take_one(), which follows at once unless the operation is put off.
+ *
+ * An operation that waits is estimated again only when there is room for it:
+ * each estimate may take 2 ms, and a thousand backends may have one waiting.
+ */
+static RingGateAnswer
+may_leave_ring(const Submission *s)
+{
+	if (s->kind != SUBMIT_LOGOP)
+		return RING_GATE_TAKE;
+	if (s->was_put_off && !may_take_expensive())
+		return put_off();
+	mcx_reset(me.scratch);
+	me.op_steps = 0;
+	me.op_is_sound = s->payload.len > 0 &&
+		logop_decode(s->payload, &me.op, me.scratch);
+	if (!me.op_is_sound || mvcc_is_small(&me.op))
+		return RING_GATE_TAKE;
+	me.op_steps = estimate(s);
+	if (me.op_steps <= CHEAP_STEPS)
+	{
+		me.op_steps = 0;
+		return RING_GATE_TAKE;
+	}
+	if (may_take_expensive())
+		return RING_GATE_TAKE_ONE;
+	return put_off();
+}
+
+/* An expensive operation stays in its ring until apply has caught up. */
+static RingGateAnswer
+put_off(void)
+{
+	counter_add(COUNTER_PROPOSALS_PUT_OFF, 1);
+	me.has_put_off = true;
+	return RING_GATE_PUT_OFF;
+}
+
+/* What the operation in me.op will cost, in steps. */
+static uint64_t
+estimate(const Submission *s)
+{
+	uint64_t	largest = me.largest_before > me.largest_after ?
+		me.largest_before : me.largest_after;
+	/*
+	 * read before the version is pinned: what is applied meanwhile counts twice
+	 */
+	MvccUnapplied unapplied = {
+		.largest = s->payload.len > largest ? s->payload.len : largest,
+		.total = unapplied_load().bytes + me.batch_bytes + s->payload.len,
+	};
+	uint64_t	steps = mvcc_estimate_steps(store_pin(), &me.op, &unapplied);
+
+	store_unpin();
+	return steps;
+}
+
+/* Between two batches: what was taken out of the rings has its index. */
+static void
+forget_largest(void)
+{
+	if (applythread_applied() < me.largest_until)
+		return;
+	me.largest_before = me.largest_after;
+	me.largest_after = 0;
+	me.largest_until = consensus->last_index;
+}
+
+/* True also if an expensive operation would only be refused. */
+static bool
+may_take_expensive(void)
+{
+	return consensus->is_stopping ||
+		unapplied_load().steps + me.batch_steps < MAX_PENDING_STEPS;
+}
+
+/*
+ * A sole voter leaves submissions in the rings while the log is being synced.
+ * They could not be written sooner, and the backends need not wake this thread;
+ * all that has gathered becomes the next batch.  With other voters the thread
+ * goes on, because reads need no disk and the peers can write meanwhile.
+ */
+static bool
+log_is_busy(void)
+{
+	return consensus->commit_index < consensus->last_index &&
+		atomic_load(&store_raft_status()->reads_are_local);
+}
+
+/* Is there room for more?  If not, apply wakes this thread when there is. */
+static bool
+may_take(void)
+{
+	RaftLoad	load = unapplied_load();
+	bool		is_full = load.entries >= MAX_PENDING_ENTRIES ||
+		load.bytes >= MAX_PENDING_BYTES;
+
+	if (is_full && !me.is_throttled)
+	{
+		me.is_throttled = true;
+		applythread_want_wakeups(true);
+		return may_take();
+	}
+	/*
+	 * go on when half is free, so that the thread does not stop at each batch
+	 */
+	if (me.is_throttled && load.entries < MAX_PENDING_ENTRIES / 2 &&
+		load.bytes < MAX_PENDING_BYTES / 2)
+		me.is_throttled = false;
+	return !me.is_throttled;
+}
+
+/* True if it became an entry of the batch; else it is answered or waits. */
+static bool
+take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
+		 uint32_t *n)
+{
+	RaftEntry  *entry;
+	ErrCode		error;
+
+	/* The backend has given the request up, and only counts the answer. */
+	if (s->kind == SUBMIT_WITHDRAWN)
+	{
+		counter_add(COUNTER_PROPOSALS_WITHDRAWN, 1);
+		submission_answer(who, ERR_TIMEOUT);
+	}
+	/* The next two do not go through the log, so any member takes them. */
+	else if (s->kind == SUBMIT_WATCH)
+		applythread_watch(who->slot, who->generation, who->request_id,
+						  s->payload);
+	else if (s->kind == SUBMIT_DEFRAGMENT)
+		defragment(s, who);
+	else if (consensus->is_stopping)
+		submission_answer(who, ERR_STOPPED);
+	else if (s->kind == SUBMIT_CLUSTER)
+		submission_answer(who, move_leader(s, who));
+	else if (s->kind == SUBMIT_READ)
+		consensus_step(&(NodeEvent) {.kind = NODE_READ,.read = *who});
+	else if (s->kind == SUBMIT_LEASE_RENEW)
+		renew_lease(s, who);
+	else if (s->kind != SUBMIT_LOGOP)
+		submission_answer(who, ERR_UNIMPLEMENTED);
+	else if ((error = check_logop(who)) != ERR_NONE)
+	{
+		if (error == ERR_INTERNAL)
+			elog_error("a backend submitted an operation that makes no sense: "
+					   "slot %u, request %" PRIu64 ", %zu bytes", who->slot,
+					   who->request_id, s->payload.len);
+		submission_answer(who, error);
+	}
+	else if (is_lessors(&me.op) && !consensus->is_ready)
+		submission_answer(who, ERR_NO_LEADER);
+	else if (is_too_early(&me.op))
+		submission_answer(who, ERR_LEASE_EXIST);
+	else
+	{
+		entry = raft_entry_create(s->payload);
+		entry->has_waiter = true;
+		entry->waiter = *who;
+		entry->is_leader_only = is_lessors(&me.op);
+		entry->steps = me.op_steps;
+		me.batch_steps += me.op_steps;
+		batch[(*n)++] = entry;
+		return true;
+	}
+	return false;
+}
+
+/* Memory by the apply thread, tables by the persist thread; any member. */
+static void
+defragment(const Submission *s, const RaftWaiter *who)
+{
+	AccessOp	need = {.need = NEED_ROLE_OR_ADMIN,.name = BYTES_LITERAL(AUTH_ROLE_COMPACT)};
+	const AccessList needs = {.ops = &need,.n = 1};
+	Bytes		payload = s->payload;
+	Identity	identity;
+	ErrCode		error = ERR_INTERNAL;
+
+	if (identity_decode(&payload, &identity))
+	{
+		error = authorize_sender(who, &identity, store_pin(), &needs);
+		store_unpin();
+	}
+	if (error != ERR_NONE)
+	{
+		submission_answer(who, error);
+		return;
+	}
+	applythread_trim();
+	ring_complete(who->slot, who->generation, &(Completion) {
+		.request_id = who->request_id,
+		.count = (int64_t) persist_defragment(),
+	});
+}
+
+/* Begin a transfer of leadership.  The backend waits for its end. */
+static ErrCode
+move_leader(const Submission *s, const RaftWaiter *who)
+{
+	AccessOp	need = {.need = NEED_ADMIN};
+	NodeEvent	event = {.kind = NODE_TRANSFER};
+	Bytes		payload = s->payload;
+	Identity	identity;
+	Cursor		cur;
+	ErrCode		error;
+
+	if (!identity_decode(&payload, &identity))
+		return ERR_INTERNAL;
+	cur = cursor_make(payload);
+	if (!cursor_get_u64(&cur, &event.transfer_to))
+		return ERR_INTERNAL;
+	error = authorize_sender(who, &identity, store_pin(),
+							 &(AccessList) {.ops = &need,.n = 1});
+	store_unpin();
+	if (error != ERR_NONE)
+		return error;
+	if (!engine_may_submit(node_engine(consensus->node)))
+		return ERR_NOT_LEADER;
+	return event.transfer_to != 0 && consensus_step(&event) ? ERR_NONE :
+		ERR_BAD_LEADER_TRANSFEREE;
+}
+
+/*
+ * What apply could not decode would end the worker now and after each
+ * restart.  Only the auxiliary processes, whose slots the postmaster has marked, act
+ * as the server itself and may log a user in.  Other processes act as users that
+ * their clients have proved to be.  ERR_INTERNAL: no backend in order sends this.
+ */
+static ErrCode
+check_logop(const RaftWaiter *who)
+{
+	if (!me.op_is_sound || me.op.kind == LOGOP_MEMBER_PUBLISH)
+		return ERR_INTERNAL;
+	if (me.op.kind == LOGOP_AUTHENTICATE || me.op.kind == LOGOP_AUTHENTICATE_GRANT)
+		return control_is_internal((int) who->slot) &&
+			me.op.identity.kind == IDENTITY_INTERNAL ? ERR_NONE : ERR_INTERNAL;
+	if (me.op.kind == LOGOP_QUOTA_REACHED && !quota_is_near())
+		return ERR_INTERNAL;
+	return check_sender(who, &me.op.identity);
+}
+
+static ErrCode
+check_sender(const RaftWaiter *who, const Identity *identity)
+{
+	if (control_is_internal((int) who->slot) ||
+		proof_covers((int) who->slot, who->generation, identity))
+		return ERR_NONE;
+	/* the token was revoked while the submission was on its way */
+	return proof_has_covered((int) who->slot, who->generation, identity) ?
+		ERR_INVALID_AUTH_TOKEN : ERR_INTERNAL;
+}
+
+/* Could a request that exceeds the quota have been refused on this member? */
+static bool
+quota_is_near(void)
+{
+	uint64_t	live_bytes = store_pin()->live_bytes;
+
+	store_unpin();
+	/* twice, because the cost of a request is an estimate */
+	return me.op.alarm.member_id == consensus->own_id &&
+		live_bytes + 2 * (uint64_t) guc_max_request_bytes + QUOTA_SLACK_BYTES >=
+		(uint64_t) guc_effective_quota();
+}
+
+/*
+ * The backend has checked the rights of its client, and this checks them again, because the
+ * backend may have been taken over.
+ */
+static ErrCode
+authorize_sender(const RaftWaiter *who, const Identity *identity, const StoreVersion *v,
+				 const AccessList *needs)
+{
+	ErrCode		error = check_sender(who, identity);
+
+	if (error == ERR_INTERNAL)
+		elog_error("a backend asks in the name of a client that it does not have: "
+				   "slot %u, request %" PRIu64, who->slot, who->request_id);
+	return error == ERR_NONE ? authorize(v, identity, needs) : error;
+}
+
+/* Does the operation follow from the clocks of leases?  The leader's count. */
+static bool
+is_lessors(const LogOp *op)
+{
+	return op->identity.kind == IDENTITY_INTERNAL &&
+		(op->kind == LOGOP_LEASE_REVOKE || op->kind == LOGOP_LEASE_CHECKPOINT);
+}
+
+/*
+ * The lessor wants to revoke a lease whose time is not over: a keepalive came
+ * in between.  If it is over, no keepalive can come any more.
+ */
+static bool
+is_too_early(const LogOp *op)
+{
+	const LeaseEntry *lease;
+	bool		is_early;
+
+	if (op->kind != LOGOP_LEASE_REVOKE ||
+		op->identity.kind != IDENTITY_INTERNAL)
+		return false;
+	lease = lease_find(store_pin(), op->lease.id);
+	is_early = lease != NULL && !lease_expire(lease, clock_monotonic_ms());
+	store_unpin();
+	return is_early;
+}
+
+/*
+ * The consensus thread renews a lease itself: a deadline is an atomic word, and
+ * a queue to the apply thread would have to be bounded.  In the rings,
+ * keepalives take turns with other submissions.
+ *
+ * If the lease has many keys, the check of rights would take too long here, and the backend's
+ * counts.
+ */
+static void
+renew_lease(const Submission *s, const RaftWaiter *who)
+{
+	const StoreVersion *v = store_pin();
+	Completion	done = {
+		.request_id = who->request_id,
+		.revision = v->kv_revision,
+	};
+	AccessOp	needs[] = {{.need = NEED_IDENTITY}, {.need = NEED_LEASE_WRITE}};
+	AccessList	list = {.ops = needs,.n = lengthof(needs)};
+	Bytes		payload = s->payload;
+	Identity	identity;
+	const LeaseEntry *lease;
+	LeaseRenewal renewal;
+
+	if (!consensus->is_ready)
+		done.error = ERR_NO_LEADER;
+	else if (!identity_decode(&payload, &identity) ||
+			 !lease_renewal_decode(payload, &renewal))
+		done.error = ERR_INTERNAL;
+	else
+	{
+		lease = lease_find(v, renewal.id);
+		needs[1].lease = renewal.id;
+		if (lease != NULL && lease->keys.nitems > RENEWAL_CHECKED_KEYS)
+			list.n = 1;
+		done.error = authorize_sender(who, &identity, v, &list);
+	}
+	if (done.error == ERR_NONE)
+		done.error = lease_renewal_execute(v, &renewal, clock_monotonic_ms(),
+										   &done.count);
+	store_unpin();
+	if (done.count > 0)
+		counter_add(COUNTER_LEASES_RENEWED, 1);
+	(void) INJECTION_POINT("consensus-lease-renewed");
+	ring_complete(who->slot, who->generation, &done);
+}
+
+static void
+propose(RaftEntry **batch, uint32_t n)
+{
+	Assert(n > 0 && n <= BATCH_ENTRIES);
+	counter_add(COUNTER_PROPOSALS, n);
+	consensus_step(&(NodeEvent) {
+		.kind = NODE_SUBMIT,
+		.submit.entries = batch,
+		.submit.n = n,
+	});
+}
+
+/* All that is proposed, here or at another member, and not yet applied. */
+static RaftLoad
+unapplied_load(void)
+{
+	RaftLoad	load = applythread_load();
+
+	load.entries += consensus->held.entries;
+	load.bytes += consensus->held.bytes;
+	load.steps += consensus->held.steps;
+	return load;
+}
