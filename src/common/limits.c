@@ -47,6 +47,7 @@ limits_join(Buf *limits, Bytes other)
 	buf_append(limits, other.data + 1, other.len - 1);
 }
 
+/* Are these encoded limits complete, and all their flags known? */
 bool
 limits_are_sound(Bytes limits)
 {

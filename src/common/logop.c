@@ -204,6 +204,10 @@ role_names_add(Buf *roles, Bytes name)
 	buf_append(roles, name.data, name.len);
 }
 
+/*
+ * Are the encoded names complete, of a valid length, and in strictly ascending
+ * order?
+ */
 bool
 role_names_are_sound(Bytes roles)
 {
@@ -260,6 +264,7 @@ version_for(const Identity *identity)
 		LOGOP_ENTRY_VERSION;
 }
 
+/* Append the fields that belong to the operation's kind. */
 static void
 put_operation(Buf *out, const LogOp *op)
 {
@@ -405,6 +410,9 @@ put_txn(Buf *out, const TxnOp *txn, unsigned depth)
 	put_kvops(out, txn->failure, txn->nfailure, depth);
 }
 
+/*
+ * Append the operations of one branch of a transaction, each behind its kind.
+ */
 static void
 put_kvops(Buf *out, const KvOp *ops, uint32_t n, unsigned depth)
 {
@@ -516,6 +524,10 @@ put_int(Buf *out, int64_t v)
 
 /* ---- reading ---- */
 
+/*
+ * Read the fields that belong to op->kind.  Returns false for an unknown kind
+ * too.
+ */
 static bool
 get_operation(Decoder *d, LogOp *op)
 {
@@ -618,6 +630,10 @@ get_operation(Decoder *d, LogOp *op)
 	return false;
 }
 
+/*
+ * Read a transaction.  Its counts are checked against the bytes that are left
+ * before anything is allocated.
+ */
 static bool
 get_member_change(Decoder *d, MemberChangeOp *change)
 {
@@ -635,6 +651,7 @@ get_member_change(Decoder *d, MemberChangeOp *change)
 static bool
 get_txn(Decoder *d, TxnOp *txn, unsigned depth)
 {
+	Assert(depth > 0);
 	if (depth > LOGOP_MAX_TXN_DEPTH ||
 		!get_count(d, COMPARE_MIN_BYTES, &txn->ncompares) ||
 		!get_count(d, KVOP_MIN_BYTES, &txn->nsuccess) ||
@@ -668,6 +685,7 @@ get_kvops(Decoder *d, KvOp **ops, uint32_t n, unsigned depth)
 	return true;
 }
 
+/* Read one operation of a transaction, with its kind. */
 static bool
 get_kvop(Decoder *d, KvOp *op, unsigned depth)
 {
@@ -748,6 +766,7 @@ get_compare(Decoder *d, CompareOp *op)
 		get_bytes(d, &op->value);
 }
 
+/* Read the remaining times of leases. */
 static bool
 get_checkpoint(Decoder *d, LogOp *op)
 {
@@ -770,6 +789,7 @@ get_checkpoint(Decoder *d, LogOp *op)
 	return true;
 }
 
+/* Read the fields of LOGOP_AUTHENTICATE_GRANT. */
 static bool
 get_grant(Decoder *d, LogOp *op)
 {
@@ -790,6 +810,10 @@ get_grant(Decoder *d, LogOp *op)
 	return true;
 }
 
+/*
+ * Read an identity.  Only a grant has roles; a bit in the kind says whether
+ * limits follow.
+ */
 static bool
 get_identity(Decoder *d, Identity *identity)
 {

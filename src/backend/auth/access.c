@@ -67,6 +67,7 @@ access_add_kvop(AccessList *list, const KvOp *op)
 	add_kvop(list, op, 1);
 }
 
+/* Add the rights that a log operation needs.  An unknown kind is refused. */
 void
 access_add_logop(AccessList *list, const LogOp *op)
 {
@@ -137,6 +138,7 @@ access_add_logop(AccessList *list, const LogOp *op)
 
 /* ---- static ---- */
 
+/* Add the rights that one operation of a transaction needs. */
 static void
 add_kvop(AccessList *list, const KvOp *op, unsigned depth)
 {
@@ -186,6 +188,9 @@ add_delete(AccessList *list, const DeleteOp *op)
 	access_add_range(list, NEED_WRITE, &op->range);
 }
 
+/*
+ * Add the rights for the comparisons and for both branches, whichever will run.
+ */
 static void
 add_txn(AccessList *list, const TxnOp *txn, unsigned depth)
 {

@@ -347,6 +347,10 @@ perm_range_is_valid(const KeyRange *range)
 
 /* ---- static: one permission ---- */
 
+/*
+ * Allocate a permission in the store.  If the first key of its range has a zero
+ * byte, the entry holds a plain copy of that key too.
+ */
 static PermEntry *
 permentry_make(uint32_t perm_type, const KeyRange *range)
 {

@@ -85,6 +85,11 @@ static PermReach furthest_reach(const PermTree *const *trees, uint32_t n,
 								Bytes key);
 static ErrCode allowed_if(bool condition);
 
+/*
+ * Check the needs in their order and return the first error.  The server itself
+ * passes, and so does every client while authentication is off, if the list is
+ * sound.
+ */
 ErrCode
 authorize(const StoreVersion *v, const Identity *identity,
 		  const AccessList *list)

@@ -84,6 +84,7 @@ user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out)
 	authrecord_close(out, start, cowitem_key(&user->item));
 }
 
+/* Append the record of a role: version, permissions, checksum. */
 void
 role_encode(const RoleEntry *role, Buf *out)
 {

@@ -21,6 +21,9 @@ static AccessGrant grant_on_lease(const StoreVersion *v, RoleNameCursor names,
 								  bool writes, const LeaseEntry *lease);
 static bool reaches_further(const KeyRange *a, const KeyRange *b);
 
+/*
+ * Decide as authorize() does, then check each need alone to find the reasons.
+ */
 ErrCode
 authorize_report(const StoreVersion *v, const Identity *identity,
 				 const AccessList *list, AccessReport *report)

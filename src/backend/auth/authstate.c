@@ -144,6 +144,10 @@ auth_disable(const Change *change)
 
 /* ---- users ---- */
 
+/*
+ * Add a user without roles.  The new auth revision becomes the revision of the
+ * user's credentials.
+ */
 static ErrCode
 user_add(const Change *change, const LogOp *op)
 {
@@ -167,6 +171,10 @@ user_add(const Change *change, const LogOp *op)
 	return ERR_NONE;
 }
 
+/*
+ * Delete a user and void the user's tokens.  root cannot be deleted while
+ * authentication is on.
+ */
 static ErrCode
 user_delete(const Change *change, const LogOp *op)
 {
@@ -229,6 +237,7 @@ user_rehash(const Change *change, const LogOp *op)
 	return ERR_NONE;
 }
 
+/* Granting a role twice succeeds and leaves the auth revision as it is. */
 static ErrCode
 user_grant_role(const Change *change, const LogOp *op)
 {
@@ -253,6 +262,7 @@ user_grant_role(const Change *change, const LogOp *op)
 	return ERR_NONE;
 }
 
+/* The user root keeps the role root while authentication is on. */
 static ErrCode
 user_revoke_role(const Change *change, const LogOp *op)
 {

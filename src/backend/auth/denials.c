@@ -14,6 +14,7 @@
 static uint8_t copy_key(uint8_t *to, Bytes key);
 static void copy_text(char *to, size_t size, Bytes text);
 
+/* Put a refusal on the board of this process, in place of the oldest one. */
 void
 denials_note(uint16_t rpc, Bytes user, const AccessOp *failed, ErrCode error)
 {

@@ -40,6 +40,7 @@ static KnownToken *find(Bytes token);
 static KnownToken *free_place(Buf *lost);
 static void forget(KnownToken *entry);
 
+/* Find a token that is still good, and note that it was used now. */
 bool
 grant_find(Bytes token, Grant *grant)
 {
@@ -61,6 +62,10 @@ grant_find(Bytes token, Grant *grant)
 	return true;
 }
 
+/*
+ * Return the place of a token.  A new token may push out the least recently
+ * used one.
+ */
 uint32_t
 grant_place(Bytes token, Buf *lost)
 {
@@ -79,6 +84,7 @@ grant_place(Bytes token, Buf *lost)
 	return (uint32_t) (entry - known);
 }
 
+/* Store a verdict with its token, and set the time of the next check. */
 bool
 grant_keep(Bytes token, const Verdict *verdict)
 {
@@ -137,6 +143,10 @@ find(Bytes token)
 	return NULL;
 }
 
+/*
+ * Return an empty place; if there is none, forget the least recently used
+ * token.  If that token was revocable, it is appended to *lost.
+ */
 static KnownToken *
 free_place(Buf *lost)
 {

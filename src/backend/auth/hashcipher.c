@@ -61,6 +61,10 @@ hashcipher_nonce(void)
 	return page == NULL ? 0 : atomic_fetch_add(&page->next_nonce, 1);
 }
 
+/*
+ * AES-256 in counter mode, so the same call encrypts and decrypts.  A program
+ * without a key copies the bytes.
+ */
 void
 hashcipher_apply(uint64_t nonce, Bytes in, uint8_t *out)
 {

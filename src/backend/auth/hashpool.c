@@ -195,6 +195,12 @@ make_hash(HashJob *job)
 		job->error = ERR_INTERNAL;
 }
 
+/*
+ * Compare the job's password with the current hash, then with the earlier one.
+ * If the current hash matches and is outdated, make its replacement.  A missing
+ * or malformed hash costs a computation too, so that the time does not reveal
+ * it.
+ */
 static void
 verify_hash(HashJob *job)
 {

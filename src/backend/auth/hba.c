@@ -103,6 +103,7 @@ static bool fits_origin(const Rule *rule, const HbaOrigin *origin);
 static bool fits_address(const Rule *rule, const uint8_t address[16]);
 static bool fits_user(const Rule *rule, const HbaUser *user);
 
+/* Parse the maps first, because rules refer to them. */
 Hba *
 hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error, size_t error_size)
 {
@@ -126,6 +127,7 @@ hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error, size_t error_si
 	return error[0] == '\0' ? hba : NULL;
 }
 
+/* Each module is read like the method and options of a host rule. */
 bool
 hba_parse_modules(const char *text, MemContext *mcx, HbaModule **list, uint32_t *n,
 				  char *error, size_t error_size)
@@ -276,11 +278,16 @@ hba_address_is_ipv4(const uint8_t address[16])
 
 /* ---- reading: these return false with the error set ---- */
 
+/*
+ * Read one line: TYPE USERS [ADDRESS] METHOD [OPTION ...].  Returns false with
+ * the reader's error set.
+ */
 static bool
 read_rule(HbaReader *reader, const HbaLine *line, const IdentMap *maps, Rule *rule)
 {
 	uint32_t	at = 2;
 
+	Assert(line->n > 0);
 	*rule = (Rule) {.rule.line = line->number,.rule.text = line->text};
 	if (!read_type(reader, line, rule))
 		return false;
@@ -302,6 +309,7 @@ read_rule(HbaReader *reader, const HbaLine *line, const IdentMap *maps, Rule *ru
 		check_rule(reader, line, rule);
 }
 
+/* Read the first field of a rule, the type of connection. */
 static bool
 read_type(HbaReader *reader, const HbaLine *line, Rule *rule)
 {
@@ -320,11 +328,13 @@ read_type(HbaReader *reader, const HbaLine *line, Rule *rule)
 							(int) word->text.len, word->text.data);
 }
 
+/* Read the second field of a rule: names, +roles, /patterns or "all". */
 static bool
 read_users(HbaReader *reader, const HbaLine *line, Rule *rule)
 {
 	const HbaField *field = &line->fields[1];
 
+	Assert(line->n >= 2);
 	rule->users = mcx_alloc0(reader->mcx, field->n * sizeof(*rule->users));
 	for (rule->nusers = 0; rule->nusers < field->n; rule->nusers++)
 	{
@@ -491,6 +501,10 @@ read_options(HbaReader *reader, const HbaLine *line, uint32_t at, const IdentMap
 	return true;
 }
 
+/*
+ * Read one name=value.  The options of a module are appended to *settings
+ * unchecked; the only other option is the map of cert and peer.
+ */
 static bool
 read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 			const IdentMap *maps, Rule *rule, Buf *settings)

@@ -20,6 +20,10 @@
 static bool resolve_token(const StoreVersion *v, Bytes token, MemContext *mcx,
 						  Identity *identity, ErrCode *error, bool *is_due);
 
+/*
+ * A token counts before the user of the connection, even if the token is
+ * invalid.
+ */
 bool
 identity_resolve(const StoreVersion *v, const Credentials *credentials,
 				 MemContext *mcx, Identity *identity, ErrCode *error,
@@ -68,6 +72,10 @@ credentials_are(const Credentials *credentials, Bytes text)
 		bytes_equal(credentials->common_name, bytes_make(text.data + 1, text.len - 1));
 }
 
+/*
+ * Find the identity of a token that this connection has used before, and check
+ * that it still holds on v.  Returns false if the authenticator must be asked.
+ */
 static bool
 resolve_token(const StoreVersion *v, Bytes token, MemContext *mcx,
 			  Identity *identity, ErrCode *error, bool *is_due)

@@ -78,6 +78,10 @@ identmap_exists(const IdentMap *maps, const char *name)
 	return false;
 }
 
+/*
+ * Append each user that the map gives to a system name.  Without a map, the
+ * user is the system name without its kind.
+ */
 void
 identmap_apply(const IdentMap *maps, const char *name, Bytes system, Buf *users)
 {
@@ -96,6 +100,7 @@ identmap_apply(const IdentMap *maps, const char *name, Bytes system, Buf *users)
 	}
 }
 
+/* The compiled pattern is freed with the reader's memory context. */
 regex_t *
 identmap_compile(HbaReader *reader, const HbaLine *line, int column, Bytes pattern)
 {
@@ -184,6 +189,10 @@ without(Bytes text, size_t n)
 	return bytes_make(text.data + n, text.len - n);
 }
 
+/*
+ * Does an entry of a map apply to this system name, by its kind and its text?
+ * A pattern also sets *part.
+ */
 static bool
 entry_fits(const Entry *entry, Bytes system, Bytes *part)
 {

@@ -52,6 +52,9 @@ verdict_encode(const Verdict *verdict, Buf *out)
 	identity_encode(&verdict->identity, out);
 }
 
+/*
+ * Returns false if the text is malformed.  The verdict borrows from the text.
+ */
 bool
 verdict_decode(Bytes text, Verdict *verdict)
 {

@@ -233,6 +233,7 @@ check_token(const JwtProvider *provider, Bytes token, int64_t now_s,
 	return why;
 }
 
+/* Cut a token at its first two dots.  Returns false if it has fewer. */
 static bool
 split_token(Bytes token, TokenParts *parts)
 {
@@ -323,6 +324,10 @@ check_signature(const JwtMethod *method, const JwtKeys *keys, const char *kid,
 	return false;
 }
 
+/*
+ * Check the types and times of the claims, and copy them.  Returns NULL, or why
+ * the token is refused.  A token without exp never expires.
+ */
 static const char *
 read_claims(const json_t *object, int64_t now_s, JwtClaims *claims)
 {

@@ -175,6 +175,7 @@ load_secret(KeyFile *file, JwtKeys *keys)
 	return true;
 }
 
+/* Read pub-key, which holds public keys or begins with a certificate. */
 static bool
 load_public(KeyFile *file, JwtKeys *keys)
 {
@@ -207,6 +208,7 @@ load_public(KeyFile *file, JwtKeys *keys)
 	return is_good;
 }
 
+/* Read the first private key of priv-key, and pair it with its public key. */
 static bool
 load_private(KeyFile *file, JwtKeys *keys)
 {
@@ -300,6 +302,7 @@ add_key(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey)
 	return true;
 }
 
+/* Has the key the type, size and curve that the signing method needs? */
 static bool
 check_fit(const KeyFile *file, EVP_PKEY *pkey)
 {
@@ -329,6 +332,10 @@ check_fit(const KeyFile *file, EVP_PKEY *pkey)
 
 /* ---- files ---- */
 
+/*
+ * Read the whole file into file->data.  The caller calls free_file(), also
+ * after a failure.
+ */
 static bool
 read_file(KeyFile *file)
 {

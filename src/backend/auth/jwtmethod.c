@@ -76,6 +76,10 @@ jwtmethod_sign(const JwtMethod *method, EVP_PKEY *key, Bytes data,
 	return len;
 }
 
+/*
+ * An HMAC is computed again and compared in constant time.  An ECDSA signature
+ * is converted to DER for OpenSSL.
+ */
 bool
 jwtmethod_verify(const JwtMethod *method, EVP_PKEY *key, Bytes data,
 				 Bytes signature)
@@ -124,6 +128,7 @@ sign(const JwtMethod *method, EVP_PKEY *key, Bytes data,
 	return len;
 }
 
+/* Check a signature, in OpenSSL's form, with a public key. */
 static bool
 verify(const JwtMethod *method, EVP_PKEY *key, Bytes data, Bytes signature)
 {

@@ -42,6 +42,7 @@ static bool parse_ttl(const char *value, int64_t *ttl_sec);
 static bool fail(char *text, size_t text_size, const char *fmt,...)
 			__attribute__((format(printf, 3, 4)));
 
+/* An option with an empty value counts as missing. */
 bool
 jwtoption_parse(char *setting, JwtOptions *options, char *text,
 				size_t text_size)

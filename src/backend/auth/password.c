@@ -114,6 +114,7 @@ password_make_unmatchable(const PasswordCost *cost,
 	return true;
 }
 
+/* Accepts argon2id hashes in PHC form, and the bcrypt hashes of etcd. */
 PasswordResult
 password_check(Bytes password, Bytes phc)
 {
@@ -164,6 +165,7 @@ password_cost(Bytes phc)
 
 /* ---- bcrypt ---- */
 
+/* Is this a well-formed bcrypt hash whose cost is within the limits? */
 static bool
 is_bcrypt(Bytes text)
 {
@@ -193,6 +195,7 @@ bcrypt_rounds(Bytes text)
 	return (uint32_t) (text.data[4] - '0') * 10 + text.data[5] - '0';
 }
 
+/* A password that is too long for bcrypt, or has a zero byte, never matches. */
 static PasswordResult
 check_bcrypt(Bytes password, Bytes text)
 {
@@ -205,6 +208,7 @@ check_bcrypt(Bytes password, Bytes text)
 	bool		is_possible = password.len <= BCRYPT_MAX_PASSWORD_BYTES &&
 		(password.len == 0 || memchr(password.data, 0, password.len) == NULL);
 
+	Assert(text.len == BCRYPT_CHARS);
 	data = calloc(1, sizeof(*data));
 	if (data == NULL)
 		return PASSWORD_NOT_COMPUTED;
@@ -304,6 +308,7 @@ whole_huge_pages(size_t bytes)
 	return (bytes + HUGE_PAGE_BYTES - 1) / HUGE_PAGE_BYTES * HUGE_PAGE_BYTES;
 }
 
+/* Write cost, salt and hash as a PHC string. */
 static void
 format_phc(const Phc *phc, char out[PASSWORD_PHC_BYTES])
 {
@@ -322,6 +327,10 @@ format_phc(const Phc *phc, char out[PASSWORD_PHC_BYTES])
 	out[used] = '\0';
 }
 
+/*
+ * Read a PHC string.  Returns false if it is malformed or a number is beyond
+ * its limit.
+ */
 static bool
 parse_phc(Bytes text, Phc *phc)
 {

@@ -9,6 +9,9 @@
 
 static Bytes join(Bytes a, Bytes b, uint8_t out[AUTH_MAX_PHC_BYTES]);
 
+/*
+ * The text is the current hash, optionally followed by a line "UNTIL EARLIER".
+ */
 PasswordPair
 passwordpair_split(Bytes text)
 {

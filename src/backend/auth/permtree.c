@@ -170,6 +170,7 @@ permtree_check(const PermTree *tree)
 
 /* ---- changing ---- */
 
+/* Allocate a node without children in the draft, with a copy of the range. */
 static PermNode *
 make_node(const KeyRange *range)
 {
@@ -567,6 +568,10 @@ compare_ranges(const KeyRange *a, const KeyRange *b)
 	return bytes_compare(keyrange_wire_end(a), keyrange_wire_end(b));
 }
 
+/*
+ * Compare as memcmp() does.  A bound with plus_zero counts as its bytes and one
+ * zero byte.
+ */
 static int
 compare_bounds(Bound a, Bound b)
 {

@@ -227,6 +227,11 @@ proof_has_covered(int slot, uint64_t generation, const Identity *identity)
 	return is_proved(slot, generation, identity, true);
 }
 
+/*
+ * Copy the proof at a place; PROOF_TOKENS is the place of the certificate.
+ * *identity borrows from *copy.  Returns false if the slot's current client has
+ * no valid proof there.
+ */
 bool
 proof_get(int slot, uint32_t place, ProofCopy *copy, Identity *identity)
 {
@@ -273,6 +278,10 @@ proof_permits(int slot, uint64_t generation, const AccessList *access)
 	return is_permitted && control_generation(slot) == generation;
 }
 
+/*
+ * Has the client of this slot and generation proved the identity?  With
+ * revoked_counts, a proof that was revoked since is enough.
+ */
 static bool
 is_proved(int slot, uint64_t generation, const Identity *identity, bool revoked_counts)
 {
@@ -292,6 +301,10 @@ is_proved(int slot, uint64_t generation, const Identity *identity, bool revoked_
 	return false;
 }
 
+/*
+ * Write a proof.  Its generation is 0 meanwhile, so that readers in other
+ * processes do not accept half of it.
+ */
 static void
 put(Proof *proof, uint64_t generation, const Identity *identity)
 {
@@ -312,6 +325,10 @@ put(Proof *proof, uint64_t generation, const Identity *identity)
 	atomic_store(&proof->generation, generation);
 }
 
+/*
+ * Is this the proof of exactly this identity?  The generation is read twice,
+ * because put() may run in another process.
+ */
 static bool
 matches(const Proof *proof, uint64_t generation, const Identity *identity)
 {

@@ -43,6 +43,9 @@ rules_encode(bool has_rules, Bytes rules, Bytes maps, Bytes modules, Buf *out)
 	buf_put_bytes(out, modules);
 }
 
+/*
+ * Parse everything into a new memory context, and switch to it only on success.
+ */
 bool
 rules_take(Bytes text, char *error, size_t error_size)
 {
@@ -143,6 +146,7 @@ rules_permit_token(const StoreVersion *v, const HbaOrigin *origin,
 	return rule->method == HBA_TOKEN || rule->method == HBA_MODULE;
 }
 
+/* The first rule that yields a user decides. */
 void
 rules_connection_user(const StoreVersion *v, const HbaOrigin *origin, Bytes names,
 					  Buf *user)
@@ -200,6 +204,10 @@ proves(const StoreVersion *v, const HbaOrigin *origin, const HbaRule *rule,
 	return rules_find(v, origin, &(Identity) {.kind = IDENTITY_CN,.user = name}, NULL) == rule;
 }
 
+/*
+ * Append to *user the first user that the rule maps one of the system names to,
+ * and that the rule may let in.  Returns false if there is none.
+ */
 static bool
 find_mapped_user(const StoreVersion *v, const HbaOrigin *origin, const HbaRule *rule,
 				 Bytes names, Buf *user)

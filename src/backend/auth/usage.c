@@ -106,11 +106,13 @@ usage_prefix(Bytes text)
 
 /* ---- sets ---- */
 
+/* More than KEYS_PER_DIRECTORY keys of one directory become its prefix. */
 bool
 usage_add(UsageSet *set, const UsageItem *item)
 {
 	UsageItem	fresh = *item;
 
+	Assert(set->n <= USAGE_MAX_ITEMS);
 	for (uint32_t i = 0; i < set->n; i++)
 	{
 		UsageItem  *old = &set->items[i];
@@ -253,6 +255,7 @@ usage_keep(Bytes user, const UsageItem *item)
 	atomic_fetch_add(&place->version, 1);
 }
 
+/* Takes no lock: the copy is repeated if the writer was at work meanwhile. */
 uint32_t
 usage_get(Bytes user, UsageItem items[USAGE_MAX_ITEMS])
 {

@@ -63,6 +63,7 @@ audits_begin(void)
 	mailbox_serve(MAILBOX_AUDIT);
 }
 
+/* Take the events and summaries of used keys that backends have sent. */
 int64_t
 audits_work(void)
 {
@@ -176,6 +177,10 @@ complete_all(const Asker *asker, const Inquiry *inquiry, Buf *events)
 	return false;
 }
 
+/*
+ * Append one event as a JSON object.  Time, user and address are added here, so
+ * that a backend cannot forge them.
+ */
 static void
 begin_event(Buf *event)
 {
@@ -227,6 +232,10 @@ are_sound(Bytes members)
 	return is_good;
 }
 
+/*
+ * Append the user of an event.  A name that the client has not proved is
+ * written as "unproved".
+ */
 static void
 put_user(const Asker *asker, Bytes who, Buf *event)
 {
@@ -250,6 +259,10 @@ put_user(const Asker *asker, Bytes who, Buf *event)
 	buf_printf(event, ",\"by\":\"%s\"", ways[identity.kind]);
 }
 
+/*
+ * Pass the events to the next module that keeps an audit.  After the last one,
+ * answer the backend.
+ */
 static void
 ask_next_sink(AuditWork *work)
 {

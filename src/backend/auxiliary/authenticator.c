@@ -111,6 +111,10 @@ work(void)
 	return clock_earlier(next_ms, rescue_work());
 }
 
+/*
+ * After a reload, take over the new keys, host rules and modules, and revoke
+ * the grants that depend on the old ones.
+ */
 static void
 reload_if_asked(void)
 {

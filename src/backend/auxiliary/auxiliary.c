@@ -119,6 +119,7 @@ auxiliary_wait_outstanding(int64_t timeout_ms)
 	return noutstanding == 0;
 }
 
+/* The id of a proposal, modulo PLACES, is its place in the table. */
 bool
 auxiliary_propose(LogOp *op, AuxiliaryDoneFn done, void *arg)
 {

@@ -65,6 +65,10 @@ hashtime_measure_change(Bytes user, const char *phc)
 	submit(job);
 }
 
+/*
+ * Note how long a hash took, and begin a new window of measurements when one is
+ * due.
+ */
 void
 hashtime_note(HashJob *job)
 {

@@ -124,6 +124,10 @@ livegrants_apply_rules(void)
 		apply_rules_to(slot);
 }
 
+/*
+ * Forget the grants of clients that have gone, revoke expired grants, and begin
+ * the checks that are due.
+ */
 int64_t
 livegrants_work(void)
 {
@@ -170,9 +174,14 @@ livegrants_revoke_all(void)
 	}
 }
 
+/*
+ * Revoke the grant if the module refuses it, gives other rights, or has not
+ * answered UNCHECKED_MAX times in a row.
+ */
 void
 livegrants_rechecked(LiveGrantEntry *entry, const Verdict *verdict, int64_t recheck_s)
 {
+	Assert(entry->is_asked && nasked > 0);
 	entry->is_asked = false;
 	nasked--;
 	if (entry->is_void)

@@ -132,6 +132,10 @@ set_cost(void)
 	});
 }
 
+/*
+ * Take new passwords and finished hashes, and send the refusals that have been
+ * held back long enough.
+ */
 int64_t
 logins_work(void)
 {
@@ -161,6 +165,7 @@ logins_work(void)
 	return next_ms;
 }
 
+/* Begin the work for each login and each new password in the mailboxes. */
 static void
 take_passwords(void)
 {
@@ -222,6 +227,10 @@ check_possible(void)
 
 /* ---- the modules that every login, or every new password, goes through ---- */
 
+/*
+ * Ask the next module that may refuse this login or new password.  After the
+ * last one, go on with the host rules or the hash.
+ */
 static void
 ask_next_hook(PasswordWork *work)
 {
@@ -254,6 +263,7 @@ ask_next_hook(PasswordWork *work)
 		begin_hash(work);
 }
 
+/* A module has answered ask_next_hook(). */
 static void
 on_hook(void *arg, const ModuleReport *answer_of_module)
 {
@@ -283,6 +293,10 @@ on_hook(void *arg, const ModuleReport *answer_of_module)
 
 /* ---- the rule that decides how the user proves who he is ---- */
 
+/*
+ * Find the next host rule for this login, and ask its module.  With any other
+ * method the password is hashed, even if the rule has decided already.
+ */
 static void
 try_next_rule(PasswordWork *work)
 {
@@ -327,6 +341,7 @@ is_stored(Bytes name)
 	return is_there;
 }
 
+/* The module of a host rule has answered try_next_rule(). */
 static void
 on_method(void *arg, const ModuleReport *grant)
 {
@@ -400,6 +415,7 @@ end_of_login(const ModuleReport *grant)
 
 /* ---- hashes ---- */
 
+/* Pass the password to a hashing thread; finish_hash() continues. */
 static void
 begin_hash(PasswordWork *work)
 {
@@ -462,6 +478,10 @@ finish_hashes(void)
 	}
 }
 
+/*
+ * Act on a finished hash.  The refusal of a wrong password is held back, so
+ * that all refusals take the same time.
+ */
 static void
 finish_hash(PasswordWork *work)
 {
@@ -573,6 +593,10 @@ propose_login(PasswordWork *work, const Identity *identity, int64_t expires_s)
 	return auxiliary_propose(&op, on_login, work);
 }
 
+/*
+ * The log entry of a simple token was applied or has failed: answer the
+ * backend.
+ */
 static void
 on_login(void *arg, const Completion *done)
 {

@@ -42,6 +42,7 @@ modules_find_program(void)
 	strcpy(slash == NULL ? program : slash + 1, PROGRAM);
 }
 
+/* Start a process for a module, connected by a socket pair. */
 bool
 moduleprocess_start(const char *module, ModuleProcess *process)
 {

@@ -114,6 +114,10 @@ modules_begin_choice(void)
 		use->is_needed = false;
 }
 
+/*
+ * Find or create the use of a module, and mark it as needed.  Starts no
+ * process.
+ */
 ModuleUse *
 modules_use(const char *module, Bytes settings)
 {
@@ -170,6 +174,7 @@ modules_have(const ModuleUse *use, ModuleCall call)
 
 /* ---- questions ---- */
 
+/* Queue a question.  It fails at once if the queue is full. */
 void
 modules_ask(ModuleUse *use, const ModuleQuestion *question, ModuleAnswerFn done,
 			void *arg)
@@ -262,6 +267,10 @@ serve_queue(ModuleUse *use)
 		use->pause_until_ms = clock_monotonic_ms() + START_PAUSE_MS;
 }
 
+/*
+ * Start one more process for a module and send it the settings.  Returns false
+ * after a log line.
+ */
 static bool
 start_process(ModuleUse *use)
 {
@@ -334,6 +343,7 @@ give_question(Proc *proc, WaitingQuestion *question)
 
 /* ---- reports ---- */
 
+/* Handle all reports that a module's process has sent, or its end. */
 static void
 receive(ModuleUse *use, Proc *proc)
 {
@@ -372,6 +382,9 @@ receive(ModuleUse *use, Proc *proc)
 	}
 }
 
+/*
+ * Pass an answer to the function that waits for it; the process is idle again.
+ */
 static void
 on_answer(ModuleUse *use, Proc *proc, const ModuleReport *answer)
 {
@@ -491,6 +504,10 @@ finish(WaitingQuestion *question, const ModuleReport *answer)
 	free(question);
 }
 
+/*
+ * End the processes of a module that is no longer needed, once it has answered
+ * all questions.  Frees `use` when the last process is gone.
+ */
 static void
 end_if_unused(ModuleUse *use)
 {
@@ -512,6 +529,10 @@ end_if_unused(ModuleUse *use)
 
 /* ---- for the postmaster ---- */
 
+/*
+ * Start the module in a process of its own, which is killed afterwards.
+ * Returns the functions that the module has, or 0 with a line in error.
+ */
 uint64_t
 modules_try(const char *module, Bytes settings, bool is_method, char *error,
 			size_t error_size)

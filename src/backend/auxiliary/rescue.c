@@ -133,6 +133,7 @@ on_done(void *arg, const Completion *done)
 		step = RESCUE_ROLE;
 }
 
+/* Remove the rescue file, and log whether root has a password now. */
 static void
 finish(void)
 {

@@ -79,6 +79,7 @@ static size_t refuse(int slot, const char *reason);
 static bool is_first(int slot);
 static EVP_PKEY *find_key(const uint8_t id[SIGNING_ID_BYTES]);
 
+/* Sign the TLS handshakes of backends until the server stops. */
 void
 SignerMain(const AuxiliaryStart *start)
 {

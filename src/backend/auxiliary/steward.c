@@ -91,6 +91,10 @@ note_calls(void)
 	return callhistory_time_left(now_ms);
 }
 
+/*
+ * Answer one question with an SQLSTATE and a text.  All but a cancellation need
+ * an administrator.
+ */
 static void
 serve(const MailboxQuestion *question)
 {

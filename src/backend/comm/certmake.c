@@ -91,6 +91,7 @@ certmake_alternative_names(const char *hosts, char *text, size_t size)
 
 /* ---- static ---- */
 
+/* Set version, a random serial number, dates, names and public key. */
 static bool
 fill_in(X509 *cert, const CertRequest *request, EVP_PKEY *key, const X509 *ca)
 {

@@ -89,6 +89,7 @@ static int	socket_bio_read(BIO *bio, char *data, int size);
 static int	socket_bio_write(BIO *bio, const char *data, int size);
 static long socket_bio_ctrl(BIO *bio, int cmd, long num, void *ptr);
 
+/* If OpenSSL fails here, the connection is returned as broken. */
 Conn *
 conn_create(int fd, TlsContext *tls)
 {
@@ -124,6 +125,7 @@ conn_allow_tls_request(Conn *conn)
 	conn->may_request_tls = true;
 }
 
+/* End TLS if it is intact, and close the socket.  Harmless for NULL. */
 void
 conn_expect_host(Conn *conn, const char *host)
 {
@@ -196,6 +198,7 @@ conn_handshake(Conn *conn)
 	return result;
 }
 
+/* Read up to size bytes without blocking.  Finishes the TLS handshake first. */
 ConnResult
 conn_read(Conn *conn, void *data, size_t size, size_t *got)
 {
@@ -317,6 +320,9 @@ conn_peer_name(const Conn *conn)
 	return conn->peer;
 }
 
+/*
+ * Create the TLS session, which reads and writes through socket_bio_method().
+ */
 static bool
 attach_tls(Conn *conn, TlsContext *tls)
 {
@@ -555,6 +561,7 @@ failed(Conn *conn, const char *fmt,...)
 	return CONN_FAILED;
 }
 
+/* Write the client's address to conn->peer, for messages. */
 static void
 name_peer(Conn *conn)
 {

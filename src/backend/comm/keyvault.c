@@ -46,6 +46,10 @@ keyvault_create(void)
 	return fd;
 }
 
+/*
+ * The id is cleared first and written last, so that a reader never takes half a
+ * key.
+ */
 bool
 keyvault_put(int fd, uint32_t place, const uint8_t id[SIGNING_ID_BYTES],
 			 EVP_PKEY *key)
@@ -66,6 +70,10 @@ keyvault_put(int fd, uint32_t place, const uint8_t id[SIGNING_ID_BYTES],
 	return is_good;
 }
 
+/*
+ * The id is checked before and after the read, because the key may be replaced
+ * meanwhile.
+ */
 EVP_PKEY *
 keyvault_get(int fd, const uint8_t id[SIGNING_ID_BYTES])
 {

@@ -73,6 +73,7 @@ static bool cannot_listen(ListenJob *job, const ListenUrl *url,
 static bool complain(ListenJob *job, const char *fmt,...)
 			__attribute__((format(printf, 2, 3)));
 
+/* After a failure, none of the listeners of this list stays open. */
 int
 listen_open(const char *urls, ListenerUse use, Listener *listeners, int max,
 			char *error, size_t error_size)
@@ -245,6 +246,7 @@ url_parse(ListenJob *job, const char *text, size_t len, ListenUrl *url)
 					"http://, https://, unix:// or unixs://");
 }
 
+/* Read HOST:PORT or [ADDRESS]:PORT, the part of a URL behind its scheme. */
 static bool
 url_parse_host(ListenJob *job, ListenUrl *url, const char *rest)
 {
@@ -411,6 +413,10 @@ open_address(ListenJob *job, const ListenUrl *url, const struct addrinfo *ai,
 	return start_listening(job, url, fd, text);
 }
 
+/*
+ * Listen on a Unix socket that only the server's user can open.  A stale socket
+ * file is replaced.
+ */
 static bool
 open_unix(ListenJob *job, const ListenUrl *url)
 {
@@ -593,6 +599,7 @@ format_address(char *out, size_t size, const struct sockaddr *addr,
 				 host, port);
 }
 
+/* Set the job's error, with advice for this errno.  Returns false. */
 static bool
 cannot_listen(ListenJob *job, const ListenUrl *url, const char *address,
 			  int error)

@@ -77,6 +77,10 @@ remotekey_set_signer(RemoteKeySignFn sign)
 	sign_remotely = sign;
 }
 
+/*
+ * The key holds only the public numbers, and the id by which the signer finds
+ * the private ones.
+ */
 EVP_PKEY *
 remotekey_create(const X509 *cert)
 {
@@ -244,6 +248,10 @@ signature_free(void *data)
 	free(data);
 }
 
+/*
+ * Called by OpenSSL.  Accepts only PSS padding with a salt as long as the
+ * digest, which is what TLS uses.
+ */
 static int
 signature_set_params(void *data, const OSSL_PARAM params[])
 {

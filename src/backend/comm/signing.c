@@ -120,6 +120,7 @@ signing_sign(EVP_PKEY *key, const SigningQuestion *question,
 
 /* ---- static ---- */
 
+/* Has the message the form that a TLS 1.3 server signs (RFC 8446, 4.4.3)? */
 static bool
 is_certificate_verify(Bytes message)
 {

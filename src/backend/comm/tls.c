@@ -80,6 +80,7 @@ static void note_date(TlsJob *job, ValidityDate *date, const X509_NAME *subject,
 					  const ASN1_TIME *from, const ASN1_TIME *until);
 static int64_t seconds_of(const ASN1_TIME *time);
 
+/* The context has no private key: its signatures come from the signer. */
 TlsContext *
 tls_context_create(const TlsOptions *options, char *error, size_t error_size)
 {
@@ -304,6 +305,7 @@ finish_context(TlsJob *job, bool is_good)
 	return tls;
 }
 
+/* Set the range of TLS versions; the default is 1.2 and newer. */
 static bool
 prepare_for_clients(TlsJob *job)
 {

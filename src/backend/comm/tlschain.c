@@ -27,6 +27,10 @@ static char *read_file(TlsJob *job, size_t *len);
 static void blank_keys(char *text, size_t len);
 static bool use_certificates(SSL_CTX *ctx, BIO *bio);
 
+/*
+ * Private keys in the file are blanked before OpenSSL reads it, so that no copy
+ * stays in the heap that backends inherit.
+ */
 bool
 tls_load_chain(TlsJob *job)
 {

@@ -131,6 +131,10 @@ tls_session_common_name(const SSL *ssl, uint8_t **name, size_t *len)
 	return last_common_name(cert, name, len);
 }
 
+/*
+ * Append the names of a verified client certificate, each with its kind: CN,
+ * DNS, URI or email.
+ */
 void
 tls_session_names(const SSL *ssl, Buf *names)
 {
@@ -265,6 +269,10 @@ open_text(Bytes text)
 	return BIO_new_mem_buf(text.data, (int) text.len);
 }
 
+/*
+ * Trust each certificate in the PEM text, and name it to clients.  There must
+ * be at least one.
+ */
 static bool
 load_trusted_ca(TlsJob *job, Bytes text)
 {
@@ -438,6 +446,10 @@ verify_client(int is_ok, X509_STORE_CTX *store)
 	return error == X509_V_OK;
 }
 
+/*
+ * Check the current certificate of a chain for purpose and revocation, and the
+ * client's own for its names too.  Returns an X509_V code.
+ */
 static int
 check_certificate(X509_STORE_CTX *store, const TlsPolicy *policy)
 {

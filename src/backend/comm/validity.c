@@ -143,6 +143,7 @@ warn_of_begin(const ValidityDate *date)
 			   date->subject, from);
 }
 
+/* Log that a certificate or a revocation list ends soon or has ended. */
 static void
 warn_of_end(const ValidityDate *date, int64_t left_s)
 {

@@ -192,6 +192,7 @@ command_user_list(Request *req)
 
 /* ---- roles ---- */
 
+/* RoleAdd.  The client's rights are checked before the name. */
 ReqResult
 command_role_add(Request *req)
 {
@@ -223,6 +224,9 @@ command_role_delete(Request *req)
 	return request_propose(req, &op, NULL);
 }
 
+/*
+ * RoleGrantPermission.  The client's rights are checked before the permission.
+ */
 ReqResult
 command_role_grant_permission(Request *req)
 {
@@ -328,6 +332,10 @@ propose_hashed(Request *req, const LogOp *op, Bytes password)
 	return result;
 }
 
+/*
+ * The authenticator has hashed or refused a new password: propose the operation
+ * with the hash.
+ */
 static ReqResult
 on_hashed(Request *req, const Verdict *verdict)
 {
@@ -433,6 +441,7 @@ role_get_at_point(Request *req)
 							  bytes_from_cstr(message->role), role_get_answer);
 }
 
+/* Write the permissions of the role to the answer of RoleGet. */
 static ErrCode
 role_get_answer(Request *req, const StoreVersion *v)
 {

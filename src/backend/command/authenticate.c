@@ -59,6 +59,7 @@ command_authenticate(Request *req)
 	return request_read_barrier(req, ask);
 }
 
+/* Send name and password to the authenticator, and wipe the password here. */
 static ReqResult
 ask(Request *req)
 {
@@ -78,6 +79,10 @@ ask(Request *req)
 	return result;
 }
 
+/*
+ * The checks of a login that need no authenticator: is authentication on, and
+ * do name and password fit into an inquiry?
+ */
 static ErrCode
 check_login(Request *req, const StoreVersion *v)
 {
@@ -104,6 +109,10 @@ check_login(Request *req, const StoreVersion *v)
 	return ERR_NONE;
 }
 
+/*
+ * The authenticator has decided: tell the audit, and answer with the token or
+ * the error.
+ */
 static ReqResult
 on_verdict(Request *req, const Verdict *verdict)
 {

@@ -257,6 +257,10 @@ look(Request *req)
 	return result;
 }
 
+/*
+ * Decide on version v whether the contender holds the lock, has lost its key,
+ * or must wait for the key before its own.
+ */
 static ReqResult
 look_at(Request *req, const StoreVersion *v)
 {

@@ -222,6 +222,10 @@ command_observe(Request *req)
 	return request_read_barrier(req, observe_at_point);
 }
 
+/*
+ * After the read barrier: send the current leader, and watch the election from
+ * the next revision on.
+ */
 static ReqResult
 observe_at_point(Request *req)
 {

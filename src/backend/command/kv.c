@@ -73,6 +73,10 @@ command_delete_range(Request *req)
 	return request_propose(req, &op, NULL);
 }
 
+/*
+ * Txn.  A transaction that only reads is answered by the backend, without a log
+ * entry.
+ */
 ReqResult
 command_txn(Request *req)
 {

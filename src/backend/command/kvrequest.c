@@ -30,6 +30,7 @@ static ErrCode convert_op(const Etcdserverpb__RequestOp *message,
 						  uint64_t max_ops, unsigned depth, MemContext *mcx,
 						  KvOp *op);
 
+/* Check a RangeRequest and convert it.  *op borrows from the message. */
 ErrCode
 kvrequest_range(const Etcdserverpb__RangeRequest *message, RangeOp *op)
 {
@@ -57,6 +58,7 @@ kvrequest_range(const Etcdserverpb__RangeRequest *message, RangeOp *op)
 	return ERR_NONE;
 }
 
+/* Check a PutRequest and convert it.  *op borrows from the message. */
 ErrCode
 kvrequest_put(const Etcdserverpb__PutRequest *message, PutOp *op)
 {
@@ -194,6 +196,7 @@ convert_branch(Etcdserverpb__RequestOp **messages, size_t n, uint64_t max_ops,
 	return ERR_NONE;
 }
 
+/* Check and convert one operation of a transaction. */
 static ErrCode
 convert_op(const Etcdserverpb__RequestOp *message, uint64_t max_ops,
 		   unsigned depth, MemContext *mcx, KvOp *op)

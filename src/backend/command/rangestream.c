@@ -76,6 +76,7 @@ static ReqResult send_last(Request *req);
 static ReqResult wait_for_room(Request *req);
 static void range_end(void *arg);
 
+/* RangeStream: a range that is answered in parts, in the order of its keys. */
 ReqResult
 command_range_stream(Request *req)
 {

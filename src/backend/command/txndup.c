@@ -92,6 +92,10 @@ branch_footprint(const KvOp *ops, uint32_t n, Footprint *out)
 	return !conflict;
 }
 
+/*
+ * Collect the keys that an operation puts and the ranges that it deletes.
+ * Returns false if a nested transaction has a conflict in itself.
+ */
 static bool
 op_footprint(const KvOp *op, Footprint *out)
 {

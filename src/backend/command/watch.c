@@ -177,6 +177,7 @@ command_watch(Request *req)
 
 /* ---- the stream ---- */
 
+/* Handle one message of the client on a Watch stream. */
 static ReqResult
 on_message(Request *req, const void *message)
 {
@@ -593,6 +594,10 @@ same_events(const StreamWatch *sw, const StoreVersion *v,
 	return buf_bytes(&encoded);
 }
 
+/*
+ * Append one event of a WatchResponse, with the previous value if the watch
+ * asks for it.
+ */
 static void
 put_event(Buf *out, const StreamWatch *sw, const StoreVersion *v,
 		  const KvVersion *kv)

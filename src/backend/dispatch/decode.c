@@ -69,6 +69,10 @@ static void scan_string(Scan *scan, Bytes text);
 static void *arena_alloc(void *mcx, size_t size);
 static void arena_free(void *mcx, void *p);
 
+/*
+ * The bytes are scanned for the limits first, so that protobuf-c never unpacks
+ * a message that exceeds them.
+ */
 ErrCode
 decode_message(const ProtobufCMessageDescriptor *type, Bytes wire,
 			   MemContext *mcx, void **message, const char **why)

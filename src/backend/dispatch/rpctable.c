@@ -41,6 +41,7 @@ rpc_info(RpcId id)
 	return id > RPC_NONE && id < RPC_COUNT ? &rpc_table[id] : NULL;
 }
 
+/* The hash table is filled at the first call. */
 const RpcInfo *
 rpc_find(Bytes service, Bytes method)
 {

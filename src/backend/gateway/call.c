@@ -98,6 +98,10 @@ static void answer(GatewayCall *call, int http_status, Bytes body);
 static int	http_status_of(int grpc_code);
 static void wipe_and_free(Buf *buf);
 
+/*
+ * A bidirectional stream is dispatched at once; other calls wait for their
+ * body.
+ */
 void
 call_start(HttpExchange *x, const RpcInfo *rpc)
 {
@@ -611,6 +615,7 @@ put_stream_error(Buf *out, int http_status, int code, const char *text)
 	buf_printf(out, ",\"code\":%d}}", code);
 }
 
+/* Convert the one answer of a call to JSON, and send it with status 200. */
 static void
 answer_message(GatewayCall *call, Bytes message)
 {

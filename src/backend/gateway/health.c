@@ -167,6 +167,7 @@ find_page(Bytes path, HealthPage *page, Bytes *check)
 
 /* ---- /health: alarms, leader, a read; shows the first that fails ---- */
 
+/* /health: check the alarms, then the leader, then a read. */
 static void
 run_health(HealthRun *run)
 {
@@ -201,6 +202,7 @@ run_health(HealthRun *run)
 		answer_health(run, reason);
 }
 
+/* Answer /health.  reason is NULL if the server is healthy. */
 static void
 answer_health(HealthRun *run, const char *reason)
 {
@@ -221,6 +223,10 @@ answer_health(HealthRun *run, const char *reason)
 
 /* ---- /livez and /readyz: each check by itself ---- */
 
+/*
+ * /livez and /readyz: run the checks that the request asks for.  The
+ * linearizable read is the last, because it may wait.
+ */
 static void
 run_checks(HealthRun *run, Bytes only)
 {
@@ -255,6 +261,10 @@ wanted_checks(const HealthRun *run, Bytes only)
 	return checks;
 }
 
+/*
+ * Answer /livez or /readyz.  The checks are listed after a failure, and for
+ * "verbose".
+ */
 static void
 answer_checks(HealthRun *run)
 {
@@ -336,6 +346,7 @@ read_linearizably(HealthRun *run)
 	dispatch_request(req, BYTES_EMPTY);
 }
 
+/* The linearizable read of a health check has ended: answer the page. */
 static void
 read_finished(Request *req)
 {

@@ -264,6 +264,10 @@ http_session_next_timer_ms(const HttpSession *session)
 						 session->handler->next_timer_ms(session->exchange));
 }
 
+/*
+ * Run the handler's timer, and act if the current phase has reached its time
+ * limit.
+ */
 void
 http_session_on_timer(HttpSession *session, int64_t now_ms)
 {
@@ -435,6 +439,10 @@ begin_request(HttpSession *session, Bytes head)
 	return true;
 }
 
+/*
+ * Pass the next piece of the body to the handler.  Returns false if the session
+ * must wait.
+ */
 static bool
 advance_body(HttpSession *session)
 {
@@ -475,6 +483,10 @@ advance_body(HttpSession *session)
 	return true;
 }
 
+/*
+ * After a complete answer, go on to the next request or to the end of the
+ * connection.  Returns false if the session must wait.
+ */
 static bool
 advance_answer(HttpSession *session)
 {
@@ -709,6 +721,10 @@ session_of(HttpCarrier *carrier)
 	return (HttpSession *) carrier;
 }
 
+/*
+ * Queue the status line and the header fields.  body_bytes is negative if the
+ * length is not known.  Status 101 turns the connection into a WebSocket.
+ */
 static void
 respond(HttpCarrier *carrier, int status, const HttpField *fields,
 		uint32_t nfields, int64_t body_bytes)
@@ -757,6 +773,7 @@ respond(HttpCarrier *carrier, int status, const HttpField *fields,
 	outqueue_write(&session->out, buf_bytes(&head));
 }
 
+/* Queue a piece of the body: plain, as a chunk, or as a WebSocket message. */
 static void
 write_body(HttpCarrier *carrier, Bytes data)
 {

@@ -262,6 +262,10 @@ enum
 	SEEN_AUTHORIZATION = 8
 };
 
+/*
+ * Take all header fields.  Refuses a request without Host, and one whose length
+ * is ambiguous.
+ */
 static bool
 take_fields(HeadParse *parse)
 {

@@ -273,6 +273,9 @@ put_field(JsonIn *in, const ProtobufCFieldDescriptor *field,
 	return true;
 }
 
+/*
+ * Append one JSON value as a protobuf field.  Returns false with the error set.
+ */
 static bool
 put_value(JsonIn *in, const ProtobufCFieldDescriptor *field,
 		  const json_t *value)
@@ -301,6 +304,7 @@ put_value(JsonIn *in, const ProtobufCFieldDescriptor *field,
 	}
 }
 
+/* Append a JSON object as a nested message. */
 static bool
 put_nested(JsonIn *in, const ProtobufCFieldDescriptor *field,
 		   const json_t *value)
@@ -327,6 +331,7 @@ put_nested(JsonIn *in, const ProtobufCFieldDescriptor *field,
 	return true;
 }
 
+/* Append a base64 string as a field of bytes. */
 static bool
 put_bytes(JsonIn *in, const ProtobufCFieldDescriptor *field,
 		  const json_t *value)
@@ -375,6 +380,7 @@ put_bool(JsonIn *in, const ProtobufCFieldDescriptor *field,
 	return true;
 }
 
+/* Append an enum value that is given by its name or its number. */
 static bool
 put_enum(JsonIn *in, const ProtobufCFieldDescriptor *field,
 		 const json_t *value)
@@ -398,6 +404,7 @@ put_enum(JsonIn *in, const ProtobufCFieldDescriptor *field,
 	return true;
 }
 
+/* Append an integer, if it is within the range of the field's type. */
 static bool
 put_integer(JsonIn *in, const ProtobufCFieldDescriptor *field,
 			const json_t *value)
@@ -457,6 +464,10 @@ integer_of(const json_t *value, bool *is_negative, uint64_t *v)
 	}
 }
 
+/*
+ * Read a number in a string as sign and magnitude.  Returns false if it is no
+ * integer or exceeds 64 bits.
+ */
 static bool
 integer_of_text(const char *text, bool *is_negative, uint64_t *v)
 {

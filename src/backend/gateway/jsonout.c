@@ -68,6 +68,10 @@ json_from_wire(const ProtobufCMessageDescriptor *type, Bytes wire, Buf *out)
 
 /* ---- messages ---- */
 
+/*
+ * Append a protobuf message as a JSON object, in the order of its type's
+ * fields.  Returns false if it is malformed.
+ */
 static bool
 put_message(const ProtobufCMessageDescriptor *type, Bytes wire, unsigned depth,
 			Buf *out)
@@ -108,6 +112,10 @@ put_message(const ProtobufCMessageDescriptor *type, Bytes wire, unsigned depth,
 	return true;
 }
 
+/*
+ * Note for each known field where it first occurs in the message, and how
+ * often.
+ */
 static bool
 find_places(const ProtobufCMessageDescriptor *type, Bytes wire, Place *places)
 {
@@ -185,6 +193,7 @@ is_shown(const ProtobufCFieldDescriptor *field, const WireField *value)
 		value->number != 0;
 }
 
+/* Append all values of a repeated field, packed or not, as a JSON array. */
 static bool
 put_array(const ProtobufCFieldDescriptor *field, const Place *place,
 		  const uint8_t *end, unsigned depth, Buf *out)
@@ -235,6 +244,10 @@ put_array(const ProtobufCFieldDescriptor *field, const Place *place,
 
 /* ---- values ---- */
 
+/*
+ * Append one protobuf value as JSON.  Returns false for a type that the API
+ * does not use.
+ */
 static bool
 put_value(const ProtobufCFieldDescriptor *field, const WireField *value,
 		  unsigned depth, Buf *out)

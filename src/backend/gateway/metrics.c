@@ -187,6 +187,7 @@ metrics_put_head(Buf *out, const char *name, const char *type,
 	buf_printf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
 }
 
+/* Count the slots in each state, and their reads, watches and streams. */
 static void
 look(Sight *s)
 {
@@ -220,6 +221,9 @@ put_gauges(Buf *out, const Sight *s)
 	}
 }
 
+/*
+ * Write the metrics whose content is a label: the member's id and the versions.
+ */
 static void
 put_names(Buf *out, const Sight *s)
 {
@@ -422,6 +426,7 @@ put_rpc_counter(Buf *out, const char *name, const char *help,
 	}
 }
 
+/* Write how many calls of each RPC have ended with each status code. */
 static void
 put_rpc_handled(Buf *out)
 {

@@ -28,6 +28,7 @@ metrics_write_certificates(Buf *out)
 	put_lists(out, &validity);
 }
 
+/* Write when each certificate expires. */
 static void
 put_certificates(Buf *out, const Validity *validity)
 {
@@ -48,6 +49,7 @@ put_certificates(Buf *out, const Validity *validity)
 	}
 }
 
+/* Write when each revocation list is to be replaced. */
 static void
 put_lists(Buf *out, const Validity *validity)
 {

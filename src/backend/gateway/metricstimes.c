@@ -101,6 +101,10 @@ put_ranges(Buf *out)
 	put_labelled(out, name, "success=\"true\"", &stats.times[1]);
 }
 
+/*
+ * Write the histograms of request times, by etcd's type of request and by
+ * success.
+ */
 static void
 put_requests(Buf *out)
 {
@@ -149,6 +153,7 @@ request_type(const RpcInfo *rpc, char *text, size_t size)
 	return text;
 }
 
+/* Write the histograms of apply times, by log operation and by success. */
 static void
 put_operations(Buf *out)
 {
@@ -172,6 +177,9 @@ put_operations(Buf *out)
 	}
 }
 
+/*
+ * Write one histogram of times for each RPC, successes and failures together.
+ */
 static void
 put_rpcs(Buf *out)
 {

@@ -113,6 +113,10 @@ route_create(HttpCarrier *carrier, const HttpHead *head)
 	return x;
 }
 
+/*
+ * Begin an HTTP request: check its host, answer OPTIONS and refused connections
+ * here, and route all others.
+ */
 static void
 route_start(HttpExchange *x)
 {
@@ -312,6 +316,7 @@ route(HttpExchange *x)
 		answer_not_found(x);
 }
 
+/* Start the RPC that the path names, if method and origin allow it. */
 static void
 route_call(HttpExchange *x)
 {

@@ -402,6 +402,10 @@ begin_frame(WebSocket *ws, const struct wslay_frame_iocb *frame)
 	return ws->state != WEBSOCKET_FAILED;
 }
 
+/*
+ * Return the payload of a piece of a data frame.  Text that is not UTF-8 fails
+ * the WebSocket.
+ */
 static Bytes
 take_text(WebSocket *ws, const struct wslay_frame_iocb *frame)
 {
@@ -442,6 +446,10 @@ take_control(WebSocket *ws, const struct wslay_frame_iocb *frame)
 	}
 }
 
+/*
+ * Handle the client's Close frame, which begins or completes the closing
+ * handshake.
+ */
 static void
 take_close(WebSocket *ws, Bytes payload)
 {
@@ -600,6 +608,10 @@ websocket_next_timer_ms(const WebSocket *ws, bool is_held)
 	}
 }
 
+/*
+ * Act on a time limit that is over: finish closing, refuse a slow message, ping
+ * a silent client, or give it up.
+ */
 void
 websocket_on_timer(WebSocket *ws, bool is_held, int64_t now_ms)
 {

@@ -48,9 +48,11 @@ json_put_string(Buf *out, Bytes text)
 
 /* ---- strings ---- */
 
+/* Append the JSON escape of an ASCII character. */
 static void
 put_escaped(Buf *out, uint8_t c)
 {
+	Assert(c < 0x80);
 	switch (c)
 	{
 		case '"':

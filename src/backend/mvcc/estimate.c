@@ -152,6 +152,7 @@ txn_steps(Look *look, const TxnOp *txn)
 	return steps;
 }
 
+/* Estimate the steps of one branch of a transaction. */
 static uint64_t
 branch_steps(Look *look, const KvOp *ops, uint32_t n)
 {

@@ -436,6 +436,9 @@ put_execute(TxnRun *run, const PutOp *op)
 	message_end(run->out, arm);
 }
 
+/*
+ * Run a DeleteRange of a transaction, and append its response if one is wanted.
+ */
 static void
 delete_execute(TxnRun *run, const DeleteOp *op)
 {
@@ -593,6 +596,9 @@ version_satisfies(const CompareOp *op, const KvVersion *kv)
 							(number > op->number) - (number < op->number));
 }
 
+/*
+ * Does c, a result like that of memcmp(), satisfy the operator of a comparison?
+ */
 static bool
 result_satisfies(uint32_t result, int c)
 {

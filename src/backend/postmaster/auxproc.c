@@ -114,6 +114,10 @@ auxproc_replace_stopped(int64_t timeout_ms)
 	}
 }
 
+/*
+ * Free the slot of an auxiliary process.  An unexpected end is logged and
+ * counts as a failure.
+ */
 void
 auxproc_on_exit(const Child *child, int status, bool is_running)
 {

@@ -129,6 +129,9 @@ static bool is_still_welcome(void);
 static void end_process(int status) NORETURN;
 static void say_last_words(void);
 
+/*
+ * The process is sealed in attach(), before it reads the client's first byte.
+ */
 void
 BackendMain(const BackendStart *start)
 {

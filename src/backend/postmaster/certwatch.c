@@ -297,6 +297,10 @@ replace_context(TlsContext *fresh)
 	validity_warn(tls_context_validity(context), time(NULL));
 }
 
+/*
+ * Note inode, size and time of each TLS file, by which a change is noticed.  A
+ * missing file gets zeros.
+ */
 static void
 mark_files(FileMark *now)
 {

@@ -43,6 +43,9 @@ connuser_prepare(const Conn *conn)
 		snprintf(os_user, sizeof(os_user), "OS:%s", found->pw_name);
 }
 
+/*
+ * Without host rules, the user is the common name of the client's certificate.
+ */
 Bytes
 connuser_find(const Conn *conn)
 {

@@ -15,6 +15,7 @@
 /* this layer and below */
 #include "errand.h"
 
+/* The child sends its error through a pipe, and its result as exit status. */
 bool
 errand_run(ErrandFn work, const void *arg, char *error, size_t error_size)
 {

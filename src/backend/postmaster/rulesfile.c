@@ -66,6 +66,10 @@ rulesfile_publish(void)
 	control_note_hooks(rules_hook(0) != NULL || !guc_rbac ? UINT64_MAX : 0);
 }
 
+/*
+ * Read the host rules and the maps, and encode them with the setting `modules`
+ * for rules_take().
+ */
 static bool
 read_files(Buf *text, char *error, size_t error_size)
 {

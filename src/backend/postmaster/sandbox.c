@@ -126,6 +126,10 @@ is_possible(void)
 #endif
 }
 
+/*
+ * Build the filter in instructions[].  libseccomp exports only to a descriptor,
+ * hence the memory file.
+ */
 static bool
 compile(void)
 {

@@ -49,6 +49,10 @@ session_sniff(Bytes first, const char *alpn, ListenerUse use)
 	return PROTOCOL_HTTP1;
 }
 
+/*
+ * Create the session for HTTP/2 or HTTP/1.  The use of the listener decides
+ * whether HTTP/2 serves gRPC, the gateway or both.
+ */
 Session *
 session_create(MemContext *mcx, SessionProtocol protocol, const HttpConn *conn,
 			   ListenerUse use)

@@ -25,6 +25,10 @@
 
 static bool is_stuck(uint64_t last, uint64_t now);
 
+/*
+ * One look counts for two intervals at most, so that a pause of the postmaster
+ * is not blamed on the worker.
+ */
 StallEvent
 stallwatch_look(StallWatch *watch, const WorkerPulse *pulse, int64_t now_ms,
 				int64_t timeout_ms)

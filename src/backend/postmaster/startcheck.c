@@ -63,6 +63,9 @@ PostmasterCheck(void)
 	return 0;
 }
 
+/*
+ * Could the server listen on its URLs?  Logs the first mistake of each setting.
+ */
 static bool
 check_addresses(void)
 {
@@ -90,6 +93,9 @@ check_addresses(void)
 	return is_good;
 }
 
+/*
+ * If a listener needs TLS: can certificates and key be loaded?  Logs why not.
+ */
 static bool
 check_certificates(void)
 {
@@ -118,6 +124,7 @@ check_certificates(void)
 	return true;
 }
 
+/* Can all log files be written?  Logs each one that cannot. */
 static bool
 check_log_files(void)
 {

@@ -66,6 +66,7 @@ static void send_events(void);
 static void on_kept(Request *none, const Inquiry *inquiry, const Verdict *verdict);
 static void finish_first(bool is_kept);
 
+/* A refusal is noted for the console even if no module keeps an audit. */
 void
 audit_decision(Request *req, const StoreVersion *v, const AccessList *access, ErrCode error)
 {
@@ -154,6 +155,7 @@ is_on(const Request *req)
 		((req->rpc->flags & RPC_FLAG_OPEN) == 0 || req->rpc->id == RPC_AUTH_AUTHENTICATE);
 }
 
+/* The class of an audit event: denied, auth, writes or reads. */
 static const char *
 class_of(const Request *req, const AccessList *access, ErrCode error)
 {
@@ -222,6 +224,10 @@ put_change(Buf *out, const LogOp *op)
 	}
 }
 
+/*
+ * Append the member "keys" of an event.  Keys beyond MAX_EVENT_BYTES are only
+ * counted, in "more".
+ */
 static void
 put_needs(Buf *out, const AccessList *access, const AccessReport *report)
 {
@@ -314,6 +320,10 @@ is_utf8(Bytes text)
 	return i == text.len;
 }
 
+/*
+ * Queue an event for the audit.  If the queue is full, the event is lost and
+ * the request is marked.
+ */
 static void
 add_event(Request *req, Bytes text)
 {
@@ -375,12 +385,17 @@ on_kept(Request *none, const Inquiry *inquiry, const Verdict *verdict)
 	send_events();
 }
 
+/*
+ * Remove the oldest event, which was kept or lost, and continue its request if
+ * that waits for the audit.
+ */
 static void
 finish_first(bool is_kept)
 {
 	AuditEvent *event = STAILQ_FIRST(&events);
 	Request    *req = event->req;
 
+	Assert(nevents > 0);
 	STAILQ_REMOVE_HEAD(&events, link);
 	nevents--;
 	buf_free(&event->who);

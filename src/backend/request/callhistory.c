@@ -52,6 +52,10 @@ callhistory_time_left(int64_t monotonic_ms)
 	return history->begun_ms == 0 || monotonic_ms >= end_ms ? 0 : end_ms - monotonic_ms;
 }
 
+/*
+ * Store by how much the totals have grown since the last call, and begin the
+ * next period.
+ */
 void
 callhistory_end_period(const RpcSums totals[RPC_COUNT], int64_t monotonic_ms, int64_t realtime_ms)
 {

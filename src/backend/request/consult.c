@@ -56,6 +56,7 @@ static Consultation *remove_first(Line *line);
 static void destroy(Consultation *consultation);
 static void hand_over(Consultation *first, MailboxState state, Bytes answer);
 
+/* A mailbox holds one question, so only the first inquiry of a line is sent. */
 ErrCode
 consult(Request *req, const Inquiry *inquiry, ConsultDoneFn done)
 {
@@ -120,6 +121,7 @@ consult_on_verdicts(void)
 	}
 }
 
+/* The mailbox that carries inquiries of this kind. */
 static MailboxLane
 lane_of(InquiryKind kind)
 {

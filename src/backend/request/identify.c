@@ -53,6 +53,7 @@ static void show_user(Bytes user);
 
 /* ---- before the handler ---- */
 
+/* An error is kept in req->identity_error; request_authorize() reports it. */
 ReqResult
 request_identify(Request *req, ReqEventFn then)
 {
@@ -133,6 +134,7 @@ identify_on_revocations(void)
 
 /* ---- for handlers ---- */
 
+/* Each decision also goes to the audit. */
 ErrCode
 request_authorize(Request *req, const StoreVersion *v,
 				  const AccessList *access)
@@ -299,6 +301,10 @@ look_up(Request *req, const StoreVersion *v)
 	return is_known;
 }
 
+/*
+ * Keep the authenticator's verdict on a token, and continue the request that
+ * waits for it, if there is one.
+ */
 static void
 on_token(Request *req, const Inquiry *inquiry, const Verdict *verdict)
 {

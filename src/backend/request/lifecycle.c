@@ -178,6 +178,9 @@ requests_next_expiry_ms(void)
 						 stream_next_check_ms());
 }
 
+/*
+ * Run the timers that are due, and fail the requests that have waited too long.
+ */
 void
 requests_expire(int64_t now_ms)
 {
@@ -228,6 +231,7 @@ request_move(Request *req, ReqState next)
 				  (req->rpc->flags & RPC_FLAG_ENDLESS) != 0);
 }
 
+/* The answer may be held back until the audit has kept the request's events. */
 void
 request_settle(Request *req, ReqResult result)
 {
@@ -331,6 +335,10 @@ give_up(Request *req, ErrCode error)
 
 /* ---- from the handler to the door ---- */
 
+/*
+ * Complete the answer, count the request, and return it to its protocol, which
+ * may destroy it.  A success that was never authorized becomes an error.
+ */
 static void
 finish(Request *req)
 {

@@ -179,6 +179,7 @@ pending_find(uint64_t ring_id)
 	return NULL;
 }
 
+/* The list is searched only when the earliest known timeout is over. */
 Request *
 pending_find_expired(int64_t now_ms)
 {

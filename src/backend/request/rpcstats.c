@@ -109,6 +109,10 @@ rpcstats_handled(const Request *req, int code, int64_t end_us)
 		counter_add(COUNTER_SLOW, 1);
 }
 
+/*
+ * Read the numbers of one RPC.  Successes, and the messages of a unary RPC,
+ * have no counters of their own and are derived here.
+ */
 void
 rpcstats_get(RpcId id, RpcStats *stats)
 {
@@ -170,6 +174,7 @@ rpcstats_version_name(uint32_t version)
 	return names[version];
 }
 
+/* The N of a client's version "3.N"; else VERSION_NONE or VERSION_OTHER. */
 static uint32_t
 version_of(Bytes text)
 {

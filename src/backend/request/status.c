@@ -38,6 +38,7 @@ status_of_request(const Request *req)
 	return status;
 }
 
+/* Bytes outside printable ASCII, and '%', are percent-encoded. */
 Bytes
 status_encode_message(MemContext *mcx, const char *text)
 {

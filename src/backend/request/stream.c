@@ -197,6 +197,7 @@ stream_forget(Request *req)
 	req->is_lasting = false;
 }
 
+/* Fail all lasting requests that use this token, because it was revoked. */
 void
 stream_end_token(Bytes token)
 {
@@ -224,6 +225,10 @@ stream_next_check_ms(void)
 	return LIST_EMPTY(&guarded) ? -1 : next_check_ms;
 }
 
+/*
+ * Fail the streams that require a leader, after LEADERLESS_TIMEOUTS election
+ * timeouts without one.
+ */
 void
 stream_check_leader(int64_t now_ms)
 {

@@ -297,6 +297,10 @@ grpc_session_streams(const GrpcSession *session)
 
 /* ---- the connection ---- */
 
+/*
+ * Create the nghttp2 session, with limits against floods.  Flow control and the
+ * checks of headers are left to this directory.
+ */
 static nghttp2_session *
 h2_create(GrpcSession *session)
 {
@@ -346,6 +350,7 @@ h2_callbacks(void)
 	return cb;
 }
 
+/* Queue the server's SETTINGS frame, and set the window of the connection. */
 static void
 submit_settings(GrpcSession *session)
 {
@@ -543,6 +548,7 @@ on_begin_frame(nghttp2_session *h2, const nghttp2_frame_hd *hd, void *arg)
 	}
 }
 
+/* Called by nghttp2: open a stream for a new request. */
 static int
 on_begin_headers(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 {
@@ -568,6 +574,7 @@ on_begin_headers(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 	return 0;
 }
 
+/* Called by nghttp2: check one header field and pass it to its stream. */
 static int
 on_header(nghttp2_session *h2, const nghttp2_frame *frame,
 		  const uint8_t *name, size_t name_len, const uint8_t *value,
@@ -672,6 +679,7 @@ head_is_complete(const GrpcStream *stream, const nghttp2_frame *frame)
 	return (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
 }
 
+/* Called by nghttp2 after each frame that it has sent. */
 static int
 on_frame_send(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 {

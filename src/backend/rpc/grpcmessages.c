@@ -188,6 +188,7 @@ messages_run_due(GrpcSession *session)
 
 /* ---- to the client ---- */
 
+/* Submit the headers of the answer; nghttp2 then calls read_messages(). */
 static void
 begin_answer(GrpcStream *stream)
 {

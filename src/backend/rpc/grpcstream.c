@@ -424,6 +424,7 @@ check_head(GrpcStream *stream)
 	return true;
 }
 
+/* May the call begin?  If not, refuses the stream and returns false. */
 static bool
 check_call(GrpcStream *stream)
 {

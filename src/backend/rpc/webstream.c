@@ -285,6 +285,10 @@ web_next_timer_ms(const GrpcSession *session)
 	return next_ms;
 }
 
+/*
+ * Reset the HTTP requests that did not arrive in time, and run the timers of
+ * the others.
+ */
 void
 web_on_timer(GrpcSession *session)
 {
@@ -408,6 +412,10 @@ give(WebStream *web, Bytes data)
 
 /* ---- the answer ---- */
 
+/*
+ * Submit status and header fields.  body_bytes is negative if the length is not
+ * known.
+ */
 static void
 respond(HttpCarrier *carrier, int status, const HttpField *fields,
 		uint32_t nfields, int64_t body_bytes)

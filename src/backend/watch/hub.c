@@ -233,6 +233,10 @@ watch_is_due(void)
 	return hub.is_due || atomic_load(&control_self()->watch_from) != 0;
 }
 
+/*
+ * One turn works on one pinned version, and checks the rights before it sends
+ * events.
+ */
 void
 watch_turn(void)
 {

@@ -94,6 +94,10 @@ registry_put_op(Buf *out, RegistryOpKind kind, const KeyRange *range)
 		buf_put_bytes(out, range->end);
 }
 
+/*
+ * Decode one operation of a backend.  Returns false if it is malformed or its
+ * range is empty.
+ */
 static bool
 get_op(Cursor *cur, RegistryOpKind *kind, KeyRange *range)
 {

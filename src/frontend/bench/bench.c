@@ -156,6 +156,10 @@ on_interrupt(int signo UNUSED)
 
 /* ---- the load ---- */
 
+/*
+ * Send requests for so many seconds and measure them, then wait for the last
+ * answers.
+ */
 static void
 run(Bench *bench, double seconds)
 {
@@ -285,6 +289,10 @@ run_watch(Bench *bench, double seconds)
 				 bench->nputs * nwatches);
 }
 
+/*
+ * Create the watches of all connections, and wait until the server has
+ * confirmed them.
+ */
 static void
 make_watches(Bench *bench)
 {
@@ -374,6 +382,7 @@ ask_and_wait(Slot *slot)
 	}
 }
 
+/* Put each key once, before the measurement. */
 static void
 load_keys(Bench *bench)
 {
@@ -440,6 +449,7 @@ make_leases(Bench *bench)
 	}
 }
 
+/* Send the first request of each stream of a connection. */
 static void
 begin_asking(Slot *slot)
 {
@@ -461,6 +471,7 @@ begin_asking(Slot *slot)
 	}
 }
 
+/* Send one request: the next key while loading, otherwise a random one. */
 static void
 send_next(Slot *slot)
 {
@@ -489,6 +500,7 @@ send_next(Slot *slot)
 	}
 }
 
+/* Count an answer or an error, and send the next request in its place. */
 static void
 on_answer(void *arg, int status, const char *message, Bytes body,
 		  uint64_t latency_us)
@@ -537,6 +549,7 @@ on_answer(void *arg, int status, const char *message, Bytes body,
 		send_next(slot);
 }
 
+/* Wait for the sockets once, and serve those that are ready. */
 static void
 wait_once(Bench *bench, int timeout_ms)
 {
@@ -649,6 +662,7 @@ log_in(Bench *bench)
 	return bench->token[0] != '\0';
 }
 
+/* The server's certificate is checked only with --cacert.  Exits on failure. */
 static SSL_CTX *
 make_tls(const BenchOptions *options)
 {
@@ -717,6 +731,7 @@ json_safe(const char *text)
 	return safe;
 }
 
+/* Print rate, errors and latencies, as text or as one line of JSON. */
 static void
 report(const Bench *bench)
 {
@@ -755,6 +770,7 @@ report(const Bench *bench)
 
 /* ---- options ---- */
 
+/* Exits after --help and after a mistake. */
 static void
 parse_options(int argc, char **argv, BenchOptions *options)
 {

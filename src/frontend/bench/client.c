@@ -253,6 +253,7 @@ client_on_ready(Client *client)
 	return client_flush(client) && !client->is_broken;
 }
 
+/* Try each address of the host.  Returns -1 after a message. */
 static int
 connect_socket(const BenchOptions *options)
 {
@@ -286,6 +287,7 @@ connect_socket(const BenchOptions *options)
 	return fd;
 }
 
+/* A blocking handshake.  Returns NULL after a message. */
 static SSL *
 connect_tls(const BenchOptions *options, SSL_CTX *tls, int fd)
 {
@@ -331,6 +333,7 @@ open_session(Client *client)
 	return session;
 }
 
+/* Return an empty stream, a reused one if possible. */
 static Stream *
 stream_take(Client *client)
 {
@@ -361,6 +364,9 @@ stream_give(Stream *stream)
 	SLIST_INSERT_HEAD(&stream->client->free_streams, stream, free_link);
 }
 
+/*
+ * Submit a call with its first message.  On failure the stream is given back.
+ */
 static bool
 stream_open(Stream *stream, const char *path, Bytes message)
 {
@@ -449,6 +455,10 @@ transport_read(Client *client, void *data, size_t size)
 	return n < 0 && errno == EAGAIN ? 0 : -1;
 }
 
+/*
+ * Returns the bytes written, 0 if the socket is full, or -1 if the connection
+ * is broken.
+ */
 static ssize_t
 transport_write(Client *client, const void *data, size_t size)
 {
@@ -468,6 +478,7 @@ transport_write(Client *client, const void *data, size_t size)
 	return errno == EAGAIN ? 0 : -1;
 }
 
+/* Called by nghttp2 for the next bytes of a request. */
 static ssize_t
 read_request(nghttp2_session *session UNUSED, int32_t stream_id UNUSED,
 			 uint8_t *data, size_t length, uint32_t *flags,
@@ -486,6 +497,7 @@ read_request(nghttp2_session *session UNUSED, int32_t stream_id UNUSED,
 	return (ssize_t) n;
 }
 
+/* Called by nghttp2: keep the status and the message of gRPC. */
 static int
 on_header(nghttp2_session *session, const nghttp2_frame *frame,
 		  const uint8_t *name, size_t name_len, const uint8_t *value,
@@ -519,6 +531,7 @@ on_data(nghttp2_session *session, uint8_t flags UNUSED, int32_t stream_id,
 	return 0;
 }
 
+/* Called by nghttp2 at the end of a stream: pass on its answer. */
 static int
 on_close(nghttp2_session *session, int32_t stream_id, uint32_t error_code,
 		 void *user_data)

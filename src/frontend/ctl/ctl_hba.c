@@ -26,6 +26,10 @@ static const HbaRule *decide(const Hba *hba, HbaOrigin *origin, const HbaUser *u
 							 const char *kind);
 static void explain(const HbaRule *rule);
 
+/*
+ * clav_ctl hba-check: show which host rule decides about a user from an
+ * address.  Reads the files, and needs no running server.
+ */
 int
 ctl_hba_check(const CtlOptions *options)
 {

@@ -35,6 +35,10 @@ static bool write_settings(const char *data_dir, const TlsSetup *tls);
 static void print_tls_settings(FILE *out, const TlsSetup *tls);
 static void print_first_steps(const char *data_dir, const TlsSetup *tls);
 
+/*
+ * clav_ctl init: let the server fill the data directory, then write
+ * certificates and settings.
+ */
 int
 ctl_init(const CtlOptions *options)
 {

@@ -28,6 +28,9 @@
 static bool read_password(char *password, size_t size);
 static bool write_request(const char *data_dir, const char *phc);
 
+/*
+ * clav_ctl rescue: leave the hash of a new password of root for the next start.
+ */
 int
 ctl_rescue(const CtlOptions *options)
 {

@@ -46,6 +46,9 @@ static void exec_server(char *const *args, int log_fd)
 			__attribute__((noreturn));
 static void sleep_ms(int ms);
 
+/*
+ * clav_ctl start: run the server in the background, and wait until it is ready.
+ */
 int
 ctl_start(const CtlOptions *options)
 {
@@ -170,6 +173,10 @@ report_exit(int status)
 				WEXITSTATUS(status));
 }
 
+/*
+ * clav_ctl stop: signal the server, and wait until the lock of the data
+ * directory is free.
+ */
 int
 ctl_stop(const CtlOptions *options)
 {
@@ -228,6 +235,7 @@ ctl_status(const CtlOptions *options)
 	return CTL_OK;
 }
 
+/* clav_ctl reload: send SIGHUP, and wait for the outcome in the pid file. */
 int
 ctl_reload(const CtlOptions *options)
 {

@@ -82,6 +82,7 @@ startlog_follow(StartLog *log)
 	}
 }
 
+/* Print the last lines that the server has logged since its start. */
 void
 startlog_print(StartLog *log, FILE *out)
 {

@@ -87,6 +87,7 @@ main(int argc, char **argv)
 	return EXIT_SUCCESS;
 }
 
+/* Exits after --help, --version and a mistake. */
 static void
 read_options(int argc, char **argv, Options *options)
 {
@@ -168,6 +169,7 @@ dump_meta(const SnapMeta *meta, const uint64_t counts[8])
 		   counts[SNAP_ROLES]);
 }
 
+/* Print each record as one line of JSON.  The file has been checked. */
 static void
 dump_records(const Options *options, Bytes file)
 {
@@ -241,6 +243,10 @@ dump_role(const SnapRecord *record)
 	printf("]");
 }
 
+/*
+ * Print the members of a user, whom the check of the file has loaded into the
+ * draft.
+ */
 static void
 dump_user(const SnapRecord *record, bool shows_hash)
 {
@@ -284,6 +290,7 @@ dump_lease(const SnapRecord *record)
 			   lease->remaining_sec : lease->granted_sec);
 }
 
+/* Print the members of one version of a key. */
 static void
 dump_key(const SnapRecord *record)
 {
@@ -324,6 +331,7 @@ put_text(const char *name, Bytes text)
 	printf("\"");
 }
 
+/* Print text as a JSON string. */
 static void
 put_string(Bytes text)
 {

@@ -121,6 +121,10 @@ fetch_snapshot(const FetchOptions *options)
 
 /* ---- connection ---- */
 
+/*
+ * Split the endpoint into host and port.  https://, --cacert and --cert each
+ * turn TLS on.
+ */
 static void
 parse_endpoint(Fetch *fetch)
 {
@@ -152,6 +156,7 @@ parse_endpoint(Fetch *fetch)
 	memcpy(fetch->host, host, host_len);
 }
 
+/* Try each address of the host; FATAL if none accepts. */
 static void
 connect_socket(Fetch *fetch)
 {
@@ -247,6 +252,7 @@ open_session(Fetch *fetch)
 
 /* ---- calls ---- */
 
+/* Call Authenticate, and keep the token for the next call. */
 static void
 log_in(Fetch *fetch)
 {
@@ -312,6 +318,7 @@ call(Fetch *fetch, const char *path, const Buf *message, MessageFn on_message)
 				   fetch->status < 0 ? "no status" : fetch->text);
 }
 
+/* Send all that nghttp2 has queued; blocks. */
 static void
 send_all(Fetch *fetch)
 {
@@ -413,6 +420,7 @@ read_request(nghttp2_session *session, int32_t stream_id, uint8_t *data,
 	return (ssize_t) n;
 }
 
+/* Called by nghttp2: keep the status and the message of gRPC. */
 static int
 on_header(nghttp2_session *session, const nghttp2_frame *frame,
 		  const uint8_t *name, size_t name_len, const uint8_t *value,

@@ -164,6 +164,10 @@ default_dir(void)
 
 /* ---- for the server ---- */
 
+/*
+ * Answer the server's questions until it closes the socket.  Returns the exit
+ * status.
+ */
 static int
 serve(const ClavModule *module)
 {
@@ -236,6 +240,10 @@ report_to_server(const ModuleReport *report)
 
 /* ---- for a person ---- */
 
+/*
+ * Start the module and ask it the one question of the command line.  Returns
+ * the exit status.
+ */
 static int
 try_module(const ClavModule *module, int argc, char **argv)
 {
@@ -310,6 +318,7 @@ read_secret(void)
 	return bytes_from_cstr(line);
 }
 
+/* Print a report in place of sending it to a server. */
 static void
 report_to_person(const ModuleReport *report)
 {

@@ -125,6 +125,7 @@ main(int argc, char **argv)
 
 /* ---- options ---- */
 
+/* Exits after --help, --version and a mistake. */
 static void
 read_options(int argc, char **argv, Options *options)
 {
@@ -332,6 +333,7 @@ fill(void *arg, const TableOps *ops, TableEnv *env)
 	return rc != 0 || n == 0 ? rc : ops->commit(env);
 }
 
+/* The table on disk for a table of the snapshot. */
 static TableId
 table_of(SnapTable table)
 {

@@ -188,6 +188,10 @@ bdb_open(const char *dir, bool create, TableEnv **result)
 	return 0;
 }
 
+/*
+ * Abort an open transaction and close all handles, also of a half-opened
+ * environment.
+ */
 static void
 bdb_close(TableEnv *env)
 {
@@ -271,6 +275,10 @@ bdb_checkpoint(TableEnv *env)
 	return rc != 0 ? rc : sync_dir(env->dir);
 }
 
+/*
+ * Compact a part of a table, beginning at the key *from, in one transaction.
+ * Afterwards *from is where to go on, or empty at the end.
+ */
 static int
 bdb_compact(TableEnv *env, TableId table, Buf *from)
 {
@@ -329,6 +337,7 @@ find_stop(DB *db, const Buf *from, Buf *stop)
 	return rc == DB_NOTFOUND ? 0 : rc;
 }
 
+/* Append the value of a key to *out.  A missing key is no error. */
 static int
 bdb_get(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found)
 {
@@ -348,6 +357,7 @@ bdb_get(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found)
 	return rc;
 }
 
+/* Call fn for the records of a table in the order of their keys. */
 static int
 bdb_scan(TableEnv *env, TableId table,
 		 bool (*fn) (void *arg, Bytes key, Bytes value), void *arg)
@@ -460,6 +470,10 @@ tables_open(TableEnv *env, bool create)
 	return rc;
 }
 
+/*
+ * Open or create one table, with checksums on its pages.  Returns 0 or the
+ * library's error.
+ */
 static int
 table_open(TableEnv *env, TableId table, bool create)
 {

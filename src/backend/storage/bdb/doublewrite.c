@@ -304,6 +304,10 @@ set_hooks(bool ours)
 	(void) db_env_set_func_ftruncate(ours ? hook_ftruncate : NULL);
 }
 
+/*
+ * open() for Berkeley DB.  Remembers the descriptors of tables, and makes the
+ * names of other new files durable.
+ */
 static int
 hook_open(const char *path, int flags,...)
 {
@@ -355,6 +359,10 @@ hook_close(int fd)
 	return close(fd);
 }
 
+/*
+ * pread() for Berkeley DB, which must also see the pages that wait to be
+ * written.
+ */
 static ssize_t
 hook_pread(int fd, void *data, size_t n, off_t offset)
 {
@@ -574,6 +582,7 @@ forget_pages(void)
 	dw.pending_bytes = 0;
 }
 
+/* Returns 0 or an errno. */
 static int
 write_all(int fd, const void *data, size_t n, off_t offset)
 {

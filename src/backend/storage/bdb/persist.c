@@ -141,6 +141,10 @@ static int	initialise_records(const TableOps *ops, TableEnv *env,
 static void number_record_make(uint64_t number,
 							   uint8_t record[NUMBER_RECORD_BYTES]);
 
+/*
+ * Create the tables with their first records, and make them durable.  fill,
+ * which may be NULL, adds more.  Any failure is FATAL.
+ */
 void
 persist_initialise(const TableOps *ops, const char *dir,
 				   const PersistMeta *meta, PersistFillFn fill, void *arg)

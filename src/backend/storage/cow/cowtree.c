@@ -1178,6 +1178,10 @@ typedef struct CheckState
 	const CowItem *last;		/* the item before, over all leaves */
 } CheckState;
 
+/*
+ * Check the order, heads and marks of a leaf's items.  Returns NULL or the
+ * fault.
+ */
 static const char *
 check_leaf(const Leaf *leaf, Fences fences, CheckState *state)
 {
@@ -1205,6 +1209,10 @@ check_leaf(const Leaf *leaf, Fences fences, CheckState *state)
 	return NULL;
 }
 
+/*
+ * Check the order and heads of an inner node's separators.  Returns NULL or the
+ * fault.
+ */
 static const char *
 check_seps(const Inner *inner, Fences fences)
 {
@@ -1238,6 +1246,7 @@ fill_is_right(const CowNode *node, Fences fences, bool is_root)
 	return node->n >= (node->is_leaf ? LEAF_MIN : INNER_MIN);
 }
 
+/* Check a node and all nodes below it.  Returns NULL or the first fault. */
 static const char *
 check_below(const CowNode *node, Fences fences, uint32_t depth,
 			CheckState *state)

@@ -426,6 +426,9 @@ release_extent(void *arg, size_t offset)
 	return false;
 }
 
+/*
+ * Start the thread that gets pages for the store before the writer needs them.
+ */
 static void
 populate_start(void)
 {

@@ -458,6 +458,10 @@ oldest_pinned_epoch(void)
 
 /* ---- the queue of retired pieces ---- */
 
+/*
+ * Queue a piece of memory with the current epoch, to be freed when no reader
+ * can see it.
+ */
 static void
 retired_push(const void *p, size_t size)
 {

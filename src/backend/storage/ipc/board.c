@@ -62,6 +62,7 @@ board_seal(int slot)
 	control_allow_write(boards + (size_t) slot * owner_bytes(), owner_bytes());
 }
 
+/* The version of a record is odd while the record is written. */
 void
 board_put(BoardId id, uint32_t place, const void *data, size_t bytes)
 {
@@ -88,6 +89,7 @@ board_remove(BoardId id, uint32_t place)
 		record_at(own_place(), id, place % kinds[id].records)->is_there = 0;
 }
 
+/* A record that changes while it is copied is skipped. */
 bool
 board_next(BoardId id, uint32_t *position, void *data, size_t bytes, int *slot, bool *is_current)
 {

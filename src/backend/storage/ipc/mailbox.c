@@ -126,6 +126,10 @@ mailbox_reap(int slot)
 
 /* ---- asking ---- */
 
+/*
+ * The id of a question has the slot's generation in it, so that an answer never
+ * reaches a later owner.
+ */
 void
 mailbox_ask(MailboxLane lane, Bytes question)
 {

@@ -49,6 +49,7 @@ static SharedText *shared;
 
 static uint8_t *text_of(PublishedText which);
 
+/* The version is odd while the text is written. */
 bool
 published_set(PublishedText which, Bytes text)
 {

@@ -223,6 +223,7 @@ put_record(SubmitKind kind, uint64_t request_id, Bytes payload)
 	(void) INJECTION_POINT("ring-after-head");
 }
 
+/* Mark this slot as having records, and wake the raft worker if it sleeps. */
 static void
 wake_worker(void)
 {

@@ -629,6 +629,10 @@ collect_slot(uint32_t slot)
 	} while (n == COLLECT_BODIES);
 }
 
+/*
+ * Remove the oldest answer bodies that a slot no longer needs, and return their
+ * number.  The caller frees them.
+ */
 static uint32_t
 take_free_bodies(uint32_t slot, Body taken[COLLECT_BODIES])
 {

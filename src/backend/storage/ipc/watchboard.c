@@ -46,6 +46,10 @@ watchboard_remove(int place)
 	is_used[place] = false;
 }
 
+/*
+ * Lengths are clamped, because a backend that was taken over can write any
+ * record.
+ */
 bool
 watchboard_next(uint32_t *position, WatchboardEntry *entry, int32_t *pid)
 {

@@ -72,6 +72,7 @@ logline_console(char *line, const LogEvent *event)
 	return used;
 }
 
+/* Like logline_console(), but the line is a JSON object. */
 size_t
 logline_json(char *line, const LogEvent *event)
 {

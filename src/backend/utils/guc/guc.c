@@ -675,9 +675,11 @@ hold_string(const char *s)
 	return memcpy(copy, s, size);
 }
 
+/* Keep a copy of the command line for reloads, in place of the earlier copy. */
 static void
 save_argv(int argc, char *const *argv)
 {
+	Assert(argc >= 0);
 	for (int i = 0; i < saved_argc; i++)
 		free(saved_argv[i]);
 	free(saved_argv);
@@ -694,6 +696,7 @@ save_argv(int argc, char *const *argv)
 	}
 }
 
+/* Pass log_level and log_format to elog. */
 static void
 apply_log_settings(void)
 {

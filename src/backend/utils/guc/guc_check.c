@@ -157,6 +157,7 @@ fail(GucDraft *draft, const GucValue *value, const char *fmt,...)
 
 /* ---- each by itself ---- */
 
+/* Check the name of this member. */
 static bool
 check_name(GucDraft *draft, const GucEntry *entry, GucValue *value)
 {
@@ -269,6 +270,7 @@ check_metrics(GucDraft *draft, const GucEntry *entry, GucValue *value)
 				value->string);
 }
 
+/* Also replaces "warn" by "warning". */
 static bool
 check_log_level(GucDraft *draft, const GucEntry *entry, GucValue *value)
 {
@@ -355,6 +357,7 @@ settle_advertised_urls(GucDraft *draft)
 			 "a client could connect to (%s)", listen->string);
 }
 
+/* Does auto_compaction_retention fit auto_compaction_mode? */
 static bool
 check_compaction(GucDraft *draft)
 {
@@ -417,6 +420,7 @@ check_certificates(GucDraft *draft)
 	return true;
 }
 
+/* Each setting that checks clients needs trusted_ca_file. */
 static bool
 check_client_certificates(GucDraft *draft)
 {

@@ -33,6 +33,7 @@ guc_describe(size_t i, GucInfo *info)
 	return false;
 }
 
+/* Fill in the kind of a setting, and its value and default as texts. */
 static void
 describe_values(const GucEntry *entry, GucInfo *info)
 {

@@ -216,6 +216,7 @@ integer_end(const char *p, bool *needs_suffix, bool *fits)
 	return end;
 }
 
+/* Put the settings of a parsed file into the draft, up to the first mistake. */
 static bool
 take_settings(GucDraft *draft, const char *path, const config_setting_t *root,
 			  bool in_data_dir)

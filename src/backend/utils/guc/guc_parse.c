@@ -65,6 +65,10 @@ guc_parse_retention(const char *text, bool by_revision, int64_t *retention)
 	return guc_parse_int(&duration, text, retention, reason, sizeof(reason));
 }
 
+/*
+ * A time is rounded away from zero to the setting's unit; a size must be a
+ * multiple of its unit.
+ */
 bool
 guc_parse_int(const GucEntry *entry, const char *text, int64_t *value,
 			  char *reason, size_t reason_size)

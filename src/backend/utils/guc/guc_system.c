@@ -114,6 +114,10 @@ check_with_others(GucDraft *draft, const GucEntry *entry)
 	return ok;
 }
 
+/*
+ * Replace the file of ALTER SYSTEM by the values of the draft that belong
+ * there.
+ */
 static bool
 write_system(GucDraft *draft, const char *dir)
 {

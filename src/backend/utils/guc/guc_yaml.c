@@ -186,6 +186,10 @@ take_pairs(YamlFile *file, const yaml_node_t *mapping, const char *block)
 	return true;
 }
 
+/*
+ * Take one "key: value"; block is NULL at the top level.  There, an unknown key
+ * is only a warning unless it looks like a misspelt setting.
+ */
 static bool
 take_pair(YamlFile *file, const char *block, const char *key,
 		  const yaml_node_t *value, const char *where)

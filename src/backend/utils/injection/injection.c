@@ -108,6 +108,7 @@ injection_reload(void)
 	read_environment();
 }
 
+/* Fill injections[] from CLAVIGER_INJECT.  A mistake is FATAL. */
 static void
 read_environment(void)
 {
@@ -178,6 +179,7 @@ parse_injection(char *text, Injection *injection)
 	return parse_action(action, injection);
 }
 
+/* Read ACTION or ACTION:NUMBER.  Changes the text. */
 static bool
 parse_action(char *text, Injection *injection)
 {
@@ -248,6 +250,7 @@ take_trigger(const Injection *injection)
 	return is_taken;
 }
 
+/* Carry out the action of a point.  Returns the errno to fail with, or 0. */
 static int
 fire(const Injection *injection, uint64_t passage)
 {
