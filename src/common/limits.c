@@ -111,8 +111,8 @@ limits_deny(Bytes limits, uint8_t access, const KeyRange *range)
 }
 
 /*
- * Go from the begin of the range to the end of an item that contains it, and on from there.  An item of a single
- * key ends right behind that key.
+ * Go from the begin of the range to the end of an item that contains it, and on
+ * from there.  An item of a single key ends right behind that key.
  */
 bool
 limits_deny_everything(Bytes limits)

@@ -252,7 +252,10 @@ logop_name(uint32_t kind)
 
 /* ---- writing ---- */
 
-/* The oldest version that can hold it, so that older programs read what they can. */
+/*
+ * The oldest version that can hold it, so that older programs read what they
+ * can.
+ */
 static uint8_t
 version_for(const Identity *identity)
 {

@@ -7,8 +7,8 @@
  *	report    kind u8, result u8, is_stored u8, user, roles, limits, expires_s u64,
  *	          recheck_s u64, text, n u64, max_processes u32
  *
- * Texts have their length before them.  Both programs are of one release, so the format
- * has no version.
+ * Texts have their length before them.  Both programs are of one release, so
+ * the format has no version.
  */
 #include "server.h"
 

@@ -188,7 +188,10 @@ user_make(const UserParts *parts)
 	return user;
 }
 
-/* Algorithm, version and cost of a hash.  Those of etcd, "$2a$10$...", have no sign between salt and hash. */
+/*
+ * Algorithm, version and cost of a hash.  Those of etcd, "$2a$10$...", have no
+ * sign between salt and hash.
+ */
 static void
 put_scheme(char *out, Bytes phc)
 {

@@ -220,8 +220,8 @@ check_op(Caller *caller, const AccessOp *op)
 }
 
 /*
- * Do the limits forbid it?  Where they replace the roles, what they do not allow is forbidden, but not to an
- * administrator.
+ * Do the limits forbid it?  Where they replace the roles, what they do not
+ * allow is forbidden, but not to an administrator.
  */
 static bool
 is_denied(const Caller *caller, const AccessOp *op)
@@ -248,7 +248,10 @@ is_denied(const Caller *caller, const AccessOp *op)
 			}
 			return false;
 		case NEED_ADMIN:
-			/* who administers users can give himself another one, or turn authentication off */
+			/*
+			 * an administrator of users can create another user, or turn
+			 * authentication off
+			 */
 			return limits_deny_everything(caller->limits);
 		case NEED_SELF_OR_ADMIN:
 			return !bytes_equal(op->name, caller->name) && limits_deny_everything(caller->limits);

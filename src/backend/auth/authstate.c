@@ -218,8 +218,8 @@ user_change_password(const Change *change, const LogOp *op)
 }
 
 /*
- * The same password with a new hash: tokens stay valid, so no revision changes.  If the user
- * got another password meanwhile, that one stays.
+ * The same password with a new hash: tokens stay valid, so no revision changes.
+ * If the user got another password meanwhile, that one stays.
  */
 static ErrCode
 user_rehash(const Change *change, const LogOp *op)

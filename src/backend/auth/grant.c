@@ -2,8 +2,9 @@
  * grant.c
  *	  The valid tokens that clients have sent on this connection, with their users.
  *
- * Most connections use one token, those of proxies a few.  When the table is full, the least
- * recently used token is removed.  If it comes again, the authenticator checks it again.
+ * Most connections use one token, those of proxies a few.  When the table is
+ * full, the least recently used token is removed.  If it comes again, the
+ * authenticator checks it again.
  */
 #include "server.h"
 

@@ -2,8 +2,8 @@
  * hashcipher.c
  *	  Encrypts password hashes in store memory: AES-256 in counter mode.
  *
- * A counter mode keeps the length, and one operation serves both directions.  Integrity needs
- * no protection, because backends cannot write to the store.
+ * A counter mode keeps the length, and one operation serves both directions.
+ * Integrity needs no protection, because backends cannot write to the store.
  */
 #include "server.h"
 

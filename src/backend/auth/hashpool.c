@@ -6,12 +6,12 @@
  *	hashpool_submit() --> waiting --> argon2 --> done
  *	hashpool_collect() <------ eventfd <----------'
  *
- * The threads run at a lower priority than the backends, so that logins do not slow down
- * clients that are logged in.
+ * The threads run at a lower priority than the backends, so that logins do not
+ * slow down clients that are logged in.
  *
- * A VERIFY for an unknown user, or for one without a password, has no hash to compare with.
- * The thread then compares with a hash of the same cost that no password matches, so that
- * the answer takes as long as for a wrong password.
+ * A VERIFY for an unknown user, or for one without a password, has no hash to
+ * compare with.  The thread then compares with a hash of the same cost that no
+ * password matches, so that the answer takes as long as for a wrong password.
  */
 #include "server.h"
 
@@ -139,7 +139,10 @@ run_jobs(void *unused)
 	return NULL;
 }
 
-/* Linux keeps a priority for each thread.  If this fails, logins slow down other work. */
+/*
+ * Linux keeps a priority for each thread.  If this fails, logins slow down
+ * other work.
+ */
 static void
 lower_priority(void)
 {
@@ -229,7 +232,10 @@ verify_hash(HashJob *job)
 		job->error = ERR_INTERNAL;
 }
 
-/* Takes as long as checking a wrong password, and never returns PASSWORD_MATCHES. */
+/*
+ * Takes as long as checking a wrong password, and never returns
+ * PASSWORD_MATCHES.
+ */
 static PasswordResult
 check_unmatchable(const HashJob *job)
 {

@@ -1,6 +1,7 @@
 /*
  * hba.c
- *	  Host rules: reads claviger_hba.conf, and finds the rule for a connection and user.
+ *	  Host rules: reads claviger_hba.conf, and finds the rule for a connection
+ *	  and user.
  *
  *	# TYPE     USER          ADDRESS        METHOD     OPTIONS
  *	local      root                         peer
@@ -8,8 +9,8 @@
  *	host       /^ci-         all            reject
  *	hostssl    all           all            auth_ldap  uri=ldaps://ldap.example.org
  *
- * The rules are an array that is searched from its start, because there are few and their
- * order counts.
+ * The rules are an array that is searched from its start, because there are few
+ * and their order counts.
  */
 #include "server.h"
 
@@ -342,7 +343,10 @@ read_users(HbaReader *reader, const HbaLine *line, Rule *rule)
 		UserItem   *item = &rule->users[rule->nusers];
 		uint8_t		sign = word->text.len == 0 ? '\0' : word->text.data[0];
 
-		/* as in PostgreSQL, quotes make +role a name, but /pattern stays a pattern */
+		/*
+		 * as in PostgreSQL, quotes make +role a name, but /pattern stays a
+		 * pattern
+		 */
 		if (sign == '+' && word->is_quoted)
 			sign = '\0';
 		item->name = word->text;
@@ -448,7 +452,7 @@ read_mask(const HbaWord *word, bool is_ipv4, unsigned *bits)
 	return true;
 }
 
-/* What is no method of the server is the name of a module. */
+/* A word that is no method of the server is the name of a module. */
 static bool
 read_method(HbaReader *reader, const HbaLine *line, const HbaWord *word, Rule *rule)
 {

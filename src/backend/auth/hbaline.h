@@ -2,9 +2,10 @@
  * hbaline.h
  *	  Cuts claviger_hba.conf and claviger_ident.conf into lines, fields and words.
  *
- * For hba.c and identmap.c.  The form is that of PostgreSQL's files: fields are separated by
- * blanks, the words of a field by commas, a # begins a comment, and a \ at the end of a line
- * continues it.  In double quotes, a word may have any character; "" is one quote.
+ * For hba.c and identmap.c.  The form is that of PostgreSQL's files: fields are
+ * separated by blanks, the words of a field by commas, a # begins a comment,
+ * and a \ at the end of a line continues it.  In double quotes, a word may have
+ * any character; "" is one quote.
  */
 #ifndef AUTH_HBALINE_H
 #define AUTH_HBALINE_H

@@ -7,9 +7,10 @@
  *	people    /^(.*)@example\.org$                 \1
  *	machines  URI:/^spiffe://prod/service/(.*)$    svc-\1
  *
- * A system name without a kind is a CN, or a user of the operating system.  The kinds DNS, URI
- * and email are names in the certificate's subjectAltName.  The kind is kept apart from the
- * name, so that nobody gets the name of another kind by putting "URI:" into his CN.
+ * A system name without a kind is a CN, or a user of the operating system.  The
+ * kinds DNS, URI and email are names in the certificate's subjectAltName.  The
+ * kind is kept apart from the name, so that nobody gets the name of another
+ * kind by putting "URI:" into a CN.
  */
 #include "server.h"
 

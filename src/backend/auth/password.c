@@ -7,15 +7,17 @@
  *
  * New hashes are always argon2id.
  *
- * A PHC string may come from a client (UserChangePassword accepts a hash) or from disk.  So
- * it is read strictly before libargon2 gets it: one type, one version, the parameters in
- * this order without leading zeros and with a limited cost, base64 without padding.
+ * A PHC string may come from a client (UserChangePassword accepts a hash) or
+ * from disk.  So it is read strictly before libargon2 gets it: one type, one
+ * version, the parameters in this order without leading zeros and with a
+ * limited cost, base64 without padding.
  *
- * The memory of a hash is mapped for it and unmapped after it, because malloc() would keep
- * it: 19 MB for each hashing thread.  Huge pages save page faults and TLB misses (measured:
- * 56 ms a hash with them, 73 ms without, on two cores busy with hashes).  No other process
- * may see this memory: its first blocks allow to try passwords at the price of one BLAKE2b
- * each, and argon2 exists to prevent that.
+ * The memory of a hash is mapped for it and unmapped after it, because malloc()
+ * would keep it: 19 MB for each hashing thread.  Huge pages save page faults
+ * and TLB misses (measured: 56 ms a hash with them, 73 ms without, on two cores
+ * busy with hashes).  No other process may see this memory: its first blocks
+ * allow to try passwords at the price of one BLAKE2b each, and argon2 exists to
+ * prevent that.
  *
  * Computing a hash takes too long for an event loop.  Only hashpool.c does it.
  */
@@ -204,7 +206,10 @@ check_bcrypt(Bytes password, Bytes text)
 	struct crypt_data *data;
 	const char *made;
 	PasswordResult result;
-	/* crypt_r() takes a string, and would compare only what comes before a zero byte */
+	/*
+	 * crypt_r() takes a string, and would compare only what comes before a zero
+	 * byte
+	 */
 	bool		is_possible = password.len <= BCRYPT_MAX_PASSWORD_BYTES &&
 		(password.len == 0 || memchr(password.data, 0, password.len) == NULL);
 

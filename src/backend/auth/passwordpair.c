@@ -1,6 +1,7 @@
 /*
  * passwordpair.c
- *	  The passwords of a user: the current one and, for some time, the one before it.
+ *	  The passwords of a user: the current one and, for some time, the one
+ *	  before it.
  */
 #include "server.h"
 

@@ -408,7 +408,10 @@ node_size(const PermNode *node)
 
 /* ---- asking ---- */
 
-/* The node with the greatest end among those that begin at or before `at`, or NULL. */
+/*
+ * The node with the greatest end among those that begin at or before `at`, or
+ * NULL.
+ */
 static const PermNode *
 furthest(const PermTree *tree, Bound at)
 {

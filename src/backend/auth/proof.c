@@ -9,8 +9,9 @@
  * and cleared first.  So a reader that finds its generation before and after the
  * comparison has compared a whole entry, and nothing passes to the next owner.
  *
- * After control_seal() a backend can only read these records.  For the name of its
- * certificate it keeps a second mapping of one page until the TLS handshake is over.
+ * After control_seal() a backend can only read these records.  For the name of
+ * its certificate it keeps a second mapping of one page until the TLS handshake
+ * is over.
  */
 #include "server.h"
 
@@ -43,7 +44,7 @@ typedef struct Proof
 	uint8_t		rights[PROOF_MAX_RIGHTS_BYTES]; /* roles, then limits */
 } Proof;
 
-/* What the process of the slot writes after the TLS handshake. */
+/* The record that the slot's process writes after the TLS handshake. */
 typedef struct Handshake
 {
 	Proof		certificate;
@@ -166,8 +167,8 @@ proof_set_token(int slot, uint64_t generation, uint32_t place,
 	Assert(identity->roles.len + identity->limits.len <= PROOF_MAX_RIGHTS_BYTES);
 
 	/*
-	 * A token that is renewed is proved again.  Rewriting the same proof would refuse the
-	 * operations that the raft worker checks meanwhile.
+	 * A token that is renewed is proved again.  Rewriting the same proof would
+	 * refuse the operations that the raft worker checks meanwhile.
 	 */
 	if (matches(proof, generation, identity))
 		atomic_store(&proof->is_revoked, 0);
@@ -274,7 +275,10 @@ proof_permits(int slot, uint64_t generation, const AccessList *access)
 		is_permitted = proof_get(slot, i, &copy, &identity) &&
 			authorize(v, &identity, access) == ERR_NONE;
 	store_unpin();
-	/* a backend that has asked and ended has not the rights of the next client in its slot */
+	/*
+	 * a backend that has asked and ended has not the rights of the next client
+	 * in its slot
+	 */
 	return is_permitted && control_generation(slot) == generation;
 }
 

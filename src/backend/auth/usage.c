@@ -2,8 +2,8 @@
  * usage.c
  *	  Which keys users have really read and written: for SUGGEST ROLE.
  *
- * In shared memory each user has a place with a version, which is odd while the authenticator writes.  A reader that
- * finds it odd, or changed, copies again.
+ * In shared memory each user has a place with a version, which is odd while the
+ * authenticator writes.  A reader that finds it odd, or changed, copies again.
  */
 #include "server.h"
 
@@ -24,7 +24,10 @@ typedef struct UserUsage
 	UsageSet	set;
 } UserUsage;
 
-/* set before the first fork, the same in all processes; only the authenticator writes */
+/*
+ * set before the first fork, the same in all processes; only the authenticator
+ * writes
+ */
 static UserUsage *users;
 
 static bool covers(const UsageItem *item, const UsageItem *other);

@@ -1,16 +1,17 @@
 /*
  * audits.c
- *	  Completes the events of backends, and gives them to the modules that keep an audit.
- *	  Also keeps what users have used (auth/usage.h).
+ *	  Completes the events of backends, and gives them to the modules that keep
+ *	  an audit. Also keeps what users have used (auth/usage.h).
  *
  *	backend: what was asked and decided    \
  *	this file: time, user, how, address     --> one JSON object --> each module with an audit sink
  *
  * If events wait in a backend, it sends several at once, each on a line.
  *
- * The backend says as whom it has acted.  The event names that user only if the client of the slot has proved to
- * be him.  Otherwise the name stands under "unproved": somebody has taken over the backend, or another token has
- * taken the place of the proof while the event waited.
+ * The backend says as whom it has acted.  The event names that user only if the
+ * client of the slot has proved that identity.  Otherwise the name stands under
+ * "unproved": somebody has taken over the backend, or another token has taken
+ * the place of the proof while the event waited.
  */
 #include "server.h"
 

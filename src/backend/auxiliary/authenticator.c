@@ -8,8 +8,9 @@
  *	                          v
  *	                     raft worker: log entries for tokens
  *
- * logins.c checks passwords, tokens.c finds the users of tokens.  No other process may propose the log
- * entry that makes a token known to all members (raft/worker/consensus.c).
+ * logins.c checks passwords, tokens.c finds the users of tokens.  No other
+ * process may propose the log entry that makes a token known to all members
+ * (raft/worker/consensus.c).
  *
  * If this process dies, the logins that it was working on fail, and clients may repeat them.
  * Tokens are in the store and survive.  Backends go on with the tokens that
@@ -92,7 +93,10 @@ own_jwt(void)
 	return jwt;
 }
 
-/* Answer what can be answered.  Returns how long to sleep after that; -1: until woken. */
+/*
+ * Answer what can be answered.  Returns how long to sleep after that; -1: until
+ * woken.
+ */
 static int64_t
 work(void)
 {

@@ -51,8 +51,9 @@ extern ModuleUse *hook_module(uint32_t i);
 extern uint64_t rules_serial(void);
 
 /*
- * Turn the answer of a module into an identity, which borrows from it.  Returns ERR_AUTH_FAILED if
- * it names a user who is not stored, or more roles than an identity can have.
+ * Turn the answer of a module into an identity, which borrows from it.  Returns
+ * ERR_AUTH_FAILED if it names a user who is not stored, or more roles than an
+ * identity can have.
  */
 extern ErrCode identity_of_grant(const ModuleReport *grant, const StoreVersion *v,
 								 Identity *identity);
@@ -71,13 +72,13 @@ extern int64_t logins_work(void);
 
 /* Learn how long the slowest hash takes, before the first login fails. */
 extern void hashtime_measure(void);
-/* The user will have this hash, besides his present one. */
+/* The user will have this hash, besides the present one. */
 extern void hashtime_measure_change(Bytes user, const char *phc);
 /* Each finished job.  Frees those that were submitted here; they have no owner. */
 extern void hashtime_note(HashJob *job);
 /*
- * When may a login be refused whose hash was begun then?  CLOCK_MONOTONIC; -1: a measurement must end
- * first, which wakes the authenticator.
+ * When may a login be refused whose hash was begun then?  CLOCK_MONOTONIC; -1:
+ * a measurement must end first, which wakes the authenticator.
  */
 extern int64_t hashtime_refusal_ms(int64_t begun_ms);
 

@@ -2,12 +2,14 @@
  * hashtime.c
  *	  How long does it take to check the slowest password hash that a user has?
  *
- * Refused logins wait so long (logins.c), so that their time does not tell which users exist.  The
- * hashes of users differ in cost: after argon2_memory was changed, with hashes of etcd, or while a
- * user has two passwords (auth/passwordpair.h).
+ * Refused logins wait so long (logins.c), so that their time does not tell
+ * which users exist.  The hashes of users differ in cost: after argon2_memory
+ * was changed, with hashes of etcd, or while a user has two passwords
+ * (auth/passwordpair.h).
  *
- * The costliest hash of all users is therefore checked once at the start, at a reload, and every
- * WINDOW_MS while clients log in.  Each login is measured, too.
+ * The costliest hash of all users is therefore checked once at the start, at a
+ * reload, and every WINDOW_MS while clients log in.  Each login is measured,
+ * too.
  */
 #include "server.h"
 
@@ -98,7 +100,10 @@ hashtime_refusal_ms(int64_t begun_ms)
 	return nmeasurements > 0 ? -1 : begun_ms + slowest + slowest / 4 + 1;
 }
 
-/* Copy the hashes of the user whose check costs most into the job; nothing if there is no user. */
+/*
+ * Copy the hashes of the user whose check costs most into the job; nothing if
+ * there is no user.
+ */
 static void
 find_costliest(HashJob *job)
 {

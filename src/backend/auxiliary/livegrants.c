@@ -2,10 +2,11 @@
  * livegrants.c
  *	  Tokens of other issuers that clients go on using, and grants that have an end.
  *
- * A module may change its mind about a token: a key was removed, a user was locked out.  So
- * the module is asked again from time to time, and at once if it calls clav_recheck_all().  If it
- * refuses, or the grant has come to its end, the proof is revoked (auth/proof.h).  The raft worker
- * then takes no more operations for it, and the backend ends the watches of this token.
+ * A module may change its mind about a token: a key was removed, a user was
+ * locked out.  So the module is asked again from time to time, and at once if
+ * it calls clav_recheck_all().  If it refuses, or the grant has come to its
+ * end, the proof is revoked (auth/proof.h).  The raft worker then takes no more
+ * operations for it, and the backend ends the watches of this token.
  *
  * Host rules and the limits of modules can depend on the roles of a user.  Then they are applied again after each
  * change of users and roles.

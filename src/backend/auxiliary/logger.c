@@ -2,12 +2,12 @@
  * logger.c
  *	  The logger: copies the log lines of backends to the log files.
  *
- * A backend must not open files, and after a reload the log files are others.  So
- * backends write their lines into a pipe (elog_use_pipe()).  Other processes write to
- * the log files themselves.
+ * A backend must not open files, and after a reload the log files are others.
+ * So backends write their lines into a pipe (elog_use_pipe()).  Other processes
+ * write to the log files themselves.
  *
- * If the logger dies, lines wait in the pipe for the next one.  The postmaster copies
- * the last ones of a server that ends.
+ * If the logger dies, lines wait in the pipe for the next one.  The postmaster
+ * copies the last ones of a server that ends.
  */
 #include "server.h"
 

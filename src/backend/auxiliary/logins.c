@@ -14,15 +14,16 @@
  *	                |
  *	              hash
  *
- * A login that must fail is hashed all the same, so that it takes as long as one with a wrong
- * password, and gets the same answer: an unknown user, a user without a password, a rule that
- * refuses, a module that locks the user out.
+ * A login that must fail is hashed all the same, so that it takes as long as
+ * one with a wrong password, and gets the same answer: an unknown user, a user
+ * without a password, a rule that refuses, a module that locks the user out.
  *
- * How long a hash takes differs between users.  So a refusal waits until the slowest hash would be done
- * (hashtime.c).  Without that, its time would tell which users exist.
+ * How long a hash takes differs between users.  So a refusal waits until the
+ * slowest hash would be done (hashtime.c).  Without that, its time would tell
+ * which users exist.
  *
- * If the hash was made by etcd (bcrypt), or with a lower cost than hashes have now, the user
- * gets a new hash of the same password.
+ * If the hash was made by etcd (bcrypt), or with a lower cost than hashes have
+ * now, the user gets a new hash of the same password.
  */
 #include "server.h"
 
@@ -291,7 +292,7 @@ on_hook(void *arg, const ModuleReport *answer_of_module)
 	}
 }
 
-/* ---- the rule that decides how the user proves who he is ---- */
+/* ---- the rule that decides how the user is authenticated ---- */
 
 /*
  * Find the next host rule for this login, and ask its module.  With any other
@@ -349,7 +350,10 @@ on_method(void *arg, const ModuleReport *grant)
 	Identity	identity;
 	ErrCode		error = ERR_AUTH_FAILED;
 
-	/* also if the rules have changed meanwhile: the module may have no say any more */
+	/*
+	 * also if the rules have changed meanwhile: the module may have no say any
+	 * more
+	 */
 	if (grant->result == CLAV_NOT_MINE || work->rules_serial != rules_serial())
 	{
 		try_next_rule(work);
@@ -404,7 +408,10 @@ may_name(const PasswordWork *work, const Identity *identity)
 	return is_permitted;
 }
 
-/* Nobody can ask the module again about a password, so the login ends at some time. */
+/*
+ * Nobody can ask the module again about a password, so the login ends at some
+ * time.
+ */
 static int64_t
 end_of_login(const ModuleReport *grant)
 {
@@ -437,8 +444,8 @@ begin_hash(PasswordWork *work)
 }
 
 /*
- * Copy the user's hash into the job.  If the login must fail, the job gets no hash; it then
- * takes the same time, and no password matches.
+ * Copy the user's hash into the job.  If the login must fail, the job gets no
+ * hash; it then takes the same time, and no password matches.
  */
 static void
 look_up_user(PasswordWork *work)
@@ -530,7 +537,7 @@ static void
 accept_login(PasswordWork *work, const Identity *identity, int64_t expires_s)
 {
 	Assert(work->kind == INQUIRY_LOGIN && !work->is_barred);
-	/* a JWT of the server names a stored user, and all his rights are those stored */
+	/* a JWT of the server names a stored user, who has the stored rights only */
 	if (own_jwt() != NULL && identity->kind == IDENTITY_TOKEN && expires_s == 0)
 	{
 		tell_outcome(work, CLAV_OK);
@@ -629,7 +636,10 @@ refuse(PasswordWork *work, ErrCode error)
 	end_work(work);
 }
 
-/* Modules that count failed logins learn how this one went, if they have all admitted it. */
+/*
+ * Modules that count failed logins learn how this one went, if they have all
+ * admitted it.
+ */
 static void
 tell_outcome(const PasswordWork *work, ClavResult result)
 {

@@ -2,9 +2,10 @@
  * moduleprocess.c
  *	  Starts the program clav_module with one module, and talks to it.
  *
- * The program is executed, not only forked, so that a module sees nothing of the server's
- * memory.  It inherits one descriptor, its end of the socket, and an environment of its own.  The
- * settings go through the socket, because command lines can be read by everybody.
+ * The program is executed, not only forked, so that a module sees nothing of
+ * the server's memory.  It inherits one descriptor, its end of the socket, and
+ * an environment of its own.  The settings go through the socket, because
+ * command lines can be read by everybody.
  */
 #include "server.h"
 
@@ -26,7 +27,10 @@
 #define PROGRAM "clav_module"
 #define ITS_FD 3
 
-/* set before the first fork: a new release may have replaced the running program since */
+/*
+ * set before the first fork: a new release may have replaced the running
+ * program since
+ */
 static char program[PATH_MAX + sizeof("/" PROGRAM)];
 
 static int	spawn(const char *module, int its_end, pid_t *pid);
@@ -67,8 +71,8 @@ static int
 spawn(const char *module, int its_end, pid_t *pid)
 {
 	/*
-	 * posix_spawn() changes none of these texts.  With GLIBC_TUNABLES, free() overwrites
-	 * memory, because libraries leave copies of passwords there.
+	 * posix_spawn() changes none of these texts.  With GLIBC_TUNABLES, free()
+	 * overwrites memory, because libraries leave copies of passwords there.
 	 */
 	char	   *const environment[] = {
 		(char *) "PATH=/usr/sbin:/usr/bin:/sbin:/bin", (char *) "LC_ALL=C.UTF-8",

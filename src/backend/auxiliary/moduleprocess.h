@@ -19,7 +19,10 @@ typedef struct ModuleProcess
 /* False with errno set. */
 extern bool moduleprocess_start(const char *module, ModuleProcess *process);
 
-/* Never blocks.  False if the process does not take it: it has ended or is stopped. */
+/*
+ * Never blocks.  False if the process does not take it: it has ended or is
+ * stopped.
+ */
 extern bool moduleprocess_ask(const ModuleProcess *process,
 							  const ModuleQuestion *question);
 

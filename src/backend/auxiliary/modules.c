@@ -6,11 +6,11 @@
  *	    ^                     |                                   |                |
  *	    '---- is gone ---- PROC_ENDING <----- died, was killed, or is not needed --'
  *
- * Each process has one question at a time, so a module that crashes or hangs fails that
- * question only.  The next one starts another process.
+ * Each process has one question at a time, so a module that crashes or hangs
+ * fails that question only.  The next one starts another process.
  *
- * The authenticator never waits for a process: a killed one may hang in the kernel for a
- * while, and keeps its place until it is gone.
+ * The authenticator never waits for a process: a killed one may hang in the
+ * kernel for a while, and keeps its place until it is gone.
  */
 #include "server.h"
 

@@ -8,8 +8,9 @@
  *	root has no role root?  grant it
  *	remove the file
  *
- * The log refuses entries until the server is ready, so each step is tried until it succeeds.
- * If the server ends in between, the next start begins again.
+ * The log refuses entries until the server is ready, so each step is tried
+ * until it succeeds.  If the server ends in between, the next start begins
+ * again.
  */
 #include "server.h"
 
@@ -101,7 +102,10 @@ read_line(FILE *file, char *line, size_t size)
 	return len > 0;
 }
 
-/* Make the operation of the next step.  Returns false if none is needed any more. */
+/*
+ * Make the operation of the next step.  Returns false if none is needed any
+ * more.
+ */
 static bool
 find_next(LogOp *op)
 {

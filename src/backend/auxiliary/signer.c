@@ -34,8 +34,8 @@
 #include "storage/ipc/mailbox.h"
 
 /*
- * Threads besides the main one.  A signature takes 0.03 ms on P-256, but 0.2 ms with RSA
- * and 2048 bits, and 1.5 ms with 4096.
+ * Threads besides the main one.  A signature takes 0.03 ms on P-256, but 0.2 ms
+ * with RSA and 2048 bits, and 1.5 ms with 4096.
  */
 #define HELPERS 3
 
@@ -64,8 +64,8 @@ static SignerKey keys[KEYVAULT_PLACES];
 static sem_t more;
 
 /*
- * By slot: the generation of the owner that was answered, or refused.  No lock: a slot
- * has one question at a time.
+ * By slot: the generation of the owner that was answered, or refused.  No lock:
+ * a slot has one question at a time.
  */
 static uint64_t *served;
 static uint64_t *refused;
@@ -120,8 +120,9 @@ start_helpers(void)
 }
 
 /*
- * Askers wake the main thread only, which wakes helpers if it finds several questions.
- * So a question that comes alone costs one switch to another thread.
+ * Askers wake the main thread only, which wakes helpers if it finds several
+ * questions.  So a question that comes alone costs one switch to another
+ * thread.
  */
 static void *
 help(void *unused)
@@ -231,8 +232,8 @@ is_first(int slot)
 }
 
 /*
- * Needs the lock, also while a key comes from the vault, which is memory.  The caller
- * frees the key.  NULL: the vault does not have it.
+ * Needs the lock, also while a key comes from the vault, which is memory.  The
+ * caller frees the key.  NULL: the vault does not have it.
  */
 static EVP_PKEY *
 find_key(const uint8_t id[SIGNING_ID_BYTES])

@@ -1,6 +1,7 @@
 /*
  * steward.c
- *	  The steward: does for the console what a backend cannot do, because it is sealed.
+ *	  The steward: does for the console what a backend cannot do, because it is
+ *	  sealed.
  *
  *	CANCEL   signal the backend of a console session     who has the session's key
  *	KILL     signal the backend of any client            administrators
@@ -9,9 +10,10 @@
  *
  * It also keeps the history of calls (request/callhistory.h).
  *
- * Whether the client is an administrator, the steward asks auth/proof.h and not the backend.  A signal goes through a
- * pidfd, and after it was opened the process is looked for again, so that a number that was given to another process
- * hits nobody.
+ * Whether the client is an administrator, the steward asks auth/proof.h and not
+ * the backend.  A signal goes through a pidfd, and after it was opened the
+ * process is looked for again, so that a number that was given to another
+ * process hits nobody.
  */
 #include "server.h"
 
@@ -165,7 +167,10 @@ kill_client(const Inquiry *inquiry, Reply *reply)
 {
 	int32_t		pid = pid_of(inquiry->user);
 
-	/* SIGTERM would wait for a query without end, or for a client that does not read */
+	/*
+	 * SIGTERM would wait for a query without end, or for a client that does not
+	 * read
+	 */
 	if (signal_client(pid, SIGINT))
 		elog_info("ended the connection of process %d, by the console", pid);
 	else

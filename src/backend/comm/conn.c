@@ -38,8 +38,8 @@
 #define STARTUP_BYTES 8
 
 /*
- * PostgreSQL's protocol, "Message Formats": a client that wants encryption asks for it before anything else, in clear.  The
- * answer is one byte.
+ * PostgreSQL's protocol, "Message Formats": a client that wants encryption asks
+ * for it before anything else, in clear.  The answer is one byte.
  */
 static const uint8_t ssl_request[STARTUP_BYTES] = {0, 0, 0, 8, 4, 210, 22, 47};
 static const uint8_t gssenc_request[STARTUP_BYTES] = {0, 0, 0, 8, 4, 210, 22, 48};
@@ -368,8 +368,9 @@ find_out_tls(Conn *conn)
 }
 
 /*
- * Nothing that the client sent in clear together with its request is taken for a part of the encrypted stream: it is still in
- * the socket, where the TLS handshake fails on it.
+ * Nothing that the client sent in clear together with its request is taken for
+ * a part of the encrypted stream: it is still in the socket, where the TLS
+ * handshake fails on it.
  */
 static ConnResult
 answer_tls_request(Conn *conn)

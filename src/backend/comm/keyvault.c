@@ -4,8 +4,9 @@
  *
  *	place 0 | place 1 | ...		each: id (32) | key in PEM | 0
  *
- * A place may be overwritten while the signer reads it.  So a writer first takes the
- * id away and writes it again last, and a reader looks at it before and after.
+ * A place may be overwritten while the signer reads it.  So a writer first
+ * takes the id away and writes it again last, and a reader looks at it before
+ * and after.
  */
 #include "server.h"
 

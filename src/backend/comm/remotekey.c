@@ -13,8 +13,8 @@
  * The provider lives in a library context of its own.  In the default context, a
  * search for "RSA" could find these functions for any key of the process.
  *
- * The provider does not decrypt.  Only suites without forward secrecy need that, and a
- * backend could read recorded connections with it.
+ * The provider does not decrypt.  Only suites without forward secrecy need
+ * that, and a backend could read recorded connections with it.
  */
 #include "server.h"
 
@@ -36,9 +36,9 @@
 #define PROVIDER_NAME "claviger"
 
 /*
- * For all types of keys.  OpenSSL looks for this name in the default context first, and
- * then in that of the key.  For a name that is unknown there it sets up all its
- * signatures again, in each handshake.
+ * For all types of keys.  OpenSSL looks for this name in the default context
+ * first, and then in that of the key.  For a name that is unknown there it sets
+ * up all its signatures again, in each handshake.
  */
 #define SIGNATURE_NAME "ECDSA"
 

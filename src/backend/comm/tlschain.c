@@ -2,10 +2,10 @@
  * tlschain.c
  *	  Loads the server's certificate and those above it from cert_file.
  *
- * The file may contain the private key, too; cert_file and key_file are then often
- * the same file.  OpenSSL would decode the key on its way through the file and leave
- * it in freed memory, which all backends inherit.  So the file is read here, and a
- * key in it is blanked out before OpenSSL sees the text.
+ * The file may contain the private key, too; cert_file and key_file are then
+ * often the same file.  OpenSSL would decode the key on its way through the
+ * file and leave it in freed memory, which all backends inherit.  So the file
+ * is read here, and a key in it is blanked out before OpenSSL sees the text.
  */
 #include "server.h"
 

@@ -59,9 +59,9 @@ static void add_name(Buf *names, const char *kind, const uint8_t *name, size_t l
 static bool verifies_now(SSL_CTX *now, X509 *cert, const SSL *ssl);
 
 /*
- * The text: client_cert_auth (u8), then with their lengths the allowed names, the
- * bytes of trusted_ca_file, and those of client_crl_file.  A file that is not set has
- * no bytes.
+ * The text: client_cert_auth (u8), then with their lengths the allowed names,
+ * the bytes of trusted_ca_file, and those of client_crl_file.  A file that is
+ * not set has no bytes.
  */
 bool
 tls_read_trust(TlsJob *job)
@@ -362,8 +362,8 @@ add_list(TlsJob *job, X509_CRL *crl)
 	}
 	ERR_clear_error();
 	/*
-	 * the first search sorts the list, whatever it looks for; do it once here, not in
-	 * each backend
+	 * the first search sorts the list, whatever it looks for; do it once here,
+	 * not in each backend
 	 */
 	(void) X509_CRL_get0_by_serial(crl, &unused, X509_get0_serialNumber(
 		X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, 0))));

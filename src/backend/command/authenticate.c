@@ -133,8 +133,9 @@ on_verdict(Request *req, const Verdict *verdict)
 }
 
 /*
- * A client may give a token as user name, for a module.  So only the beginning of a name that no stored user
- * has is logged, unless it is short, or contains a space or an @, which no token does.
+ * A client may give a token as user name, for a module.  So only the beginning
+ * of a name that no stored user has is logged, unless it is short, or contains
+ * a space or an @, which no token does.
  */
 static Bytes
 loggable_name(Request *req, Bytes name)

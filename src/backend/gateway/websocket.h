@@ -3,8 +3,8 @@
  *	  A connection that has become a WebSocket (RFC 6455): handshake, messages
  *	  both ways, and its end.
  *
- * http.c reads the frames of such a connection with these functions, as it reads the body
- * of a request with those of httpbody.h.
+ * http.c reads the frames of such a connection with these functions, as it
+ * reads the body of a request with those of httpbody.h.
  */
 #ifndef GATEWAY_WEBSOCKET_H
 #define GATEWAY_WEBSOCKET_H

@@ -2,8 +2,8 @@
  * base64.c
  *	  Base64 without padding, read strictly.
  *
- * JSON requests contain base64 in any form, with padding or without.  gateway/jsonin.c
- * decodes those.
+ * JSON requests contain base64 in any form, with padding or without.
+ * gateway/jsonin.c decodes those.
  */
 #include "server.h"
 

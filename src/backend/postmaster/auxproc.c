@@ -86,8 +86,8 @@ auxproc_next_start_ms(void)
 }
 
 /*
- * Each look counts as one interval, so that a postmaster that was stopped itself does not
- * take the others for stopped that long.
+ * Each look counts as one interval, so that a postmaster that was stopped
+ * itself does not take the others for stopped that long.
  */
 void
 auxproc_replace_stopped(int64_t timeout_ms)

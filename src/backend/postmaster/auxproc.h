@@ -2,9 +2,9 @@
  * auxproc.h
  *	  The postmaster's side of the auxiliary processes (auxiliary/auxlist.h).
  *
- * Started when the raft worker is ready, and started again when they die.  The pause
- * before that grows from 0.1 s up to the bound in the list, so that a process that
- * cannot live costs little.
+ * Started when the raft worker is ready, and started again when they die.  The
+ * pause before that grows from 0.1 s up to the bound in the list, so that a
+ * process that cannot live costs little.
  */
 #ifndef POSTMASTER_AUXPROC_H
 #define POSTMASTER_AUXPROC_H

@@ -3,9 +3,9 @@
  *	  One client connection, from the accepted socket to its end.
  *
  * One event loop moves bytes between the socket and the protocol session, and
- * continues requests when the raft worker or the authenticator has
- * finished its part.  The loop never waits for a single request, because the connection
- * may have others.
+ * continues requests when the raft worker or the authenticator has finished its
+ * part.  The loop never waits for a single request, because the connection may
+ * have others.
  *
  *	handshake (TLS) -> first bytes (which protocol) -> serving -> draining
  *
@@ -197,7 +197,10 @@ attach(const BackendStart *start)
 	backend.certificate_generation = start->certificate_generation;
 }
 
-/* Queries of the console leave the processor to etcd's clients, and end first if there is no memory. */
+/*
+ * Queries of the console leave the processor to etcd's clients, and end first
+ * if there is no memory.
+ */
 static void
 give_way(void)
 {
@@ -755,8 +758,8 @@ reload_if_asked(void)
 }
 
 /*
- * The settings and host rules that the postmaster has in force.  Returns true if the modules that may
- * limit users have changed.
+ * The settings and host rules that the postmaster has in force.  Returns true
+ * if the modules that may limit users have changed.
  */
 static bool
 take_settings(void)

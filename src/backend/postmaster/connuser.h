@@ -2,8 +2,9 @@
  * connuser.h
  *	  The user of a connection that shows no token.
  *
- * Without host rules this is the CN of the client's certificate, if client_cert_auth is on.  With rules,
- * it is the user whom a rule with cert, peer or trust names (auth/rules.h).
+ * Without host rules this is the CN of the client's certificate, if
+ * client_cert_auth is on.  With rules, it is the user whom a rule with cert,
+ * peer or trust names (auth/rules.h).
  */
 #ifndef POSTMASTER_CONNUSER_H
 #define POSTMASTER_CONNUSER_H
@@ -13,12 +14,15 @@
 #include "comm/conn.h"
 #include "lib/bytes.h"
 
-/* Before the process restricts its system calls: look up who has opened a Unix socket. */
+/*
+ * Before the process restricts its system calls: look up who has opened a Unix
+ * socket.
+ */
 extern void connuser_prepare(const Conn *conn);
 
 /*
- * After the handshake, and again when the rules have changed.  Empty: the connection has no user.  The
- * text is valid until the next call.
+ * After the handshake, and again when the rules have changed.  Empty: the
+ * connection has no user.  The text is valid until the next call.
  */
 extern Bytes connuser_find(const Conn *conn);
 

@@ -73,8 +73,8 @@ make_cancel_key(void)
 }
 
 /*
- * This connection came only for this.  So wait here until the steward has answered; a question of a process that has ended
- * is lost.
+ * This connection came only for this.  So wait here until the steward has
+ * answered; a question of a process that has ended is lost.
  */
 static void
 cancel(int32_t pid, uint32_t key)

@@ -10,8 +10,8 @@
 #include "console/pgsession.h"
 
 /*
- * Also makes the key with which the client can cancel a statement, and writes it to the slot.  user: of the
- * connection; not copied.
+ * Also makes the key with which the client can cancel a statement, and writes
+ * it to the slot.  user: of the connection; not copied.
  */
 extern PgConn consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user);
 

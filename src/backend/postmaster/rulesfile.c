@@ -2,8 +2,9 @@
  * rulesfile.c
  *	  Reads the host rules and the setting `modules`, and puts them into force.
  *
- * A child parses the new text first, and starts each module once with its options.  So a mistake is found
- * before anything changes, and the postmaster keeps nothing of modules in its memory.
+ * A child parses the new text first, and starts each module once with its
+ * options.  So a mistake is found before anything changes, and the postmaster
+ * keeps nothing of modules in its memory.
  */
 #include "server.h"
 

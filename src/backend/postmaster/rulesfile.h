@@ -9,14 +9,14 @@
 #include <stddef.h>
 
 /*
- * Read claviger_hba.conf and claviger_ident.conf, and let each module that is named check its
- * options.  Returns false with a line in error after a mistake.
+ * Read claviger_hba.conf and claviger_ident.conf, and let each module that is
+ * named check its options.  Returns false with a line in error after a mistake.
  */
 extern bool rulesfile_check(char *error, size_t error_size);
 
 /*
- * Put into force what rulesfile_check() has found good.  On a failure returns false with a line in
- * error, and the old rules stay.
+ * Put into force what rulesfile_check() has found good.  On a failure returns
+ * false with a line in error, and the old rules stay.
  */
 extern bool rulesfile_take(char *error, size_t error_size);
 

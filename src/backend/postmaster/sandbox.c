@@ -2,14 +2,14 @@
  * sandbox.c
  *	  Forbids a backend all system calls that serving does not need.
  *
- * The filter makes the protection of shared memory final (control_seal()): without
- * mprotect() nobody can take it back.  It also keeps a backend that was taken over from
- * opening files and sockets, running programs, and touching other processes.  A call that
- * is not allowed fails with EPERM.
+ * The filter makes the protection of shared memory final (control_seal()):
+ * without mprotect() nobody can take it back.  It also keeps a backend that was
+ * taken over from opening files and sockets, running programs, and touching
+ * other processes.  A call that is not allowed fails with EPERM.
  *
- * seccomp compiles the filter once, in the postmaster; a backend only hands it to the
- * kernel.  That is done with prctl() and not with seccomp(), which systemd's group
- * @system-service lacks.
+ * seccomp compiles the filter once, in the postmaster; a backend only hands it
+ * to the kernel.  That is done with prctl() and not with seccomp(), which
+ * systemd's group @system-service lacks.
  *
  * Allowed calls with conditions:
  *	ioctl     is the log a terminal?

@@ -16,9 +16,9 @@
 extern bool sandbox_prepare(char *error, size_t error_size);
 
 /*
- * In a backend, when all its descriptors are there.  It can read() signal_fd only.  Cannot be
- * undone.  Does nothing if sandbox_prepare() has not succeeded; FATAL if the system refuses
- * now.
+ * In a backend, when all its descriptors are there.  It can read() signal_fd
+ * only.  Cannot be undone.  Does nothing if sandbox_prepare() has not
+ * succeeded; FATAL if the system refuses now.
  */
 extern void sandbox_enter(int signal_fd);
 

@@ -6,7 +6,8 @@
  *	a method of HTTP/1.1    JSON and the plain pages (gateway/)
  *	by its listener         PostgreSQL's protocol (console/)
  *
- * rpc/grpc.h, gateway/http.h and console/pgsession.h say what the functions with the same names do.
+ * rpc/grpc.h, gateway/http.h and console/pgsession.h say what the functions
+ * with the same names do.
  */
 #ifndef POSTMASTER_SESSION_H
 #define POSTMASTER_SESSION_H
@@ -49,7 +50,10 @@ extern bool session_wants_input(const Session *session);
 extern Bytes session_pull(Session *session);
 extern bool session_is_over(const Session *session);
 extern void session_shutdown(Session *session);
-/* The running statement shall end.  Does nothing for other protocols than the console's. */
+/*
+ * The running statement shall end.  Does nothing for other protocols than the
+ * console's.
+ */
 extern void session_cancel(Session *session);
 extern int64_t session_next_timer_ms(const Session *session);
 extern void session_on_timer(Session *session, int64_t now_ms);

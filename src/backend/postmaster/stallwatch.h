@@ -45,7 +45,7 @@ typedef struct StallWatch
 } StallWatch;
 
 /*
- * What has happened since the last look; each event comes once.  timeout_ms: how
+ * Returns the event since the last look; each event comes once.  timeout_ms: how
  * long a worker may be stopped before it is to be ended (STALL_MS at least), 0
  * for any time.
  */

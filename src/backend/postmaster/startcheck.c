@@ -54,7 +54,10 @@ PostmasterCheck(void)
 	has_tokens = check_tokens();
 	memlimit_check_quota();
 	memlimit_check_connections();
-	/* the rules last: a module may create its file, which must belong to the owner of the data directory */
+	/*
+	 * the rules last: a module may create its file, which must belong to the
+	 * owner of the data directory
+	 */
 	if (!check_data_dir() || !has_addresses || !has_certificates ||
 		!has_log_files || !has_tokens || !check_rules())
 		return 1;

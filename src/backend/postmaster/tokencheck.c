@@ -2,9 +2,9 @@
  * tokencheck.c
  *	  Can tokens be made and checked with the setting auth_token?
  *
- * The authenticator opens the keys of JWTs.  A mistake in them shall prevent the start
- * of the server, so they are opened here once, in a child: the postmaster never has a
- * key in its memory.
+ * The authenticator opens the keys of JWTs.  A mistake in them shall prevent
+ * the start of the server, so they are opened here once, in a child: the
+ * postmaster never has a key in its memory.
  */
 #include "server.h"
 

@@ -2,14 +2,16 @@
  * audit.c
  *	  Tells modules with an audit sink what clients ask for, and what is decided.
  *
- * An event is sent when the decision falls, before anything is carried out, so that it is not lost with a client
- * that goes away.  Only for a login it is sent when the result is known.
+ * An event is sent when the decision falls, before anything is carried out, so
+ * that it is not lost with a client that goes away.  Only for a login it is
+ * sent when the result is known.
  *
- * The backend writes what was asked and decided.  The authenticator adds the user and the address, because it knows
- * them better (auxiliary/audits.c).
+ * The backend writes what was asked and decided.  The authenticator adds the
+ * user and the address, because it knows them better (auxiliary/audits.c).
  *
- * Events that wait go together, and the answers come in their order.  If a sink is slow, MAX_EVENTS wait in this
- * process.  Then further events are lost and counted, or, with audit_required, their requests fail.
+ * Events that wait go together, and the answers come in their order.  If a sink
+ * is slow, MAX_EVENTS wait in this process.  Then further events are lost and
+ * counted, or, with audit_required, their requests fail.
  */
 #include "server.h"
 
@@ -34,8 +36,8 @@
 
 #define MAX_EVENTS 1000
 /*
- * What does not fit is counted in "more".  With an identity of the greatest size, the event must fit into an
- * inquiry.
+ * Keys that do not fit are counted in "more".  With an identity of the greatest
+ * size, the event must fit into an inquiry.
  */
 #define MAX_EVENT_BYTES (13 * 1024)
 #define MAX_KEY_BYTES 512
@@ -95,7 +97,10 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 	if (access->op != NULL)
 		put_change(&text, access->op);
 	put_needs(&text, access, &report);
-	/* rights are checked before a password is hashed, for example, and again after that */
+	/*
+	 * rights are checked before a password is hashed, for example, and again
+	 * after that
+	 */
 	if (!request_is_stream(req) && bytes_equal(buf_bytes(&text), req->last_event))
 		return;
 	req->last_event = buf_bytes(&text);
@@ -147,7 +152,10 @@ audit_pending(void)
 	return nevents;
 }
 
-/* Of the RPCs without a user, only logins count: health checks come every second, and read nothing. */
+/*
+ * Of the RPCs without a user, only logins count: health checks come every
+ * second, and read nothing.
+ */
 static bool
 is_on(const Request *req)
 {

@@ -5,7 +5,8 @@
  *	request_authorize --> audit_decision --> line of this connection --> authenticator --> modules
  *	request_settle  ----> audit_is_awaited: with audit_required, no answer before its event is kept
  *
- * For the files of request/.  Without such a module, each call costs one look at shared memory.
+ * For the files of request/.  Without such a module, each call costs one look
+ * at shared memory.
  */
 #ifndef REQUEST_AUDIT_H
 #define REQUEST_AUDIT_H
@@ -18,8 +19,8 @@ extern void audit_decision(Request *req, const StoreVersion *v,
 						   const AccessList *access, ErrCode error);
 
 /*
- * Must the answer of this request wait?  request_settle() is called again when it need not any more;
- * *error is then set if the event could not be kept.
+ * Must the answer of this request wait?  request_settle() is called again when
+ * it need not any more; *error is then set if the event could not be kept.
  */
 extern bool audit_is_awaited(Request *req, ErrCode *error);
 

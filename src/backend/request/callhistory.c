@@ -2,10 +2,10 @@
  * callhistory.c
  *	  How often each RPC was called in each period of the last hours.
  *
- * The counters of rpcstats.c only grow.  Their differences are kept here, in a ring that
- * has one writer and no lock.  The writer fills the place of the oldest period before it
- * counts the new one.  So a reader's copy is good if the number of periods, read after
- * copying, still leaves that place alone.
+ * The counters of rpcstats.c only grow.  Their differences are kept here, in a
+ * ring that has one writer and no lock.  The writer fills the place of the
+ * oldest period before it counts the new one.  So a reader's copy is good if
+ * the number of periods, read after copying, still leaves that place alone.
  */
 #include "server.h"
 

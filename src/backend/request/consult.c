@@ -1,6 +1,7 @@
 /*
  * consult.c
- *	  Inquiries of this connection to the authenticator and the steward, one after the other.
+ *	  Inquiries of this connection to the authenticator and the steward, one
+ *	  after the other.
  */
 #include "server.h"
 
@@ -18,8 +19,9 @@
 #include "storage/ipc/mailbox.h"
 
 /*
- * How long a login may wait for its hash.  This is long, because many clients may log in
- * at the same time, after a restart for example.  etcd has only the client's own limit.
+ * How long a login may wait for its hash.  This is long, because many clients
+ * may log in at the same time, after a restart for example.  etcd has only the
+ * client's own limit.
  */
 #define PASSWORD_TIMEOUT_MS 60000
 #define TOKEN_TIMEOUT_MS 5000

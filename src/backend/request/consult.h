@@ -2,9 +2,10 @@
  * consult.h
  *	  Inquiries of this connection to the authenticator, one after the other.
  *
- * For the files of request/.  There is one line for passwords and one for tokens, so that
- * a request with a token does not wait until a password is hashed.  The authenticator has
- * the first inquiry of each line (storage/ipc/mailbox.h); the others wait here.
+ * For the files of request/.  There is one line for passwords and one for
+ * tokens, so that a request with a token does not wait until a password is
+ * hashed.  The authenticator has the first inquiry of each line
+ * (storage/ipc/mailbox.h); the others wait here.
  */
 #ifndef REQUEST_CONSULT_H
 #define REQUEST_CONSULT_H
@@ -13,8 +14,8 @@
 #include "request/request.h"
 
 /*
- * Called with the verdict on an inquiry.  Both are valid until this returns.  req is NULL
- * if no request waits for the verdict, or if the request has ended.
+ * Called with the verdict on an inquiry.  Both are valid until this returns.
+ * req is NULL if no request waits for the verdict, or if the request has ended.
  */
 typedef void (*ConsultDoneFn) (Request *req, const Inquiry *inquiry,
 							   const Verdict *verdict);

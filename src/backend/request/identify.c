@@ -7,13 +7,13 @@
  *	                v        | on_token
  *	              authenticator, if the connection has not shown this token before
  *
- * The identity is known before the handler runs.  A bad token does not end the request at
- * once, because etcd checks the fields of a message first: the error is kept, and
- * request_authorize() returns it.
+ * The identity is known before the handler runs.  A bad token does not end the
+ * request at once, because etcd checks the fields of a message first: the error
+ * is kept, and request_authorize() returns it.
  *
- * While authentication is off, a request has no user.  If authentication has been turned
- * on before request_authorize() is called (a read barrier lies in between), the credentials
- * are looked up again.
+ * While authentication is off, a request has no user.  If authentication has
+ * been turned on before request_authorize() is called (a read barrier lies in
+ * between), the credentials are looked up again.
  */
 #include "server.h"
 
@@ -187,7 +187,10 @@ requests_have_identity(void)
 
 /* ---- static ---- */
 
-/* Tell the authenticator if the user reads or writes keys that are new in his summary (auth/usage.h). */
+/*
+ * Tell the authenticator if the user reads or writes keys that are new in the
+ * user's summary (auth/usage.h).
+ */
 static void
 note_usage(const Request *req, const AccessList *access)
 {
@@ -254,8 +257,8 @@ choose_place(Bytes token)
 }
 
 /*
- * Returns the error of the credentials, or ERR_NONE.  An identity that was found once is
- * kept; authorize() checks that its user still exists.
+ * Returns the error of the credentials, or ERR_NONE.  An identity that was
+ * found once is kept; authorize() checks that its user still exists.
  */
 static ErrCode
 identity_error(Request *req, const StoreVersion *v)
@@ -267,9 +270,10 @@ identity_error(Request *req, const StoreVersion *v)
 }
 
 /*
- * Find the identity in what this process knows.  Returns false if the authenticator must
- * check the token first.  A stream whose token has become invalid keeps its identity,
- * because its running watches go on with it (request_recheck()).
+ * Find the identity in what this process knows.  Returns false if the
+ * authenticator must check the token first.  A stream whose token has become
+ * invalid keeps its identity, because its running watches go on with it
+ * (request_recheck()).
  */
 static bool
 look_up(Request *req, const StoreVersion *v)
@@ -311,7 +315,10 @@ on_token(Request *req, const Inquiry *inquiry, const Verdict *verdict)
 	bool		is_over;
 
 	Assert(inquiry->kind == INQUIRY_TOKEN);
-	/* ERR_NOT_CHECKED: the authenticator has died, and says nothing about the token */
+	/*
+	 * ERR_NOT_CHECKED: the authenticator has died, and says nothing about the
+	 * token
+	 */
 	is_over = verdict->error != ERR_NOT_CHECKED && grant_keep(inquiry->secret, verdict);
 	if (req != NULL)
 	{
@@ -330,8 +337,8 @@ on_token(Request *req, const Inquiry *inquiry, const Verdict *verdict)
 }
 
 /*
- * Memory for the name in an identity.  A stream looks it up for each message, so that the
- * old name must be freed.
+ * Memory for the name in an identity.  A stream looks it up for each message,
+ * so that the old name must be freed.
  */
 static MemContext *
 name_context(Request *req)

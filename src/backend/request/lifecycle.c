@@ -289,9 +289,9 @@ count_awaited(Request *req, bool is_awaited)
 }
 
 /*
- * Will the request continue, although its handler has returned PENDING?  If the door
- * has kept back a message of a stream that was busy, tell the door when the stream is
- * ready for it.
+ * Will the request continue, although its handler has returned PENDING?  If the
+ * door has kept back a message of a stream that was busy, tell the door when
+ * the stream is ready for it.
  */
 static bool
 goes_on(Request *req)
@@ -391,9 +391,9 @@ log_if_slow(const Request *req, int64_t end_us)
 }
 
 /*
- * Put the header, field 1, in front of the body.  This moves the body within its
- * buffer instead of copying it, because a large body would need its memory twice until
- * the answer is sent.
+ * Put the header, field 1, in front of the body.  This moves the body within
+ * its buffer instead of copying it, because a large body would need its memory
+ * twice until the answer is sent.
  */
 static void
 make_answer(Request *req)
@@ -457,8 +457,8 @@ free_buffers(void *arg)
 }
 
 /*
- * Write into the process slot which RPC this backend works on.  A view of all processes
- * is to show it (storage/ipc/control.h); there is none yet.
+ * Write into the process slot which RPC this backend works on.  A view of all
+ * processes is to show it (storage/ipc/control.h); there is none yet.
  */
 static void
 show_rpc(RpcId id)

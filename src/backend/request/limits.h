@@ -10,8 +10,9 @@
 #include "utils/errcodes.h"
 
 /*
- * Returns ERR_NO_SPACE if the operation would exceed the quota, and ERR_TOO_MANY_LEASES if
- * leases use up their part of it.  An operation that stores nothing is always allowed.
+ * Returns ERR_NO_SPACE if the operation would exceed the quota, and
+ * ERR_TOO_MANY_LEASES if leases use up their part of it.  An operation that
+ * stores nothing is always allowed.
  */
 extern ErrCode limits_check_quota(const StoreVersion *v, const LogOp *op);
 

@@ -5,18 +5,19 @@
  * A hash table finds the request of a ring id.  Ids are consecutive, and at most
  * RING_MAX_OUTSTANDING are in use, so a bucket has about one request.
  *
- * A list of all requests serves for timeouts.  earliest_ms is a lower bound of their
- * times: removing a request does not change it.  So the event loop need not read the
- * list before that time.
+ * A list of all requests serves for timeouts.  earliest_ms is a lower bound of
+ * their times: removing a request does not change it.  So the event loop need
+ * not read the list before that time.
  *
- * A record for which the ring has no room waits in a queue.  It is sent when answers
- * have come: the worker answers each record in a full ring, and frees its room before
- * that.  The request has its ring id from the beginning.  If the request ends while its
- * record is in the queue, the record is dropped.
+ * A record for which the ring has no room waits in a queue.  It is sent when
+ * answers have come: the worker answers each record in a full ring, and frees
+ * its room before that.  The request has its ring id from the beginning.  If
+ * the request ends while its record is in the queue, the record is dropped.
  *
- * If a request is given up while its record is in the ring, the record is withdrawn,
- * because an operation that is not yet in the log need not get there.  A request that
- * cleans up after a client (Request.must_arrive) has no timeout.
+ * If a request is given up while its record is in the ring, the record is
+ * withdrawn, because an operation that is not yet in the log need not get
+ * there.  A request that cleans up after a client (Request.must_arrive) has no
+ * timeout.
  */
 #include "server.h"
 
@@ -68,7 +69,10 @@ static RequestList *bucket_of(uint64_t ring_id);
 void
 pending_init(void)
 {
-	/* then the buckets are empty, too; to clear them would cost each idle backend 8 KB */
+	/*
+	 * then the buckets are empty, too; to clear them would cost each idle
+	 * backend 8 KB
+	 */
 	Assert(npending == 0);
 	LIST_INIT(&pending);
 }

@@ -3,8 +3,8 @@
  *	  The functions that a handler calls to fail, to propose, to wait for a
  *	  linearizable read, and to ask the authenticator.
  *
- * Every change of data goes through request_propose(), which checks the client's rights
- * first.  So no handler can forget the check.
+ * Every change of data goes through request_propose(), which checks the
+ * client's rights first.  So no handler can forget the check.
  */
 #include "server.h"
 
@@ -221,9 +221,9 @@ begin_wait(Request *req)
 }
 
 /*
- * The quota is reached.  The first request that finds this raises the alarm, and is
- * answered when the alarm is on.  Its client may write, because the rights were checked
- * before the quota.
+ * The quota is reached.  The first request that finds this raises the alarm,
+ * and is answered when the alarm is on.  Its client may write, because the
+ * rights were checked before the quota.
  */
 static ReqResult
 refuse_no_space(Request *req)

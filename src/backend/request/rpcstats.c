@@ -6,12 +6,12 @@
  *
  *	started | received | sent | handled[17] | times if failed | times if succeeded
  *
- * A Get takes only a few microseconds, so nothing is counted that other cells imply.  A
- * unary call receives one message, and sends one if it succeeds.  The number of calls that
- * succeeded is the number of their times.
+ * A Get takes only a few microseconds, so nothing is counted that other cells
+ * imply.  A unary call receives one message, and sends one if it succeeds.  The
+ * number of calls that succeeded is the number of their times.
  *
- * A request that no client has sent as an RPC (for a health page, say) has no cells.  Behind
- * the cells of the last RPC are those of the clients' releases.
+ * A request that no client has sent as an RPC (for a health page, say) has no
+ * cells.  Behind the cells of the last RPC are those of the clients' releases.
  */
 #include "server.h"
 

@@ -7,15 +7,16 @@
  *	request_writable         the client has received enough: call on_writable
  *	request_send             pass one message of the answer to the door
  *
- * Memory.  A stream keeps its current message (step_mcx, reset for the next one), the
- * identity of its client (identity_mcx), and the state of its handler.  The door keeps
- * the answers that the client has not received yet.  When these reach
- * REQUEST_BACKLOG_BYTES, the handler stops sending and gets no further message.  So a
- * client that sends requests without reading the answers cannot fill the memory.
+ * Memory.  A stream keeps its current message (step_mcx, reset for the next
+ * one), the identity of its client (identity_mcx), and the state of its
+ * handler.  The door keeps the answers that the client has not received yet.
+ * When these reach REQUEST_BACKLOG_BYTES, the handler stops sending and gets no
+ * further message.  So a client that sends requests without reading the answers
+ * cannot fill the memory.
  *
- * Leader.  A client may require that the cluster has a leader (metadata hasleader).
- * Such a stream ends when this member has seen no leader for three election timeouts,
- * as in etcd, so that the client tries another member.
+ * Leader.  A client may require that the cluster has a leader (metadata
+ * hasleader).  Such a stream ends when this member has seen no leader for three
+ * election timeouts, as in etcd, so that the client tries another member.
  */
 #include "server.h"
 
@@ -246,7 +247,10 @@ stream_check_leader(int64_t now_ms)
 		leaderless_ms = now_ms;
 	if (now_ms - leaderless_ms < LEADERLESS_TIMEOUTS * guc_election_timeout)
 		return;
-	/* start at the front each time: request_settle() may destroy other streams too */
+	/*
+	 * start at the front each time: request_settle() may destroy other streams
+	 * too
+	 */
 	while ((req = LIST_FIRST(&guarded)) != NULL)
 	{
 		stream_unguard(req);

@@ -2,13 +2,14 @@
  * timer.c
  *	  Requests that continue at a given time, or in the next turn of the event loop.
  *
- * A request that takes long does a slice of its work in each turn, so that it does not
- * delay the other requests of the connection.  A request that waits for an event which
- * nothing reports looks again after some time.  There are few such requests, so a list
- * without order is enough.
+ * A request that takes long does a slice of its work in each turn, so that it
+ * does not delay the other requests of the connection.  A request that waits
+ * for an event which nothing reports looks again after some time.  There are
+ * few such requests, so a list without order is enough.
  *
- * A timer that is set during a turn runs in the next turn at the earliest.  Otherwise a
- * request that always continues at once would never let the loop go on.
+ * A timer that is set during a turn runs in the next turn at the earliest.
+ * Otherwise a request that always continues at once would never let the loop go
+ * on.
  */
 #include "server.h"
 
@@ -107,7 +108,10 @@ timer_run(int64_t now_ms)
 	}
 }
 
-/* Searches from the front each time, because a timer function may end other requests. */
+/*
+ * Searches from the front each time, because a timer function may end other
+ * requests.
+ */
 static Request *
 timer_find_due(int64_t now_ms)
 {

@@ -15,8 +15,8 @@
 extern void timer_init(void);
 
 /*
- * Call on_timer at at_ms (CLOCK_MONOTONIC).  Replaces an earlier timer of the request.
- * If the client's deadline comes first, the request fails then.
+ * Call on_timer at at_ms (CLOCK_MONOTONIC).  Replaces an earlier timer of the
+ * request.  If the client's deadline comes first, the request fails then.
  */
 extern void timer_set(Request *req, int64_t at_ms, ReqTimerFn on_timer);
 extern bool timer_has(const Request *req);

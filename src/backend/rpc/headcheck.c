@@ -2,7 +2,7 @@
  * headcheck.c
  *	  Is the head of an HTTP/2 request well-formed?
  *
- * See headcheck.h for why nghttp2 does not do this here.  Whoever reads
+ * See headcheck.h for why nghttp2 does not do this here.  Code that reads
  * :authority must be ready for any bytes that a header may have.
  */
 #include "server.h"

@@ -4,7 +4,7 @@
  *	  over the same connection.
  *
  * The server returns the window of the stream as the handler takes the body.
- * What the handler does not take yet waits here, one window at most.  Bodies
+ * Input that the handler does not take yet waits here, one window at most.  Bodies
  * and answers count in the same sums as those of gRPC calls (GrpcSession),
  * with the same limits.  A body must arrive at 8 kB/s, as over HTTP/1.1.
  *

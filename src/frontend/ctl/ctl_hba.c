@@ -2,8 +2,8 @@
  * ctl_hba.c
  *	  clav_ctl hba-check: which host rule decides about a user from an address?
  *
- * Reads the files as the server would at its next start or reload.  It does not ask a running server, so
- * the roles of the user must be named.
+ * Reads the files as the server would at its next start or reload.  It does not
+ * ask a running server, so the roles of the user must be named.
  */
 #include "server.h"
 

@@ -2,9 +2,10 @@
  * ctl_rescue.c
  *	  clav_ctl rescue: gives root a new password when the old one is lost.
  *
- * A person who can write to the data directory has all power over the server anyway.  clav_ctl
- * leaves the hash of the new password there, and the server carries it out at its next start
- * (auxiliary/rescue.c): through the log, like every change of a user.
+ * A person who can write to the data directory has all power over the server
+ * anyway.  clav_ctl leaves the hash of the new password there, and the server
+ * carries it out at its next start (auxiliary/rescue.c): through the log, like
+ * every change of a user.
  */
 #include "server.h"
 

@@ -19,7 +19,10 @@
 
 /* shorter user names are no tokens */
 
-/* limits of the server: AUTH_MAX_NAME_BYTES, and TOKEN_MAX_OWNER_BYTES for all of a grant */
+/*
+ * limits of the server: AUTH_MAX_NAME_BYTES, and TOKEN_MAX_OWNER_BYTES for all
+ * of a grant
+ */
 #define MAX_NAME_BYTES 1024
 #define MAX_ROLES_BYTES 1024
 #define MAX_LIMITS_BYTES 2048
@@ -192,7 +195,7 @@ keep_events(const ClavModule *module, char *lines)
 	return result;
 }
 
-/* What the module adds to the rights of a user; nothing if it is no strategy. */
+/* The module's changes to the rights of a user; none if it is no strategy. */
 static void
 answer_limit(const ClavModule *module, const ModuleQuestion *question)
 {

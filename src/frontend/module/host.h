@@ -18,8 +18,9 @@ typedef void (*HostReportFn) (const ModuleReport *report);
 extern void host_set_report(HostReportFn report);
 
 /*
- * Call the module's function for this question, and report the answer.  Malformed
- * settings of MODULE_START are reported as log lines and CLAV_REFUSED.  Returns the result.
+ * Call the module's function for this question, and report the answer.
+ * Malformed settings of MODULE_START are reported as log lines and
+ * CLAV_REFUSED.  Returns the result.
  */
 extern ClavResult host_answer(const ClavModule *module, const ModuleQuestion *question);
 

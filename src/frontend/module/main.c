@@ -7,13 +7,13 @@
  *	clav_module NAME [OPTION=VALUE ...] login USER    try it, password on stdin
  *	clav_module NAME [OPTION=VALUE ...] token         with a token on stdin
  *	clav_module NAME [OPTION=VALUE ...] password USER is this new password good?
- *	clav_module NAME [OPTION=VALUE ...] limits USER [ROLE ...]     what may he do?
+ *	clav_module NAME [OPTION=VALUE ...] limits USER [ROLE ...]     with which rights?
  *	clav_module NAME [OPTION=VALUE ...] audit         with an event on stdin
  *	clav_module NAME [OPTION=VALUE ...] start         are the options good?
  *
- * The server talks to it through FD; see common/modulewire.h.  Each process serves one
- * module.  It ends with the server's end of the socket, or if the process that started it
- * dies.
+ * The server talks to it through FD; see common/modulewire.h.  Each process
+ * serves one module.  It ends with the server's end of the socket, or if the
+ * process that started it dies.
  *
  * Modules lie in ../lib/claviger beside this program, or in --dir.
  */
@@ -197,8 +197,8 @@ serve(const ClavModule *module)
 }
 
 /*
- * Wait for the server's next question.  Call module->work() when it is due, also if a question
- * waits already.
+ * Wait for the server's next question.  Call module->work() when it is due,
+ * also if a question waits already.
  */
 static void
 work_until_question(const ClavModule *module)

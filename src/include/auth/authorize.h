@@ -60,7 +60,7 @@ extern void access_add_name(AccessList *list, AccessNeed need, Bytes name);
 extern void access_add_lease(AccessList *list, AccessNeed need, int64_t lease);
 
 /*
- * What a key-value operation needs, nested transactions included.  Never
+ * The rights that a key-value operation needs, nested transactions included.  Never
  * leaves the list empty; an unknown kind becomes NEED_REFUSED.
  */
 extern void access_add_kvop(AccessList *list, const KvOp *op);

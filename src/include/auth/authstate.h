@@ -30,8 +30,8 @@
 #define AUTH_ROOT_ROLE "root"
 
 /*
- * Predefined roles.  Like root they work by their names, whether or not such a role was
- * added.  Each permits some calls that otherwise need the role root.
+ * Predefined roles.  Like root they work by their names, whether or not such a
+ * role was added.  Each permits some calls that otherwise need the role root.
  */
 #define AUTH_ROLE_SNAPSHOT "clav_snapshot"	/* Snapshot */
 #define AUTH_ROLE_COMPACT "clav_compact"	/* Compact, Defragment */
@@ -77,8 +77,8 @@ extern bool auth_role_is_known(const StoreVersion *v, Bytes name);
 extern const RoleEntry *auth_role(const StoreVersion *v, Bytes name);
 
 /*
- * The password hash of a user.  out has room for AUTH_MAX_PHC_BYTES.  Not in a sealed
- * backend, which can only read the encrypted text.
+ * The password hash of a user.  out has room for AUTH_MAX_PHC_BYTES.  Not in a
+ * sealed backend, which can only read the encrypted text.
  */
 extern Bytes user_phc(const UserEntry *user, uint8_t *out);
 extern Bytes user_encrypted_phc(const UserEntry *user);

@@ -2,7 +2,8 @@
  * denials.h
  *	  The last refusals of each connection, with their reasons: for the console.
  *
- * A refusal stays until its slot has had ten newer ones, also when the connection has ended.
+ * A refusal stays until its slot has had ten newer ones, also when the
+ * connection has ended.
  */
 #ifndef AUTH_DENIALS_H
 #define AUTH_DENIALS_H

@@ -2,9 +2,10 @@
  * grant.h
  *	  The valid tokens that clients have sent on this connection, with their users.
  *
- * The authenticator checks a token once for each connection.  The backend keeps the verdict
- * here, in its own memory, so that later requests need not ask again.  For each request
- * identity_resolve() checks that the user still has the credentials of that time.
+ * The authenticator checks a token once for each connection.  The backend keeps
+ * the verdict here, in its own memory, so that later requests need not ask
+ * again.  For each request identity_resolve() checks that the user still has
+ * the credentials of that time.
  *
  * Thread: the event loop.
  */
@@ -26,19 +27,23 @@ typedef struct Grant
 } Grant;
 
 /*
- * Find a token.  Returns false if the authenticator has not checked it, or too long ago.
- * is_due is true for one caller each time that a new check is due.
+ * Find a token.  Returns false if the authenticator has not checked it, or too
+ * long ago.  is_due is true for one caller each time that a new check is due.
  */
 extern bool grant_find(Bytes token, Grant *grant);
 
 /*
  * Choose the place where auth/proof.h records the user of this token, 0 to
- * PROOF_TOKENS - 1; for the inquiry.  Removes the token that was there.  If its revocation could not reach
- * this process any more, it is appended to `lost`, and the caller ends what runs with it.
+ * PROOF_TOKENS - 1; for the inquiry.  Removes the token that was there.  If its
+ * revocation could not reach this process any more, it is appended to `lost`,
+ * and the caller ends what runs with it.
  */
 extern uint32_t grant_place(Bytes token, Buf *lost);
 
-/* Forget the token at this place, and append it to `token`; nothing if there is none. */
+/*
+ * Forget the token at this place, and append it to `token`; nothing if there is
+ * none.
+ */
 extern void grant_revoke(uint32_t place, Buf *token);
 
 /*

@@ -2,9 +2,9 @@
  * hashpool.h
  *	  The threads of the authenticator that compute password hashes.
  *
- * A hash takes milliseconds of processor time and megabytes of memory.  The main thread
- * submits jobs and collects the finished ones.  A thread that has finished a job wakes the
- * main thread (storage/ipc/wakeup.h).
+ * A hash takes milliseconds of processor time and megabytes of memory.  The
+ * main thread submits jobs and collects the finished ones.  A thread that has
+ * finished a job wakes the main thread (storage/ipc/wakeup.h).
  */
 #ifndef AUTH_HASHPOOL_H
 #define AUTH_HASHPOOL_H
@@ -45,14 +45,14 @@ typedef struct HashJob
 } HashJob;
 
 /*
- * The cost of new hashes, and of a VERIFY without a valid hash to compare with; for jobs that
- * are submitted from now on.
+ * The cost of new hashes, and of a VERIFY without a valid hash to compare with;
+ * for jobs that are submitted from now on.
  */
 extern void hashpool_set_cost(const PasswordCost *cost);
 
 /*
- * Start the threads.  FATAL if that fails.  Call hashpool_set_cost() and control_attach_slot()
- * before this.
+ * Start the threads.  FATAL if that fails.  Call hashpool_set_cost() and
+ * control_attach_slot() before this.
  */
 extern void hashpool_start(uint32_t nthreads);
 

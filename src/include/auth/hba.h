@@ -1,14 +1,16 @@
 /*
  * hba.h
- *	  Host rules: who may come from where, and how he proves who he is.
+ *	  Host rules: which user may connect from where, and with which proof.
  *
- * The rules are those of claviger_hba.conf, as in PostgreSQL's pg_hba.conf.  The first rule that
- * fits connection, user and address decides.  Rules with a map use claviger_ident.conf.
+ * The rules are those of claviger_hba.conf, as in PostgreSQL's pg_hba.conf.
+ * The first rule that fits connection, user and address decides.  Rules with a
+ * map use claviger_ident.conf.
  *
- * Without the file there are no rules (a NULL Hba), and the server behaves like etcd.
+ * Without the file there are no rules (a NULL Hba), and the server behaves like
+ * etcd.
  *
- * The texts come from the files; nothing here opens a file or looks at the store, so that
- * every process can use the rules.
+ * The texts come from the files; nothing here opens a file or looks at the
+ * store, so that every process can use the rules.
  */
 #ifndef AUTH_HBA_H
 #define AUTH_HBA_H
@@ -57,8 +59,8 @@ typedef struct HbaRule
 typedef struct Hba Hba;
 
 /*
- * Parse the texts of both files.  The result is in mcx and has copies of all it needs.
- * NULL with one line in error, which names file, line and column.
+ * Parse the texts of both files.  The result is in mcx and has copies of all it
+ * needs.  NULL with one line in error, which names file, line and column.
  */
 extern Hba *hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error,
 					  size_t error_size);
@@ -71,8 +73,8 @@ typedef struct HbaModule
 } HbaModule;
 
 /*
- * Parse the setting `modules`: "NAME OPTION=VALUE ...; NAME ...".  The list is in mcx.  Returns
- * false with a line in error.
+ * Parse the setting `modules`: "NAME OPTION=VALUE ...; NAME ...".  The list is
+ * in mcx.  Returns false with a line in error.
  */
 extern bool hba_parse_modules(const char *text, MemContext *mcx, HbaModule **list,
 							  uint32_t *n, char *error, size_t error_size);
@@ -86,8 +88,8 @@ typedef struct HbaUser
 } HbaUser;
 
 /*
- * The first rule behind `after` that fits; NULL if none does: then the user is refused.  after is
- * NULL for the first of all.
+ * The first rule behind `after` that fits; NULL if none does: then the user is
+ * refused.  after is NULL for the first of all.
  */
 extern const HbaRule *hba_find(const Hba *hba, const HbaOrigin *origin,
 							   const HbaUser *user, const HbaRule *after);
@@ -109,9 +111,10 @@ extern bool hba_names_roles(const Hba *hba);
 extern Bytes hba_only_user(const HbaRule *rule);
 
 /*
- * Add the users that a name is mapped to, as buf_put_bytes() writes them.  system is a name with
- * its kind before it: "CN:alice", "DNS:host.example", "URI:spiffe://x", "email:a@b", "OS:alice".
- * Without a map, a CN and a user of the operating system are themselves.
+ * Add the users that a name is mapped to, as buf_put_bytes() writes them.
+ * system is a name with its kind before it: "CN:alice", "DNS:host.example",
+ * "URI:spiffe://x", "email:a@b", "OS:alice".  Without a map, a CN and a user of
+ * the operating system are themselves.
  */
 extern void hba_map(const Hba *hba, const HbaRule *rule, Bytes system, Buf *users);
 

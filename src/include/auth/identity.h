@@ -2,11 +2,12 @@
  * identity.h
  *	  Finds the user of a request from its token or the connection's certificate.
  *
- * If the request has a token, the token alone decides: with a bad or empty one the request
- * is refused, whatever the certificate says.  Without a token, the common name (CN) of the
- * certificate is the user's name.  With an empty CN, the request has no user.  A CN that no
- * user has still makes an identity, as in etcd, but it is only permitted what needs
- * NEED_ANY_NAME (auth/authorize.h).  See doc/reference/etcd-auth.md 3.
+ * If the request has a token, the token alone decides: with a bad or empty one
+ * the request is refused, whatever the certificate says.  Without a token, the
+ * common name (CN) of the certificate is the user's name.  With an empty CN,
+ * the request has no user.  A CN that no user has still makes an identity, as
+ * in etcd, but it is only permitted what needs NEED_ANY_NAME
+ * (auth/authorize.h).  See doc/reference/etcd-auth.md 3.
  */
 #ifndef AUTH_IDENTITY_H
 #define AUTH_IDENTITY_H
@@ -26,22 +27,22 @@ typedef struct Credentials
 } Credentials;
 
 /*
- * Find the identity on a pinned version.  Returns false if the authenticator must check the
- * token first; then *identity and *error mean nothing.
+ * Find the identity on a pinned version.  Returns false if the authenticator
+ * must check the token first; then *identity and *error mean nothing.
  *
- * *error is ERR_INVALID_AUTH_TOKEN for a bad token.  While authentication is off, the result
- * is IDENTITY_NONE, whatever the token.  The texts of the identity are allocated in mcx, so
- * they outlive the pin.  If *is_due is true, the caller has the token checked again in the
- * background.
+ * *error is ERR_INVALID_AUTH_TOKEN for a bad token.  While authentication is
+ * off, the result is IDENTITY_NONE, whatever the token.  The texts of the
+ * identity are allocated in mcx, so they outlive the pin.  If *is_due is true,
+ * the caller has the token checked again in the background.
  */
 extern bool identity_resolve(const StoreVersion *v,
 							 const Credentials *credentials, MemContext *mcx,
 							 Identity *identity, ErrCode *error, bool *is_due);
 
 /*
- * What the authenticator is asked about: the token, or, if a module may limit users, the user of a connection
- * without a token, as a text that begins with a zero byte.  Empty: nothing is to be asked.  May be
- * allocated in mcx.
+ * The text that the authenticator checks: the token, or, if a module may limit
+ * users, the user of a connection without a token, as a text that begins with a
+ * zero byte.  Empty: nothing is to be asked.  May be allocated in mcx.
  */
 extern Bytes credentials_to_check(const Credentials *credentials, MemContext *mcx);
 /* Do the credentials give this text? */

@@ -2,8 +2,9 @@
  * inquiry.h
  *	  Inquiries of backends to the authenticator, and its verdicts.
  *
- * Both travel as bytes through a mailbox (storage/ipc/mailbox.h).  The authenticator decodes
- * an inquiry like input from outside, because an attacker may control the backend.
+ * Both travel as bytes through a mailbox (storage/ipc/mailbox.h).  The
+ * authenticator decodes an inquiry like input from outside, because an attacker
+ * may control the backend.
  */
 #ifndef AUTH_INQUIRY_H
 #define AUTH_INQUIRY_H
@@ -37,7 +38,10 @@ typedef enum InquiryKind
 
 /* user and secret together: a token of 16 kB, and a name beside it */
 #define INQUIRY_MAX_BYTES (18 * 1024)
-/* events in one inquiry; with the longest names, they fit into a packet for a module */
+/*
+ * events in one inquiry; with the longest names, they fit into a packet for a
+ * module
+ */
 #define AUDIT_MAX_BATCH 8
 
 typedef struct Inquiry
@@ -45,15 +49,16 @@ typedef struct Inquiry
 	InquiryKind kind;
 	Bytes		user;			/* LOGIN, HASH; AUDIT, USAGE: identity_encode() */
 	Bytes		secret;			/* a password or a token; STORED_HASHES: a list made with
-								 * hashcipher_list_add(); AUDIT: for each event a line with the
-								 * members of a JSON object; USAGE:
+								 * hashcipher_list_add(); AUDIT: for each event
+								 * a line with the members of a JSON object;
+								 * USAGE:
 								 * a UsageItem */
 	uint32_t	place;			/* TOKEN: where auth/proof.h records its user */
 } Inquiry;
 
 /*
- * If error is set, all other fields are empty, but for the text of ERR_PASSWORD_REFUSED: the reason
- * for the client.
+ * If error is set, all other fields are empty, but for the text of
+ * ERR_PASSWORD_REFUSED: the reason for the client.
  */
 typedef struct Verdict
 {

@@ -23,8 +23,8 @@ typedef struct PasswordCost
 } PasswordCost;
 
 /*
- * Limits for the cost in a PHC string; one that exceeds them is malformed.  argon2 also
- * needs at least 8 KiB of memory for each lane.
+ * Limits for the cost in a PHC string; one that exceeds them is malformed.
+ * argon2 also needs at least 8 KiB of memory for each lane.
  */
 #define PASSWORD_MAX_MEMORY_KIB (4 * 1024 * 1024)
 #define PASSWORD_MAX_ITERATIONS 1000
@@ -34,15 +34,17 @@ typedef struct PasswordCost
 #define PASSWORD_MAX_BCRYPT_COST 15
 
 /*
- * Hash a password with a random salt.  Returns false if there is not enough memory, or if
- * random bytes are not available.  A memory_kib that is too low for the lanes is raised.
+ * Hash a password with a random salt.  Returns false if there is not enough
+ * memory, or if random bytes are not available.  A memory_kib that is too low
+ * for the lanes is raised.
  */
 extern bool password_hash(Bytes password, const PasswordCost *cost,
 						  char phc[PASSWORD_PHC_BYTES]);
 
 /*
- * Make a PHC string that no password matches, because its hash is random, and that takes as
- * long to check as one of password_hash().  Returns false if random bytes are not available.
+ * Make a PHC string that no password matches, because its hash is random, and
+ * that takes as long to check as one of password_hash().  Returns false if
+ * random bytes are not available.
  */
 extern bool password_make_unmatchable(const PasswordCost *cost,
 									  char phc[PASSWORD_PHC_BYTES]);
@@ -58,16 +60,22 @@ typedef enum PasswordResult
 /* Is this the password of the hash?  Compares in constant time. */
 extern PasswordResult password_check(Bytes password, Bytes phc);
 
-/* Is this a well-formed hash of one of the two methods, with a cost within the limits? */
+/*
+ * Is this a well-formed hash of one of the two methods, with a cost within the
+ * limits?
+ */
 extern bool password_phc_is_sound(Bytes phc);
 
 /*
- * Should the password get a new hash?  True for bcrypt, and for argon2id with less memory or
- * fewer iterations than in cost.
+ * Should the password get a new hash?  True for bcrypt, and for argon2id with
+ * less memory or fewer iterations than in cost.
  */
 extern bool password_is_outdated(Bytes phc, const PasswordCost *cost);
 
-/* About how long a check of this hash takes, to compare hashes; 0: it is malformed. */
+/*
+ * About how long a check of this hash takes, to compare hashes; 0: it is
+ * malformed.
+ */
 extern uint64_t password_cost(Bytes phc);
 
 #endif							/* AUTH_PASSWORD_H */

@@ -10,8 +10,8 @@
  *	              before it reads the first request; then it can write no more.  If a
  *	              module may limit users, only a proof of the authenticator counts.
  *
- * So a backend that an attacker takes over by what he sends can act as his own
- * client only.
+ * So a backend that its client takes over can act as that client
+ * only.
  */
 #ifndef AUTH_PROOF_H
 #define AUTH_PROOF_H
@@ -36,45 +36,58 @@ extern size_t proof_shmem_size(const ControlSizes *sizes);
 extern void proof_shmem_init(void *memory, const ControlSizes *sizes);
 extern void proof_reap(int slot);
 
-/* Postmaster, before it gives the slot to a process: where the connection comes from. */
+/*
+ * Postmaster, before it gives the slot to a process: where the connection comes
+ * from.
+ */
 extern void proof_set_origin(int slot, const HbaOrigin *origin);
-/* On a listener for both, it is neither TLS nor plain before proof_set_handshake(). */
+/*
+ * On a listener for both, it is neither TLS nor plain before
+ * proof_set_handshake().
+ */
 extern HbaOrigin proof_origin(int slot);
 
 /*
- * In the process of a slot whose client may have a certificate, or may use TLS or not: keep the right to
- * write that once, also after control_seal(), which follows.  FATAL if the system refuses.
+ * In the process of a slot whose client may have a certificate, or may use TLS
+ * or not: keep the right to write that once, also after control_seal(), which
+ * follows.  FATAL if the system refuses.
  */
 extern void proof_prepare(void);
 
 /*
- * Does the connection use TLS, and the name in the client's verified certificate; empty: none.  Gives
- * the right away, so a second call changes nothing.
+ * Does the connection use TLS, and the name in the client's verified
+ * certificate; empty: none.  Gives the right away, so a second call changes
+ * nothing.
  */
 extern void proof_set_handshake(bool is_tls, Bytes name);
 
 /*
- * Authenticator: the client of this slot and generation has shown a token that proves
- * this identity.  Replaces what stood at the place, 0 to PROOF_TOKENS - 1.
+ * Authenticator: the client of this slot and generation has shown a token that
+ * proves this identity.  Replaces what stood at the place, 0 to PROOF_TOKENS -
+ * 1.
  */
 extern void proof_set_token(int slot, uint64_t generation, uint32_t place,
 							const Identity *identity);
 
 /*
- * Authenticator: the token at this place proves nothing any more.  The caller wakes the process of
- * the slot, which learns of it from proof_take_revoked().
+ * Authenticator: the token at this place proves nothing any more.  The caller
+ * wakes the process of the slot, which learns of it from proof_take_revoked().
  */
 extern void proof_revoke_token(int slot, uint32_t place);
 
-/* In a backend: bit i is set if the token at place i was revoked since the last call. */
+/*
+ * In a backend: bit i is set if the token at place i was revoked since the last
+ * call.
+ */
 extern uint32_t proof_take_revoked(void);
 
 /* How many places, from 0 on, the client of the slot has used. */
 extern uint32_t proof_count(int slot);
 
 /*
- * The identities that the client of the slot has proved: call with place 0 to PROOF_TOKENS.
- * Returns false if there is none at the place.  The identity borrows from *copy.
+ * The identities that the client of the slot has proved: call with place 0 to
+ * PROOF_TOKENS.  Returns false if there is none at the place.  The identity
+ * borrows from *copy.
  */
 typedef struct ProofCopy
 {
@@ -85,19 +98,23 @@ extern bool proof_get(int slot, uint32_t place, ProofCopy *copy,
 					  Identity *identity);
 
 /*
- * Has the client of this slot and generation proved to be somebody who may do all of this?  If not, an auxiliary
- * process does nothing for its backend.  Without authentication, everybody may.
+ * Has the client of this slot and generation proved to be somebody who may do
+ * all of this?  If not, an auxiliary process does nothing for its backend.
+ * Without authentication, everybody may.
  */
 extern bool proof_permits(int slot, uint64_t generation, const AccessList *access);
 
 /*
- * Has the client of this slot and generation proved this identity?  True for nobody, because
- * authorize() decides what nobody may do.  Thread: consensus.
+ * Has the client of this slot and generation proved this identity?  True for
+ * nobody, because authorize() decides what nobody may do.  Thread: consensus.
  */
 extern bool proof_covers(int slot, uint64_t generation,
 						 const Identity *identity);
 
-/* The same, but a revoked token counts, too: its user may have sent something before that. */
+/*
+ * The same, but a revoked token counts, too: its user may have sent something
+ * before that.
+ */
 extern bool proof_has_covered(int slot, uint64_t generation, const Identity *identity);
 
 #endif							/* AUTH_PROOF_H */

@@ -5,8 +5,9 @@
  *	files --postmaster--> rules_take() --fork--> backends, authenticator
  *	                  \-- PUBLISHED_RULES --at a reload--> rules_take()
  *
- * Without claviger_hba.conf there are no rules, and the server behaves like etcd: the CN of a
- * certificate counts if client_cert_auth is on, and everybody may log in from everywhere.
+ * Without claviger_hba.conf there are no rules, and the server behaves like
+ * etcd: the CN of a certificate counts if client_cert_auth is on, and everybody
+ * may log in from everywhere.
  */
 #ifndef AUTH_RULES_H
 #define AUTH_RULES_H
@@ -19,15 +20,16 @@
 #include "storage/cow/store.h"
 
 /*
- * Make the text that rules_take() reads.  has_rules: claviger_hba.conf exists.  modules: the setting
- * of this name.
+ * Make the text that rules_take() reads.  has_rules: claviger_hba.conf exists.
+ * modules: the setting of this name.
  */
 extern void rules_encode(bool has_rules, Bytes rules, Bytes maps, Bytes modules,
 						 Buf *out);
 
 /*
- * Put rules into force in this process.  On a mistake returns false with a line in error, and the old
- * rules stay.  All results of the functions below are then void.
+ * Put rules into force in this process.  On a mistake returns false with a line
+ * in error, and the old rules stay.  All results of the functions below are
+ * then void.
  */
 extern bool rules_take(Bytes text, char *error, size_t error_size);
 
@@ -41,16 +43,17 @@ extern const char *rules_modules(void);
 extern const HbaModule *rules_hook(uint32_t i);
 
 /*
- * The first rule behind `after` for a user who comes from there; see hba_find().  The roles of who
- * are those of the grant, or of the stored user.
+ * The first rule behind `after` for a user who comes from there; see
+ * hba_find().  The roles of who are those of the grant, or of the stored user.
  */
 extern const HbaRule *rules_find(const StoreVersion *v, const HbaOrigin *origin,
 								 const Identity *who, const HbaRule *after);
 
 /*
- * May the module of this rule let this user in?  No rule before it may decide about him: each one that
- * fits him is one of a module that was asked as well, and has answered "not mine".  Asked were those that
- * fit the user `shown`; NULL: all, because a token shows no name.
+ * May the module of this rule let this user in?  No earlier rule may decide
+ * about the user: each one that fits must name a module that was asked as well,
+ * and has answered "not mine".  Asked were those that fit the user `shown`;
+ * NULL: all, because a token shows no name.
  */
 extern bool rules_permit_grant(const StoreVersion *v, const HbaOrigin *origin,
 							   const Identity *who, const Identity *shown,
@@ -61,14 +64,18 @@ extern bool rules_permit_token(const StoreVersion *v, const HbaOrigin *origin,
 							   const Identity *who);
 
 /*
- * The user of a connection that shows no token: whom its certificate, the operating system or a
- * rule with trust names.  names: system names as hba_map() takes them, written by
- * buf_put_bytes().  The user is appended to `user`; nothing: there is none.
+ * The user of a connection that shows no token: whom its certificate, the
+ * operating system or a rule with trust names.  names: system names as
+ * hba_map() takes them, written by buf_put_bytes().  The user is appended to
+ * `user`; nothing: there is none.
  */
 extern void rules_connection_user(const StoreVersion *v, const HbaOrigin *origin,
 								  Bytes names, Buf *user);
 
-/* Does a rule need the names of certificates, or of the operating system's users? */
+/*
+ * Does a rule need the names of certificates, or of the operating system's
+ * users?
+ */
 extern bool rules_need(HbaMethod method);
 
 /* Can a change of roles change which rule decides? */

@@ -1,11 +1,14 @@
 /*
  * usage.h
- *	  Which keys users have really read and written: for SUGGEST ROLE (console/reports.c).
+ *	  Which keys users have really read and written: for SUGGEST ROLE
+ *	  (console/reports.c).
  *
  *	backend: usage_note() --something new--> authenticator: usage_add() --> table in shared memory
  *
- * The summary of a user is a short list of keys and prefixes.  When a directory (up to a "/") has more than a few keys in it, the
- * directory takes their place.  So it stays small, and a backend has something new to tell only at the beginning.
+ * The summary of a user is a short list of keys and prefixes.  When a directory
+ * (up to a "/") has more than a few keys in it, the directory takes their
+ * place.  So it stays small, and a backend has something new to tell only at
+ * the beginning.
  *
  * It begins with the start of the server.
  */
@@ -38,19 +41,31 @@ typedef struct UsageSet
 	UsageItem	items[USAGE_MAX_ITEMS];
 } UsageSet;
 
-/* The keys of a request as an item: a range that is no prefix becomes the prefix that has it. */
+/*
+ * The keys of a request as an item: a range that is no prefix becomes the
+ * prefix that has it.
+ */
 extern UsageItem usage_item(uint8_t access, const KeyRange *range);
-/* Add an item.  False if the set has it already.  Merges items if there are too many. */
+/*
+ * Add an item.  False if the set has it already.  Merges items if there are too
+ * many.
+ */
 extern bool usage_add(UsageSet *set, const UsageItem *item);
 
 extern KeyRange usage_range(const UsageItem *item);
-/* The range of all keys that begin with this; its end is in a static buffer until the next call. */
+/*
+ * The range of all keys that begin with this; its end is in a static buffer
+ * until the next call.
+ */
 extern KeyRange usage_prefix(Bytes text);
 
 /* longer names are not noted */
 #define USAGE_USER_BYTES 256
 
-/* Authenticator: the user has done this.  Users beyond the first 256 are not noted. */
+/*
+ * Authenticator: the user has done this.  Users beyond the first 256 are not
+ * noted.
+ */
 extern void usage_keep(Bytes user, const UsageItem *item);
 /* Copy the items of a user; returns how many.  Any process. */
 extern uint32_t usage_get(Bytes user, UsageItem items[USAGE_MAX_ITEMS]);

@@ -17,7 +17,8 @@
  *		auxiliary_end();
  *	}
  *
- * Only the main thread of a process calls these functions.  Only the two waits block.
+ * Only the main thread of a process calls these functions.  Only the two waits
+ * block.
  */
 #ifndef AUXILIARY_AUXILIARY_H
 #define AUXILIARY_AUXILIARY_H

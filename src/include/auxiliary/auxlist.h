@@ -1,6 +1,7 @@
 /*
  * auxlist.h
- *	  The auxiliary processes: AUXILIARY(symbol, name, main function, longest pause).
+ *	  The auxiliary processes: AUXILIARY(symbol, name, main function, longest
+ *	  pause).
  *
  *	void main_fn(const AuxiliaryStart *start)   never returns
  *

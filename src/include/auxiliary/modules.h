@@ -4,9 +4,9 @@
  *
  *	modules_ask() --> queue of the module --> process that is free --> ModuleAnswerFn
  *
- * A ModuleUse is a module with its settings.  It has one process at least, and starts
- * further ones while questions wait, up to module_processes.  A process that does not answer in
- * module_timeout is killed.
+ * A ModuleUse is a module with its settings.  It has one process at least, and
+ * starts further ones while questions wait, up to module_processes.  A process
+ * that does not answer in module_timeout is killed.
  *
  * Thread: the main thread of the authenticator.
  */
@@ -22,18 +22,22 @@
 typedef struct ModuleUse ModuleUse;
 
 /*
- * Receives the answer, which is valid until the function returns.  Its result is CLAV_UNAVAILABLE
- * if the process died, took too long, or too many questions wait.
+ * Receives the answer, which is valid until the function returns.  Its result
+ * is CLAV_UNAVAILABLE if the process died, took too long, or too many questions
+ * wait.
  */
 typedef void (*ModuleAnswerFn) (void *arg, const ModuleReport *answer);
 
 /*
- * Between these two calls, modules_use() names all that are needed from now on.  The others end
- * when their questions are answered.
+ * Between these two calls, modules_use() names all that are needed from now on.
+ * The others end when their questions are answered.
  */
 extern void modules_begin_choice(void);
 extern void modules_end_choice(void);
-/* settings: see module_setting_add().  The same module and settings give the same use. */
+/*
+ * settings: see module_setting_add().  The same module and settings give the
+ * same use.
+ */
 extern ModuleUse *modules_use(const char *module, Bytes settings);
 
 extern bool modules_is_needed(const ModuleUse *use);
@@ -48,16 +52,23 @@ extern void modules_ask(ModuleUse *use, const ModuleQuestion *question,
 /* False if its process has said that the module has no function for this call. */
 extern bool modules_have(const ModuleUse *use, ModuleCall call);
 
-/* A descriptor that can be read when modules_work() has something to do; -1: no module. */
+/*
+ * A descriptor that can be read when modules_work() has something to do; -1: no
+ * module.
+ */
 extern int	modules_fd(void);
 
-/* Take answers and look at the time.  Returns how long to sleep at most; -1: until woken. */
+/*
+ * Take answers and look at the time.  Returns how long to sleep at most; -1:
+ * until woken.
+ */
 extern int64_t modules_work(void);
 
 /*
- * Postmaster, before the start and at a reload: does the module accept these settings?  Waits for
- * its answer, 10 s at most.  is_method: for a rule; else for the setting `modules`.  Returns its functions, as
- * bits MODULE_HAS(call); 0 with its complaint in error.
+ * Postmaster, before the start and at a reload: does the module accept these
+ * settings?  Waits for its answer, 10 s at most.  is_method: for a rule; else
+ * for the setting `modules`.  Returns its functions, as bits MODULE_HAS(call);
+ * 0 with its complaint in error.
  */
 extern uint64_t modules_try(const char *module, Bytes settings, bool is_method, char *error,
 							size_t error_size);

@@ -10,10 +10,16 @@
 /* first line: the new hash of root's password; second line: who asked for it */
 #define RESCUE_FILE "claviger.rescue"
 
-/* Read the file, if it is there.  Called once, at the start of the authenticator. */
+/*
+ * Read the file, if it is there.  Called once, at the start of the
+ * authenticator.
+ */
 extern void rescue_begin(void);
 
-/* Do the next step.  Returns how long to sleep at most; -1: there is nothing to do. */
+/*
+ * Do the next step.  Returns how long to sleep at most; -1: there is nothing to
+ * do.
+ */
 extern int64_t rescue_work(void);
 
 #endif							/* AUXILIARY_RESCUE_H */

@@ -95,7 +95,7 @@ extern void clav_count(const char *name, uint64_t n);
 
 /* ---- logins ---- */
 
-/* What a client has shown to prove who it is. */
+/* The credentials that a client has shown. */
 typedef struct ClavLogin ClavLogin;
 
 /* As the client gave them; "" if it has shown a token in the metadata. */
@@ -103,27 +103,28 @@ extern const char *clav_login_user(const ClavLogin *login);
 extern const char *clav_login_password(const ClavLogin *login);
 
 /*
- * The token, if this may be one: from the metadata, the password of the user name
- * "token", or the user name itself.  NULL if the user name is too short for that.  The
- * module checks whether it is a token of its kind, and answers CLAV_NOT_MINE if not.
+ * The token, if this may be one: from the metadata, the password of the user
+ * name "token", or the user name itself.  NULL if the user name is too short
+ * for that.  The module checks whether it is a token of its kind, and answers
+ * CLAV_NOT_MINE if not.
  */
 extern const char *clav_login_token(const ClavLogin *login);
 
 /* "192.0.2.7", "2001:db8::7", or "local" for a Unix socket */
 extern const char *clav_login_address(const ClavLogin *login);
 
-/* Who the client is, and what it may do. */
+/* The client's identity and rights. */
 typedef struct ClavGrant ClavGrant;
 
 /*
- * The client is a user who is stored in the server, with the roles that are stored.  If
- * the server has no such user, the login fails.
+ * The client is a user who is stored in the server, with the roles that are
+ * stored.  If the server has no such user, the login fails.
  */
 extern void clav_grant_stored_user(ClavGrant *grant, const char *user);
 
 /*
- * The client is a user who need not be stored in the server.  He has exactly the
- * roles that clav_grant_role() gives him; permissions belong to roles, and those are
+ * The client is a user who need not be stored in the server.  The user has exactly
+ * the roles that clav_grant_role() adds; permissions belong to roles, and those are
  * stored in the server.  The role "root" may do everything.
  */
 extern void clav_grant_user(ClavGrant *grant, const char *user);
@@ -140,8 +141,8 @@ extern void clav_grant_by_token(ClavGrant *grant);
 extern void clav_grant_expires(ClavGrant *grant, int64_t time_s);
 
 /*
- * The server asks again about a token that a client goes on using after this time; 60 s
- * if not called.  A refusal then ends the client's watches, too.
+ * The server asks again about a token that a client goes on using after this
+ * time; 60 s if not called.  A refusal then ends the client's watches, too.
  */
 extern void clav_grant_recheck(ClavGrant *grant, int64_t seconds);
 
@@ -160,7 +161,7 @@ extern void clav_explain(const char *format,...)
 
 /* ---- authorization ---- */
 
-/* A user who has proved who he is. */
+/* An authenticated user. */
 typedef struct ClavSubject ClavSubject;
 
 extern const char *clav_subject_user(const ClavSubject *subject);
@@ -168,9 +169,10 @@ extern const char *clav_subject_address(const ClavSubject *subject);
 extern bool clav_subject_has_role(const ClavSubject *subject, const char *role);
 
 /*
- * What the module adds to the rights that the user has by his roles.  The server keeps it with the
- * user's token, applies it to each request without asking again, and writes it into the log with each
- * change, so that all members decide alike.
+ * The module's changes to the rights that the user's roles give.  The server
+ * keeps it with the user's token, applies it to each request without asking
+ * again, and writes it into the log with each change, so that all members
+ * decide alike.
  */
 typedef struct ClavPolicy ClavPolicy;
 
@@ -182,24 +184,28 @@ typedef enum ClavAccess
 } ClavAccess;
 
 /*
- * Deny access to keys, whatever the roles permit, also to those with the role root.  Who may not read all keys
- * gets no snapshot, and whom one call denies everything cannot administer the server.  As in etcd's API,
- * the range is [key, end); without an end (length 0) it is the single key, and an end of one zero
- * byte means all keys from `key` on.
+ * Deny access to keys, whatever the roles permit, also to those with the role
+ * root.  A user who may not read all keys gets no snapshot.  A user to whom one
+ * call denies everything cannot administer the server.  As in etcd's API, the
+ * range is [key, end); without an end (length 0) it is the single key, and an
+ * end of one zero byte means all keys from `key` on.
  */
 extern void clav_deny(ClavPolicy *policy, ClavAccess access, const void *key,
 					  size_t key_len, const void *end, size_t end_len);
 extern void clav_deny_prefix(ClavPolicy *policy, ClavAccess access, const char *prefix);
 
 /*
- * Only if the server has the setting rbac=false: the roles say nothing about keys, and what no
- * module allows is denied.
+ * Only if the server has the setting rbac=false: the roles say nothing about
+ * keys, and what no module allows is denied.
  */
 extern void clav_allow(ClavPolicy *policy, ClavAccess access, const void *key,
 					   size_t key_len, const void *end, size_t end_len);
 extern void clav_allow_prefix(ClavPolicy *policy, ClavAccess access, const char *prefix);
 
-/* The policy is good for so long, 60 s if not called; then the server asks again. */
+/*
+ * The policy is good for so long, 60 s if not called; then the server asks
+ * again.
+ */
 extern void clav_policy_recheck(ClavPolicy *policy, int64_t seconds);
 
 /* ---- the module ---- */
@@ -214,15 +220,17 @@ typedef struct ClavModule
 	uint32_t	max_processes;	/* 0: the server's limit */
 
 	/*
-	 * Called once in each process, before all others, and to check the settings at the
-	 * start of the server.  If it returns false after clav_log(CLAV_ERROR, ...), the server
-	 * does not start, or keeps the old rules at a reload.  NULL: nothing to do.
+	 * Called once in each process, before all others, and to check the settings
+	 * at the start of the server.  If it returns false after
+	 * clav_log(CLAV_ERROR, ...), the server does not start, or keeps the old
+	 * rules at a reload.  NULL: nothing to do.
 	 */
 	bool		(*start) (void);
 
 	/*
-	 * Authentication method, for rules in claviger_hba.conf that name the module.  On
-	 * CLAV_OK it has called clav_grant_stored_user() or clav_grant_user().
+	 * Authentication method, for rules in claviger_hba.conf that name the
+	 * module.  On CLAV_OK it has called clav_grant_stored_user() or
+	 * clav_grant_user().
 	 */
 	ClavResult	(*authenticate) (const ClavLogin *login, ClavGrant *grant);
 
@@ -230,34 +238,38 @@ typedef struct ClavModule
 	ClavResult	(*check_password) (const ClavLogin *wish);
 
 	/*
-	 * Called before a name and a password are checked: CLAV_REFUSED lets the login fail
-	 * as a wrong password does.  The password is not told.
+	 * Called before a name and a password are checked: CLAV_REFUSED lets the
+	 * login fail as a wrong password does.  The password is not told.
 	 */
 	ClavResult	(*admit) (const ClavLogin *login);
 
 	/*
-	 * How a login went that all modules have admitted.  Called once for each of them:
-	 * CLAV_OK, CLAV_REFUSED, or CLAV_UNAVAILABLE if it could not be checked.
+	 * How a login went that all modules have admitted.  Called once for each of
+	 * them: CLAV_OK, CLAV_REFUSED, or CLAV_UNAVAILABLE if it could not be
+	 * checked.
 	 */
 	void		(*outcome) (const ClavLogin *login, ClavResult result);
 
 	/*
-	 * Authorization strategy: what may this user do?  Called when a user shows a token or a certificate on a
-	 * connection, not for each request.  CLAV_REFUSED: nothing at all.  All ranges together have about
-	 * 2000 bytes at most.
+	 * Authorization strategy: what may this user do?  Called when a user shows
+	 * a token or a certificate on a connection, not for each request.
+	 * CLAV_REFUSED: nothing at all.  All ranges together have about 2000 bytes
+	 * at most.
 	 */
 	ClavResult	(*limit) (const ClavSubject *subject, ClavPolicy *policy);
 
 	/*
-	 * Audit sink: keep this event, a JSON object without a line end (doc/audit.md).  CLAV_OK when it
-	 * is kept; with the setting audit_required, a client only gets an answer whose event is.
+	 * Audit sink: keep this event, a JSON object without a line end
+	 * (doc/audit.md).  CLAV_OK when it is kept; with the setting
+	 * audit_required, a client only gets an answer whose event is.
 	 */
 	ClavResult	(*audit) (const char *event);
 
 	/*
-	 * Work that no client asks for, such as looking whether a file has changed.  Called
-	 * after start and again after as many milliseconds as it returns; -1: no more.  One
-	 * process always runs; each process does this work.  Questions wait meanwhile.
+	 * Work that no client asks for, such as looking whether a file has changed.
+	 * Called after start and again after as many milliseconds as it returns;
+	 * -1: no more.  One process always runs; each process does this work.
+	 * Questions wait meanwhile.
 	 */
 	int64_t		(*work) (void);
 } ClavModule;

@@ -37,7 +37,10 @@ extern Conn *conn_create(int fd, TlsContext *tls);
  * afterwards.
  */
 extern void conn_allow_plain(Conn *conn);
-/* The same for a client of PostgreSQL's protocol, which may also ask for TLS in clear (SSLRequest). */
+/*
+ * The same for a client of PostgreSQL's protocol, which may also ask for TLS in
+ * clear (SSLRequest).
+ */
 extern void conn_allow_tls_request(Conn *conn);
 /* Call before the handshake of a dialled connection: the certificate must name this host. */
 extern void conn_expect_host(Conn *conn, const char *host);
@@ -61,8 +64,9 @@ extern const char *conn_alpn(const Conn *conn);
  */
 extern Bytes conn_common_name(const Conn *conn);
 /*
- * Append the names in the client's verified certificate, each written by buf_put_bytes():
- * "CN:alice", "DNS:host.example", "URI:spiffe://x", "email:a@b".
+ * Append the names in the client's verified certificate, each written by
+ * buf_put_bytes(): "CN:alice", "DNS:host.example", "URI:spiffe://x",
+ * "email:a@b".
  */
 extern void conn_certificate_names(const Conn *conn, Buf *names);
 /* true if the client has shown a certificate, even without client_cert_auth */

@@ -72,9 +72,10 @@ extern TlsContext *tls_context_create(const TlsOptions *options, char *error,
 /* of its certificate's key: see signing.h */
 extern bool tls_key_id(const TlsContext *tls, uint8_t id[SIGNING_ID_BYTES]);
 /*
- * The private key of the certificate in tls, from key_file; the caller frees it.
- * NULL and a line in error when something is wrong.  Not for a process that talks to
- * clients, nor for the postmaster, from which those inherit their memory.
+ * The private key of the certificate in tls, from key_file; the caller frees
+ * it.  NULL and a line in error when something is wrong.  Not for a process
+ * that talks to clients, nor for the postmaster, from which those inherit their
+ * memory.
  */
 extern struct evp_pkey_st *tls_load_key(const TlsContext *tls,
 										const TlsOptions *options, char *error,
@@ -84,14 +85,14 @@ extern struct evp_pkey_st *tls_load_key(const TlsContext *tls,
  */
 extern Validity *tls_context_validity(TlsContext *tls);
 /*
- * What decides whether a client's certificate is good, as the context has it:
+ * The context's criteria for a client's certificate:
  * client_cert_auth, the allowed names, the trusted CAs and the revocation lists.
  * Valid as long as the context.
  */
 extern Bytes tls_context_trust(const TlsContext *tls);
 /*
- * A context for conn_is_still_good() alone, from such a text.  Opens no file.  NULL and
- * a line in error when the text is not valid.
+ * A context for conn_is_still_good() alone, from such a text.  Opens no file.
+ * NULL and a line in error when the text is not valid.
  */
 extern TlsContext *tls_trust_create(Bytes trust, char *error, size_t error_size);
 /*

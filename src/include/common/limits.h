@@ -1,9 +1,10 @@
 /*
  * limits.h
- *	  What modules have added to the rights of an identity: key ranges that are denied or allowed.
+ *	  What modules have added to the rights of an identity: key ranges that are
+ *	  denied or allowed.
  *
- * The limits are part of the identity (logop.h) and travel with it in log entries, so that all
- * members decide alike.  They are a text:
+ * The limits are part of the identity (logop.h) and travel with it in log
+ * entries, so that all members decide alike.  They are a text:
  *
  *	limits  := flags u8, item...
  *	item    := flags u8, key, range_end        as in etcd's API, with their lengths

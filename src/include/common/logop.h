@@ -54,7 +54,8 @@ typedef struct Identity
 } Identity;
 
 /*
- * Add a name to such a list.  Names are sorted and different, and have 1 to 1024 bytes.
+ * Add a name to such a list.  Names are sorted and different, and have 1 to
+ * 1024 bytes.
  */
 extern void role_names_add(Buf *roles, Bytes name);
 extern bool role_names_are_sound(Bytes roles);
@@ -178,7 +179,10 @@ typedef struct LogOp
 
 extern void logop_encode(const LogOp *op, Buf *out);
 
-/* An identity as in an entry, for what is sent to the raft worker but not logged. */
+/*
+ * An identity as in an entry, for what is sent to the raft worker but not
+ * logged.
+ */
 extern void identity_encode(const Identity *identity, Buf *out);
 /*
  * Move *text behind the identity, which borrows from it.  Returns false if it is

@@ -5,9 +5,9 @@
  *	authenticator --- ModuleQuestion ---> clav_module, with the module loaded
  *	              <-- ModuleReport ------
  *
- * Each message is one packet of a socket of type SOCK_SEQPACKET.  The first question
- * to a process is MODULE_START.  The process may send log lines and counts at any time; it
- * ends each question with one MODULE_ANSWER.
+ * Each message is one packet of a socket of type SOCK_SEQPACKET.  The first
+ * question to a process is MODULE_START.  The process may send log lines and
+ * counts at any time; it ends each question with one MODULE_ANSWER.
  */
 #ifndef COMMON_MODULEWIRE_H
 #define COMMON_MODULEWIRE_H

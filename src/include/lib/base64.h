@@ -25,8 +25,8 @@ extern bool base64_decode(Base64Alphabet alphabet, Bytes text, uint8_t *out,
 						  size_t max_bytes, size_t *out_len);
 
 /*
- * Write BASE64_CHARS(data.len) characters, without a zero byte behind them, and return
- * their number.
+ * Write BASE64_CHARS(data.len) characters, without a zero byte behind them, and
+ * return their number.
  */
 extern size_t base64_encode(Base64Alphabet alphabet, Bytes data, char *out);
 

@@ -85,7 +85,7 @@ extern ErrCode mvcc_range_part(const StoreVersion *v, const RangeOp *op,
 extern void mvcc_put_kv_field(Buf *out, unsigned field, const KvVersion *kv,
 							  bool keys_only);
 
-/* What an entry or a transaction has carried out, for the metrics. */
+/* The operations of an entry or a transaction, for the metrics. */
 typedef struct MvccCounts
 {
 	uint64_t	puts;

@@ -2,7 +2,8 @@
  * callhistory.h
  *	  How often each RPC was called in each period of the last hours.
  *
- * For the console's table `call_history`.  The steward writes; every process may read.
+ * For the console's table `call_history`.  The steward writes; every process
+ * may read.
  */
 #ifndef REQUEST_CALLHISTORY_H
 #define REQUEST_CALLHISTORY_H
@@ -29,9 +30,10 @@ extern size_t callhistory_shmem_size(const ControlSizes *sizes);
 extern void callhistory_shmem_init(void *memory, const ControlSizes *sizes);
 
 /*
- * Milliseconds until the current period ends; 0: it is time for callhistory_end_period(),
- * which gets the sums since the server was started.  The steward only.  monotonic_ms:
- * CLOCK_MONOTONIC; realtime_ms: CLOCK_REALTIME.
+ * Milliseconds until the current period ends; 0: it is time for
+ * callhistory_end_period(), which gets the sums since the server was started.
+ * The steward only.  monotonic_ms: CLOCK_MONOTONIC; realtime_ms:
+ * CLOCK_REALTIME.
  */
 extern int64_t callhistory_time_left(int64_t monotonic_ms);
 extern void callhistory_end_period(const RpcSums totals[RPC_COUNT], int64_t monotonic_ms,

@@ -1,10 +1,10 @@
 /*
  * handler.h
- *	  The functions that a handler calls for its request: fail, check rights, propose,
- *	  read, wait, send.
+ *	  The functions that a handler calls for its request: fail, check rights,
+ *	  propose, read, wait, send.
  *
- * Backends only; thread: the event loop.  A function that returns a ReqResult has dealt
- * with the request, and the handler returns this result.
+ * Backends only; thread: the event loop.  A function that returns a ReqResult
+ * has dealt with the request, and the handler returns this result.
  */
 #ifndef REQUEST_HANDLER_H
 #define REQUEST_HANDLER_H
@@ -12,22 +12,26 @@
 #include "request/request.h"
 
 extern ReqResult request_fail(Request *req, ErrCode error);
-/* The same with another text than that of errlist.h.  grpc_code -1: errlist.h's code. */
+/*
+ * The same with another text than that of errlist.h.  grpc_code -1: errlist.h's
+ * code.
+ */
 extern ReqResult request_fail_text(Request *req, ErrCode error, int grpc_code,
 								   const char *fmt,...)
 			__attribute__((format(printf, 4, 5)));
 
 /*
- * Is the client permitted to do everything in the list, on a version that the caller has
- * pinned?  On ERR_NONE the request is PERMITTED.  This also returns the errors of the
- * credentials, such as a bad token.
+ * Is the client permitted to do everything in the list, on a version that the
+ * caller has pinned?  On ERR_NONE the request is PERMITTED.  This also returns
+ * the errors of the credentials, such as a bad token.
  */
 extern ErrCode request_authorize(Request *req, const StoreVersion *v,
 								 const AccessList *access);
 
 /*
- * Remember that the client of this connection has proved its identity by a login
- * (requests_have_identity()).  request_authorize() does this for tokens and certificates.
+ * Remember that the client of this connection has proved its identity by a
+ * login (requests_have_identity()).  request_authorize() does this for tokens
+ * and certificates.
  */
 extern void request_note_identity(void);
 
@@ -35,36 +39,37 @@ extern void request_note_identity(void);
 extern void request_audit_login(Request *req, Bytes name, ErrCode error);
 
 /*
- * May the client have this log operation executed?  Checks its rights on the current
- * version, then alarms and quota.  request_propose() does this too.  A handler calls it
- * first only if a check must come before the operation is complete: no password is hashed
- * for a client without the right to set it.
+ * May the client have this log operation executed?  Checks its rights on the
+ * current version, then alarms and quota.  request_propose() does this too.  A
+ * handler calls it first only if a check must come before the operation is
+ * complete: no password is hashed for a client without the right to set it.
  */
 extern ErrCode request_permit(Request *req, const LogOp *op);
 
 /*
- * Check the operation as request_permit() does, then its size, and propose it.  So a
- * refused operation costs no log entry.  op->identity is filled in here.  If the quota is
- * reached, this raises the alarm NOSPACE.  on_completion gets the result, also an error;
- * NULL: error, revision and body of the result become the answer.
+ * Check the operation as request_permit() does, then its size, and propose it.
+ * So a refused operation costs no log entry.  op->identity is filled in here.
+ * If the quota is reached, this raises the alarm NOSPACE.  on_completion gets
+ * the result, also an error; NULL: error, revision and body of the result
+ * become the answer.
  */
 extern ReqResult request_propose(Request *req, LogOp *op,
 								 ReqCompletionFn on_completion);
 
 /*
- * Call on_read when the published version is recent enough for a linearizable read; at
- * once if this member knows that it is.  If the raft worker reports an error, the request
- * fails and on_read is not called.
+ * Call on_read when the published version is recent enough for a linearizable
+ * read; at once if this member knows that it is.  If the raft worker reports an
+ * error, the request fails and on_read is not called.
  */
 extern ReqResult request_read_barrier(Request *req, ReqReadFn on_read);
 /* The same, but always asks the raft worker, to find out whether it answers. */
 extern ReqResult request_ask_worker(Request *req, ReqReadFn on_read);
 
 /*
- * Renew a lease, without a log entry.  The client needs WRITE on all keys of the lease.
- * on_completion gets the granted seconds in count (lease/renewal.h).  It gets
- * ERR_AUTH_OLD_REVISION if rights or keys have changed since they were checked here; then
- * the handler calls this again.
+ * Renew a lease, without a log entry.  The client needs WRITE on all keys of
+ * the lease.  on_completion gets the granted seconds in count
+ * (lease/renewal.h).  It gets ERR_AUTH_OLD_REVISION if rights or keys have
+ * changed since they were checked here; then the handler calls this again.
  */
 extern ReqResult request_renew_lease(Request *req, int64_t id,
 									 ReqCompletionFn on_completion);
@@ -78,21 +83,23 @@ extern ReqResult request_renew_lease(Request *req, int64_t id,
 extern void request_permit_stream(Request *req);
 
 /*
- * Send one message of the answer: a header with req->header_revision, and the fields.
- * Never blocks.  The fields are copied; afterwards the Buf is empty and may be used again.
- * The request must be PERMITTED.
+ * Send one message of the answer: a header with req->header_revision, and the
+ * fields.  Never blocks.  The fields are copied; afterwards the Buf is empty
+ * and may be used again.  The request must be PERMITTED.
  */
 extern void request_send(Request *req, Buf *fields);
 
 /*
- * Has the client received enough of the earlier messages?  If not, the handler stops
- * sending until on_writable is called; a few more small messages do no harm.
+ * Has the client received enough of the earlier messages?  If not, the handler
+ * stops sending until on_writable is called; a few more small messages do no
+ * harm.
  */
 extern bool request_may_send(const Request *req);
 
 /*
- * Append the response header to *out, as field 1.  Only for responses that have the header
- * in a nested message (RPC_FLAG_NO_HEADER); the others get it without this call.
+ * Append the response header to *out, as field 1.  Only for responses that have
+ * the header in a nested message (RPC_FLAG_NO_HEADER); the others get it
+ * without this call.
  */
 extern void request_put_header(const Request *req, Buf *out);
 
@@ -100,15 +107,17 @@ extern void request_put_header(const Request *req, Buf *out);
 extern ReqResult request_end(Request *req);
 
 /*
- * Memory for the current message.  A stream frees it when the next message comes, so that
- * a stream does not grow in days.  For a unary request it is req->mcx.
+ * Memory for the current message.  A stream frees it when the next message
+ * comes, so that a stream does not grow in days.  For a unary request it is
+ * req->mcx.
  */
 extern MemContext *request_scratch(Request *req);
 
 /*
- * May a watch on this stream go on?  Like request_authorize(), but does not change the
- * state.  A token that was valid when the watch began is enough, even if it has expired
- * since; it ends with its user, and when the user gets a new password.
+ * May a watch on this stream go on?  Like request_authorize(), but does not
+ * change the state.  A token that was valid when the watch began is enough,
+ * even if it has expired since; it ends with its user, and when the user gets a
+ * new password.
  */
 extern ErrCode request_recheck(Request *req, const StoreVersion *v,
 							   const AccessList *access);
@@ -119,22 +128,23 @@ extern ErrCode request_recheck(Request *req, const StoreVersion *v,
 extern int64_t request_timeout_ms(void);
 
 /*
- * Wait for an event that request/ does not know, such as the change of a watched key.
- * There is no timeout except the client's deadline.
+ * Wait for an event that request/ does not know, such as the change of a
+ * watched key.  There is no timeout except the client's deadline.
  *
- * When the event has come, the handler's callback calls request_resume() with the result
- * that a continuation would return; this may destroy the request.  If the request is
- * cancelled earlier, the handler learns it from a callback on req->mcx (mcx_on_reset).
+ * When the event has come, the handler's callback calls request_resume() with
+ * the result that a continuation would return; this may destroy the request.
+ * If the request is cancelled earlier, the handler learns it from a callback on
+ * req->mcx (mcx_on_reset).
  *
- * A callback may also call request_resume() for a stream that is not parked, in order to
- * end it.
+ * A callback may also call request_resume() for a stream that is not parked, in
+ * order to end it.
  */
 extern ReqResult request_park(Request *req);
 extern void request_resume(Request *req, ReqResult result);
 
 /*
- * Ask the authenticator to check or to hash a password.  The request must be PERMITTED,
- * because a hash costs much processor time.  The inquiry is copied.
+ * Ask the authenticator to check or to hash a password.  The request must be
+ * PERMITTED, because a hash costs much processor time.  The inquiry is copied.
  */
 extern ReqResult request_consult(Request *req, const Inquiry *inquiry,
 								 ReqVerdictFn on_verdict);
@@ -148,10 +158,11 @@ extern ReqResult request_submit(Request *req, SubmitKind kind, Bytes rest,
 								ReqCompletionFn on_completion);
 
 /*
- * Call on_timer at at_ms (CLOCK_MONOTONIC), or in the next turn of the event loop if that
- * time has passed.  For long work, which is done in slices, and for events that nothing
- * reports.  Replaces an earlier call for the same request.  The request must be PERMITTED.
- * If the client's deadline comes first, the request fails.
+ * Call on_timer at at_ms (CLOCK_MONOTONIC), or in the next turn of the event
+ * loop if that time has passed.  For long work, which is done in slices, and
+ * for events that nothing reports.  Replaces an earlier call for the same
+ * request.  The request must be PERMITTED.  If the client's deadline comes
+ * first, the request fails.
  */
 extern ReqResult request_wait_until(Request *req, int64_t at_ms,
 									ReqTimerFn on_timer);

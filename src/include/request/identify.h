@@ -10,14 +10,18 @@
 #include "request/request.h"
 
 /*
- * Find out which user sends the request, or the next message of a stream, and call `then`.
- * Returns PENDING while the authenticator checks a token that is new to this connection.
- * A bad token does not fail the request here: `then` first checks the fields of the
- * message, and request_authorize() reports the bad token after that, as in etcd.
+ * Find out which user sends the request, or the next message of a stream, and
+ * call `then`.  Returns PENDING while the authenticator checks a token that is
+ * new to this connection.  A bad token does not fail the request here: `then`
+ * first checks the fields of the message, and request_authorize() reports the
+ * bad token after that, as in etcd.
  */
 extern ReqResult request_identify(Request *req, ReqEventFn then);
 
-/* Use the token without a request, so that it lives on.  Does nothing for a client without a token. */
+/*
+ * Use the token without a request, so that it lives on.  Does nothing for a
+ * client without a token.
+ */
 extern void credentials_renew(const Credentials *credentials);
 
 #endif							/* REQUEST_IDENTIFY_H */

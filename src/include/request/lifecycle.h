@@ -1,7 +1,7 @@
 /*
  * lifecycle.h
- *	  The life of a request, from its creation to its end.  For the doors (rpc, gateway)
- *	  and for the event loop of a backend.
+ *	  The life of a request, from its creation to its end.  For the doors (rpc,
+ *	  gateway) and for the event loop of a backend.
  *
  * Functions that begin with requests_ concern all requests of the connection.
  */
@@ -13,47 +13,49 @@
 /* ---- for the doors ---- */
 
 /*
- * Make a request of a client.  It has a memory context of its own, a child of parent.
- * `door` is the stream of the door; the request only keeps the pointer.
+ * Make a request of a client.  It has a memory context of its own, a child of
+ * parent.  `door` is the stream of the door; the request only keeps the
+ * pointer.
  */
 extern Request *request_create(MemContext *parent, const RpcInfo *rpc,
 							   const RequestOps *ops, void *door);
 /*
- * Make a request that no client has sent.  It acts with the rights of `identity`, whose
- * name is copied, and lives until ops->finished() destroys it.  The caller starts it, for
- * example with
+ * Make a request that no client has sent.  It acts with the rights of
+ * `identity`, whose name is copied, and lives until ops->finished() destroys
+ * it.  The caller starts it, for example with
  *
  *	request_resume(req, request_propose(req, &op, NULL));
  *
- * rpc describes the request in log lines.  Its id is RPC_NONE, so that the request is not
- * counted as a client's.
+ * rpc describes the request in log lines.  Its id is RPC_NONE, so that the
+ * request is not counted as a client's.
  */
 extern Request *request_create_own(const RpcInfo *rpc, const Identity *identity,
 								   const RequestOps *ops, void *owner);
 extern void request_destroy(Request *req);
 
 /*
- * Destroy a request whose client has gone or has reset the stream; ops->finished() is not
- * called.  An answer of the raft worker or the authenticator that comes later is thrown
- * away.  A proposal that the worker has taken may still be applied.
+ * Destroy a request whose client has gone or has reset the stream;
+ * ops->finished() is not called.  An answer of the raft worker or the
+ * authenticator that comes later is thrown away.  A proposal that the worker
+ * has taken may still be applied.
  */
 extern void request_cancel(Request *req);
 
 /*
- * May the door pass the next message of a bidi stream to dispatch_message()?  Not while
- * the stream waits for the log, or has too much unsent.  Then the door keeps the message
- * and closes the client's window.  It asks again after ops->ready, and after it has called
- * request_writable().
+ * May the door pass the next message of a bidi stream to dispatch_message()?
+ * Not while the stream waits for the log, or has too much unsent.  Then the
+ * door keeps the message and closes the client's window.  It asks again after
+ * ops->ready, and after it has called request_writable().
  */
 extern bool request_takes_messages(Request *req);
 
 /*
- * The door reports an event of a stream.  Both functions may answer, and so destroy, the
- * request before they return.
+ * The door reports an event of a stream.  Both functions may answer, and so
+ * destroy, the request before they return.
  *
- * request_half_close(): the client has sent its last message, and dispatch has got it.
- * request_writable(): ops->backlog() had returned REQUEST_BACKLOG_BYTES or more, and the
- * backlog is now below half of that.
+ * request_half_close(): the client has sent its last message, and dispatch has
+ * got it.  request_writable(): ops->backlog() had returned
+ * REQUEST_BACKLOG_BYTES or more, and the backlog is now below half of that.
  */
 extern void request_half_close(Request *req);
 extern void request_writable(Request *req);
@@ -64,15 +66,16 @@ extern void request_writable(Request *req);
 extern void requests_init(void);
 
 /*
- * Continue the requests that the raft worker or the authenticator has answered.  To be
- * called when the eventfd of the backend's slot (wakeup.h) has been written.
+ * Continue the requests that the raft worker or the authenticator has answered.
+ * To be called when the eventfd of the backend's slot (wakeup.h) has been
+ * written.
  */
 extern void requests_on_completions(void);
 
 /*
- * requests_expire() runs the timers that are due and ends the requests that have reached
- * their timeout.  It need not be called before requests_next_expiry_ms() (CLOCK_MONOTONIC;
- * -1: not at all).
+ * requests_expire() runs the timers that are due and ends the requests that
+ * have reached their timeout.  It need not be called before
+ * requests_next_expiry_ms() (CLOCK_MONOTONIC; -1: not at all).
  */
 extern int64_t requests_next_expiry_ms(void);
 extern void requests_expire(int64_t now_ms);
@@ -81,21 +84,24 @@ extern void requests_expire(int64_t now_ms);
 extern uint32_t requests_outstanding(void);
 
 /*
- * Does too much of this connection wait for room in the ring?  Then the event loop reads
- * no input.  requests_on_completions() and requests_expire() end this state.
+ * Does too much of this connection wait for room in the ring?  Then the event
+ * loop reads no input.  requests_on_completions() and requests_expire() end
+ * this state.
  */
 extern bool requests_are_congested(void);
 
 /*
- * Does the client wait for a lock, an election or the events of a watch, with the right to
- * do so?  Such a wait has no limit, so it does not count against the client.
+ * Does the client wait for a lock, an election or the events of a watch, with
+ * the right to do so?  Such a wait has no limit, so it does not count against
+ * the client.
  */
 extern bool requests_are_awaited(void);
 
 /*
- * Has the client of this connection proved its identity, with a valid token, the
- * certificate of a user, or a password?  Requests that are open to every client (health)
- * do not prove it.  Never true if authentication has always been off.
+ * Has the client of this connection proved its identity, with a valid token,
+ * the certificate of a user, or a password?  Requests that are open to every
+ * client (health) do not prove it.  Never true if authentication has always
+ * been off.
  */
 extern bool requests_have_identity(void);
 

@@ -2,10 +2,11 @@
  * pending.h
  *	  The requests that wait for the raft worker or the authenticator.
  *
- * For the files of request/.  A request is in the table exactly while it has a ring id or
- * a consultation.  A function that removes a request from the table then continues or
- * destroys the request.  An answer for a request that is no longer in the table, because
- * it has timed out or was cancelled, is thrown away.
+ * For the files of request/.  A request is in the table exactly while it has a
+ * ring id or a consultation.  A function that removes a request from the table
+ * then continues or destroys the request.  An answer for a request that is no
+ * longer in the table, because it has timed out or was cancelled, is thrown
+ * away.
  */
 #ifndef REQUEST_PENDING_H
 #define REQUEST_PENDING_H
@@ -18,14 +19,14 @@
 extern void pending_init(void);
 
 /*
- * Send a record to the raft worker.  The payload is copied.  If the ring has no room,
- * the record waits in a queue.
+ * Send a record to the raft worker.  The payload is copied.  If the ring has no
+ * room, the record waits in a queue.
  */
 extern void pending_submit_ring(Request *req, SubmitKind kind, Bytes payload);
 
 /*
- * Send the records of the queue, as far as the ring has room.  To be called after answers
- * have come or requests have expired.
+ * Send the records of the queue, as far as the ring has room.  To be called
+ * after answers have come or requests have expired.
  */
 extern void pending_send_unsent(void);
 /* payload bytes in the queue */
@@ -40,8 +41,8 @@ extern bool pending_has(const Request *req);
 /* Remove the request from the table.  Has no effect if it is not in the table. */
 extern void pending_forget(Request *req);
 /*
- * The same for a request that ends without its answer.  Withdraws its record from the
- * ring, and counts a proposal as failed, as etcd does.
+ * The same for a request that ends without its answer.  Withdraws its record
+ * from the ring, and counts a proposal as failed, as etcd does.
  */
 extern void pending_give_up(Request *req);
 
@@ -52,8 +53,8 @@ extern Request *pending_find(uint64_t ring_id);
 extern Request *pending_find_expired(int64_t now_ms);
 
 /*
- * No request expires before this time (CLOCK_MONOTONIC ms); the first may expire later.
- * -1: the table is empty.
+ * No request expires before this time (CLOCK_MONOTONIC ms); the first may
+ * expire later.  -1: the table is empty.
  */
 extern int64_t pending_next_expiry_ms(void);
 

@@ -15,19 +15,19 @@
  *	WAITING		the request waits for the log or the authenticator, once or more
  *
  * A request may skip BARRIER and WAITING.  A bidi stream goes from RECEIVED to
- * PERMITTED at once.  Before PERMITTED a request can be answered only with an error:
- * finish() checks this, logs a violation and answers ERR_INTERNAL.
+ * PERMITTED at once.  Before PERMITTED a request can be answered only with an
+ * error: finish() checks this, logs a violation and answers ERR_INTERNAL.
  *
  * A handler never waits.  It returns DONE (the answer is complete), PENDING (a
  * continuation will be called) or FAILED (it has called request_fail()).
  *
  * Streams.  A request of kind RPC_BIDI or RPC_SERVER_STREAM sends any number of
- * messages with request_send(), and ends with DONE or FAILED like any other.  The
- * handler of a bidi stream runs when the stream is opened, before the first message.  It
- * permits the stream (request_permit_stream()), because every client may open one, sets
- * on_message, and returns PENDING, which means that the stream stays open.  The rights
- * are checked for each message.  A stream has no request timeout, only the client's
- * deadline.
+ * messages with request_send(), and ends with DONE or FAILED like any other.
+ * The handler of a bidi stream runs when the stream is opened, before the first
+ * message.  It permits the stream (request_permit_stream()), because every
+ * client may open one, sets on_message, and returns PENDING, which means that
+ * the stream stays open.  The rights are checked for each message.  A stream
+ * has no request timeout, only the client's deadline.
  */
 #ifndef REQUEST_REQUEST_H
 #define REQUEST_REQUEST_H

@@ -8,30 +8,36 @@
 #include "request/request.h"
 
 /*
- * The request has reached dispatch: start its clock, count it, and show its RPC in the
- * process slot.
+ * The request has reached dispatch: start its clock, count it, and show its RPC
+ * in the process slot.
  */
 extern void request_begin(Request *req);
 
-/* Go to the next state, which must be one that lifecycle.c allows after this one. */
+/*
+ * Go to the next state, which must be one that lifecycle.c allows after this
+ * one.
+ */
 extern void request_move(Request *req, ReqState next);
 
 /*
- * Act on the result of a handler or a continuation.  After DONE and FAILED the request
- * is answered, and may be destroyed when this returns.
+ * Act on the result of a handler or a continuation.  After DONE and FAILED the
+ * request is answered, and may be destroyed when this returns.
  */
 extern void request_settle(Request *req, ReqResult result);
 
-/* End the requests whose tokens the authenticator has revoked since the last call (identify.c). */
+/*
+ * End the requests whose tokens the authenticator has revoked since the last
+ * call (identify.c).
+ */
 extern void identify_on_revocations(void);
 
 /* Give an identity to a request that the server itself has made (identify.c). */
 extern void request_act_as(Request *req, const Identity *identity);
 
 /*
- * Streams whose client requires a leader (stream.c).  stream_check_leader() ends them
- * when there has been no leader for some time; it is due at stream_next_check_ms()
- * (-1: there are no such streams).
+ * Streams whose client requires a leader (stream.c).  stream_check_leader()
+ * ends them when there has been no leader for some time; it is due at
+ * stream_next_check_ms() (-1: there are no such streams).
  */
 extern void stream_guard(Request *req);
 extern void stream_unguard(Request *req);
@@ -39,14 +45,17 @@ extern int64_t stream_next_check_ms(void);
 extern void stream_check_leader(int64_t now_ms);
 
 /*
- * Requests that may go on for any time: streams, and RPCs with RPC_FLAG_ENDLESS (stream.c).
- * stream_end_token() ends those that were begun with this token.
+ * Requests that may go on for any time: streams, and RPCs with RPC_FLAG_ENDLESS
+ * (stream.c).  stream_end_token() ends those that were begun with this token.
  */
 extern void stream_keep(Request *req);
 extern void stream_forget(Request *req);
 extern void stream_end_token(Bytes token);
 
-/* Has request_authorize() permitted the request, and has it not been answered yet? */
+/*
+ * Has request_authorize() permitted the request, and has it not been answered
+ * yet?
+ */
 static inline bool
 request_is_permitted(const Request *req)
 {

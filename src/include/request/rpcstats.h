@@ -2,8 +2,9 @@
  * rpcstats.h
  *	  How often each RPC was called and how it ended.
  *
- * The numbers are cells of the control area (storage/ipc/control.h), so every backend can
- * report those of all backends.  Counting costs one or two relaxed additions.
+ * The numbers are cells of the control area (storage/ipc/control.h), so every
+ * backend can report those of all backends.  Counting costs one or two relaxed
+ * additions.
  */
 #ifndef REQUEST_RPCSTATS_H
 #define REQUEST_RPCSTATS_H
@@ -45,8 +46,9 @@ extern RpcSums rpcstats_sum(const RpcStats *stats);
 extern const char *rpcstats_code_name(int code);
 
 /*
- * Counts requests by the release that the client names in client-api-version.  A client
- * may send any text there, so only "3.0" to "3.15" have counters of their own.
+ * Counts requests by the release that the client names in client-api-version.
+ * A client may send any text there, so only "3.0" to "3.15" have counters of
+ * their own.
  */
 #define RPCSTATS_VERSIONS 18
 extern uint64_t rpcstats_get_version(uint32_t version, bool is_stream);

@@ -100,7 +100,10 @@ extern void elog_close_pipe_end(void);
 /* Copy the lines that wait, a limited number.  False if there was none. */
 extern bool elog_copy_lines(int pipe_end);
 
-/* Called with each line that is logged, in any thread.  process and message are valid until it returns. */
+/*
+ * Called with each line that is logged, in any thread.  process and message are
+ * valid until it returns.
+ */
 typedef void (*ElogObserver) (LogLevel level, int64_t at_ms, const char *process,
 							  const char *message);
 extern void elog_set_observer(ElogObserver fn);

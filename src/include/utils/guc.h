@@ -83,10 +83,10 @@ typedef bool (*GucTrial) (char *error, size_t error_size);
 extern bool guc_reload(GucTrial take_files, char *text, size_t size);
 
 /*
- * For processes that must not open files.  guc_export() appends the values of the
- * GUC_RELOAD settings that are in force; guc_import() assigns them in another
- * process, after the checks of a reload except those of files.  Returns false with a
- * line in error, and changes nothing, if a value is not valid.
+ * For processes that must not open files.  guc_export() appends the values of
+ * the GUC_RELOAD settings that are in force; guc_import() assigns them in
+ * another process, after the checks of a reload except those of files.  Returns
+ * false with a line in error, and changes nothing, if a value is not valid.
  */
 extern void guc_export(Buf *out);
 extern bool guc_import(Bytes text, char *error, size_t error_size);
@@ -114,14 +114,20 @@ typedef struct GucInfo
 	char		default_number[24];
 } GucInfo;
 
-/* The setting at this place, from 0 on.  False: there are no more.  value and default_value may point into info. */
+/*
+ * The setting at this place, from 0 on.  False: there are no more.  value and
+ * default_value may point into info.
+ */
 extern bool guc_describe(size_t i, GucInfo *info);
 /*
- * Change a setting in the file that is read after the settings file, DATA_DIR/claviger.auto.conf (ALTER SYSTEM).  value
- * NULL: take it out.  It counts from the next reload or start on.  Settings that name files or programs are refused: who
- * may log in must not thereby act as the operating system's user.
+ * Change a setting in the file that is read after the settings file,
+ * DATA_DIR/claviger.auto.conf (ALTER SYSTEM).  value NULL: take it out.  It
+ * counts from the next reload or start on.  Settings that name files or
+ * programs are refused: a user who may log in must not thereby act as the
+ * operating system's user.
  *
- * text: on failure what is wrong; otherwise a notice (the setting needs a restart), or empty.
+ * text: on failure what is wrong; otherwise a notice (the setting needs a
+ * restart), or empty.
  */
 extern bool guc_alter_system(const char *name, const char *value, char *text, size_t size);
 

@@ -8,7 +8,7 @@
  * loses his password, or a role that loses a bound, would be worse than a
  * server that does not start.  Messages never show values.
  *
- * What the records of a table mean is known above: apply/load.c puts them into
+ * This file does not interpret the records: apply/load.c puts them into
  * the store.  Only the table "meta" is read here.
  */
 #include "server.h"

@@ -195,7 +195,7 @@ cowtree_next(CowCursor *cursor)
 	at = ++cursor->path[cursor->depth - 1].slot;
 	if (likely(at < node->n))
 	{
-		/* whoever walks reads the items, too */
+		/* the caller will read the items, too */
 		if (at + NEXT_PREFETCH < node->n)
 			__builtin_prefetch(leaf_of(node)->items[at + NEXT_PREFETCH]);
 		return leaf_of(node)->items[at];
@@ -430,7 +430,7 @@ living_from(CowCursor *cursor, uint32_t at)
 		living = node->living;
 	}
 	at = (uint32_t) __builtin_ctzll(living);
-	/* whoever walks reads the items, too */
+	/* the caller will read the items, too */
 	if (at + NEXT_PREFETCH < node->n)
 		__builtin_prefetch(leaf_of(node)->items[at + NEXT_PREFETCH]);
 	cursor->path[leaf_at].slot = at;

@@ -4,7 +4,8 @@
  *
  *	boards of slot 0 | boards of slot 1 | ... | boards of the postmaster
  *
- * Each record has a version, which is odd while it is written.  The memory of a board that is not used is never touched.
+ * Each record has a version, which is odd while it is written.  The memory of a
+ * board that is not used is never touched.
  */
 #include "server.h"
 

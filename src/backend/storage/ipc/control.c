@@ -122,8 +122,8 @@ static size_t area_bytes;
 static ControlHeader *header;
 static SlotTitle *titles;
 /*
- * atomic, written by the postmaster: a bit for each slot that has an owner.  It is set before
- * the owner is forked, so before it can pin anything.
+ * atomic, written by the postmaster: a bit for each slot that has an owner.  It
+ * is set before the owner is forked, so before it can pin anything.
  */
 static _Atomic uint64_t *claimed;
 static Counters *counters;
@@ -252,8 +252,8 @@ control_claim_auxiliary_slot(void)
 }
 
 /*
- * False if the slot has an owner.  Only the postmaster's own bitmap tells that: the owner can
- * write slot->state.
+ * False if the slot has an owner.  Only the postmaster's own bitmap tells that:
+ * the owner can write slot->state.
  */
 static bool
 claim(uint32_t i)

@@ -140,7 +140,7 @@ mailbox_ask(MailboxLane lane, Bytes question)
 	counter = (counter + 1) & ((UINT64_C(1) << COUNTER_BITS) - 1);
 	awaited[lane] = control_generation(control_own_slot()) << COUNTER_BITS |
 		counter;
-	/* whoever copies the text meanwhile finds no question afterwards */
+	/* a service that copies the text meanwhile finds no question afterwards */
 	atomic_store(&own->asked, 0);
 	if (question.len > 0)
 		memcpy(question_text(slot, lane), question.data, question.len);
@@ -268,8 +268,8 @@ mailbox_answer(MailboxLane lane, int slot, uint64_t id, Bytes answer)
 /* ---- static ---- */
 
 /*
- * Is it the id of a question by this owner of a slot?  A backend that was taken over can write
- * any id, also that of the owner before it.
+ * Is it the id of a question by this owner of a slot?  A backend that was taken
+ * over can write any id, also that of the owner before it.
  */
 static bool
 is_of(uint64_t id, uint64_t generation)

@@ -1,6 +1,7 @@
 /*
  * namedcounter.c
- *	  Counters whose names are known at run time only: those of modules, for /metrics.
+ *	  Counters whose names are known at run time only: those of modules, for
+ *	  /metrics.
  */
 #include "server.h"
 

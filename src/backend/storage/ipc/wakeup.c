@@ -53,7 +53,10 @@ wakeup_close_fds(void)
 	nfds = 0;
 }
 
-/* The descriptors were made one after the other, so a few ranges have all of them. */
+/*
+ * The descriptors were made one after the other, so a few ranges have all of
+ * them.
+ */
 void
 wakeup_forget_others(int own_slot)
 {

@@ -5,9 +5,9 @@
  * All backends write to one pipe.  The kernel keeps each write() as one packet
  * (O_DIRECT), because a message has at most PIPE_BUF bytes.
  *
- * While nobody reads, the pipe becomes full.  A backend then waits a moment, and
- * afterwards drops its lines until there is room again: a log that cannot be written
- * must not stop the server.
+ * While nobody reads, the pipe becomes full.  A backend then waits a moment,
+ * and afterwards drops its lines until there is room again: a log that cannot
+ * be written must not stop the server.
  */
 #include "server.h"
 

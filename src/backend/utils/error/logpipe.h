@@ -23,14 +23,14 @@ extern int	logpipe_reader(void);
 extern void logpipe_close_reader(void);
 
 /*
- * message has room for the head before the line.  If the pipe stays full, the line is
- * lost.
+ * message has room for the head before the line.  If the pipe stays full, the
+ * line is lost.
  */
 extern void logpipe_write(uint8_t output, char *message, size_t len);
 
 /*
- * The length of the next message, or 0 if there is none now.  A message that is not one
- * whole line has length 1, which is the head alone.
+ * The length of the next message, or 0 if there is none now.  A message that is
+ * not one whole line has length 1, which is the head alone.
  */
 extern size_t logpipe_read(int reader, char message[LOGPIPE_MAX_BYTES]);
 

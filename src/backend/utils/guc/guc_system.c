@@ -2,8 +2,8 @@
  * guc_system.c
  *	  Settings that ALTER SYSTEM has made, in claviger.auto.conf.
  *
- * The file is written anew and renamed, so that a reader sees the old or the new one.  One process writes it, the
- * steward.
+ * The file is written anew and renamed, so that a reader sees the old or the
+ * new one.  One process writes it, the steward.
  */
 #include "server.h"
 
@@ -162,7 +162,10 @@ put_string(Buf *out, const char *text)
 	buf_put_u8(out, '"');
 }
 
-/* Durable when it returns true; on failure errno says why, and the old file stays. */
+/*
+ * Durable when it returns true; on failure errno says why, and the old file
+ * stays.
+ */
 static bool
 replace_file(const char *dir, const char *path, const char *temporary, Bytes text)
 {

@@ -73,7 +73,10 @@ extern const CowItem *cowtree_put(CowTree *tree, const CowItem *item);
 /* remove an item; returns it, or NULL if there was none */
 extern const CowItem *cowtree_delete(CowTree *tree, Bytes key);
 
-/* Position on the first item with key >= key; returns it, or NULL if there is none. */
+/*
+ * Position on the first item with key >= key; returns it, or NULL if there is
+ * none.
+ */
 extern const CowItem *cowtree_seek(const CowTree *tree, CowCursor *cursor,
 								   Bytes key);
 /* the next item, or NULL at the end */

@@ -107,7 +107,7 @@ store_auth_stamp(const StoreVersion *v)
 }
 
 /*
- * What the raft worker uses of the machine; it looks once a second.  0: the
+ * The resources that the raft worker uses, measured once a second.  0: the
  * system did not tell.
  */
 typedef struct ProcessUsage

@@ -1,6 +1,7 @@
 /*
  * boardlist.h
- *	  The boards: BOARD(symbol, greatest number of records of a process, bytes of a record).
+ *	  The boards: BOARD(symbol, greatest number of records of a process, bytes
+ *	  of a record).
  *
  * No include guard: the list is expanded where it is needed.
  */

@@ -26,7 +26,10 @@
  * processes of a unit at one time, and these have to outlive the backends.
  */
 #define CONTROL_STOP_SIGNAL SIGUSR1
-/* The steward's to a backend: the client of its console wants the running statement to end. */
+/*
+ * The steward's to a backend: the client of its console wants the running
+ * statement to end.
+ */
 #define CONTROL_CANCEL_SIGNAL SIGUSR2
 
 typedef enum SlotState
@@ -40,7 +43,10 @@ typedef enum SlotState
 								 * cleans up */
 } SlotState;
 
-/* what the process of a slot waits for; shown in the activity view only, as is SlotProtocol */
+/*
+ * what the process of a slot waits for; shown in the activity view only, as is
+ * SlotProtocol
+ */
 typedef enum SlotWait
 {
 	SLOT_WAITS_FOR_CLIENT,
@@ -182,8 +188,9 @@ extern void control_attach_slot(int slot);
 
 /*
  * From now on this process can write no other part of the control area than its
- * own slot, its rings and mailboxes, and the counters.  After control_attach_slot();
- * FATAL if the system refuses.  It is final only if mprotect() is forbidden, too.
+ * own slot, its rings and mailboxes, and the counters.  After
+ * control_attach_slot(); FATAL if the system refuses.  It is final only if
+ * mprotect() is forbidden, too.
  */
 extern void control_seal(void);
 /* for Subsystem.seal; whole pages */
@@ -212,9 +219,9 @@ extern void control_note_worker_stalled(bool is_stalled);
 extern bool control_worker_is_stalled(void);
 
 /*
- * What the modules of the setting `modules` have functions for: MODULE_HAS(call) of
- * common/modulewire.h.  Until they have started, the postmaster sets all bits; then the authenticator
- * sets those that are true.
+ * The calls that the modules of the setting `modules` implement:
+ * MODULE_HAS(call) of common/modulewire.h.  Until they have started, the
+ * postmaster sets all bits; then the authenticator sets those that are true.
  */
 extern void control_note_hooks(uint64_t functions);
 extern bool control_hooks_have(uint32_t call);

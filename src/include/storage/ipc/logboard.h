@@ -19,7 +19,10 @@ typedef struct LogboardLine
 	char		message[LOGBOARD_TEXT_BYTES];	/* cut, NUL-terminated */
 } LogboardLine;
 
-/* Postmaster, once: from now on, the lines of this process and its children are kept, too. */
+/*
+ * Postmaster, once: from now on, the lines of this process and its children are
+ * kept, too.
+ */
 extern void logboard_begin(void);
 
 /* The next line after *position, which begins at 0.  False at the end. */

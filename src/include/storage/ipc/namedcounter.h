@@ -1,6 +1,7 @@
 /*
  * namedcounter.h
- *	  Counters whose names are known at run time only: those of modules, for /metrics.
+ *	  Counters whose names are known at run time only: those of modules, for
+ *	  /metrics.
  *
  * Only the main thread of the authenticator adds; every process may read.
  */
@@ -24,8 +25,9 @@ typedef struct NamedCounter
 } NamedCounter;
 
 /*
- * Add to a counter, which begins to exist with its first call.  There are 64 at most; others are
- * not counted, nor are names with other characters than a-z, 0-9 and _.
+ * Add to a counter, which begins to exist with its first call.  There are 64 at
+ * most; others are not counted, nor are names with other characters than a-z,
+ * 0-9 and _.
  */
 extern void namedcounter_add(const char *module, Bytes name, uint64_t n);
 

@@ -30,8 +30,8 @@ typedef enum PublishedText
 } PublishedText;
 
 /*
- * Replace a text.  Only the postmaster calls this.  Returns false after a warning if
- * the text is too large; the earlier text stays.
+ * Replace a text.  Only the postmaster calls this.  Returns false after a
+ * warning if the text is too large; the earlier text stays.
  */
 extern bool published_set(PublishedText which, Bytes text);
 

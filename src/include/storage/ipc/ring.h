@@ -13,9 +13,9 @@
  * The body of an answer is in store memory, which the backend can only read.
  * It is freed when the backend has consumed the entry.
  *
- * Wakeups: the worker sleeps on an eventfd of its own, a backend on that of its slot
- * (wakeup.h).  Both sides say in shared memory that they are about to sleep, so that
- * a busy partner costs no system call.
+ * Wakeups: the worker sleeps on an eventfd of its own, a backend on that of its
+ * slot (wakeup.h).  Both sides say in shared memory that they are about to
+ * sleep, so that a busy partner costs no system call.
  */
 #ifndef STORAGE_IPC_RING_H
 #define STORAGE_IPC_RING_H
@@ -43,7 +43,8 @@ typedef enum SubmitKind
 								 * watch/registry.h; served by any member,
 								 * answered by the apply thread */
 	SUBMIT_DEFRAGMENT = 6,		/* payload: the client's identity; answered at once, with a
-								 * ticket as count; RaftStatus.defragmented tells when
+								 * ticket as count; RaftStatus.defragmented
+								 * tells when
 								 * it is done */
 	SUBMIT_WITHDRAWN = 7		/* set by ring_withdraw() in place of
 								 * another kind */

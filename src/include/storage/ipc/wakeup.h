@@ -7,9 +7,10 @@
  * that is started again has them too.  They stay when a slot changes hands: the
  * new owner may be woken once for nothing.
  *
- * The owner of a slot polls its eventfd with EPOLLET, because each write makes a new edge.  A
- * backend never reads it.  An auxiliary process reads it when it is woken: backends can write
- * to it, and one that was taken over could fill its counter, so that no more could be written.
+ * The owner of a slot polls its eventfd with EPOLLET, because each write makes
+ * a new edge.  A backend never reads it.  An auxiliary process reads it when it
+ * is woken: backends can write to it, and one that was taken over could fill
+ * its counter, so that no more could be written.
  */
 #ifndef STORAGE_IPC_WAKEUP_H
 #define STORAGE_IPC_WAKEUP_H
@@ -25,8 +26,8 @@ extern bool wakeup_create_fds(uint32_t nslots);
 extern void wakeup_close_fds(void);
 
 /*
- * In a backend: close the eventfds of other backends.  Those of auxiliary processes stay,
- * because a backend asks them.
+ * In a backend: close the eventfds of other backends.  Those of auxiliary
+ * processes stay, because a backend asks them.
  */
 extern void wakeup_forget_others(int own_slot);
 

@@ -30,7 +30,10 @@ typedef struct WatchboardEntry
 extern int	watchboard_add(const KeyRange *range, Bytes user);
 extern void watchboard_remove(int place);
 
-/* The next watch of a living process after *position, which begins at 0.  False at the end. */
+/*
+ * The next watch of a living process after *position, which begins at 0.  False
+ * at the end.
+ */
 extern bool watchboard_next(uint32_t *position, WatchboardEntry *entry, int32_t *pid);
 
 #endif							/* STORAGE_IPC_WATCHBOARD_H */
