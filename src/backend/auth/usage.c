@@ -36,6 +36,7 @@ static void shorten(UsageSet *set);
 static size_t directory_of(const UsageItem *item);
 static uint32_t count_in(const UsageSet *set, const UsageItem *directory);
 static UserUsage *find_user(Bytes user);
+static KeyRange usage_prefix(Bytes text);
 
 size_t
 usage_shmem_size(const ControlSizes *sizes)
@@ -89,22 +90,6 @@ usage_range(const UsageItem *item)
 	if (item->len == 0)
 		return keyrange_make(BYTES_LITERAL("\0"), BYTES_LITERAL("\0"));
 	return usage_prefix(text);
-}
-
-KeyRange
-usage_prefix(Bytes text)
-{
-	static uint8_t end[1024 * 16];
-	size_t		len = size_min(text.len, sizeof(end));
-
-	if (len > 0)
-		memcpy(end, text.data, len);
-	while (len > 0 && end[len - 1] == 0xff)
-		len--;
-	if (len == 0)
-		return (KeyRange) {.kind = KEYRANGE_FROM,.begin = text};
-	end[len - 1]++;
-	return (KeyRange) {.kind = KEYRANGE_SPAN,.begin = text,.end = bytes_make(end, len)};
 }
 
 /* ---- sets ---- */
@@ -299,4 +284,24 @@ find_user(Bytes user)
 			return &users[i];
 	}
 	return NULL;
+}
+
+/*
+ * The range of all keys that begin with text.  Its end is in a static buffer
+ * until the next call.
+ */
+static KeyRange
+usage_prefix(Bytes text)
+{
+	static uint8_t end[1024 * 16];
+	size_t		len = size_min(text.len, sizeof(end));
+
+	if (len > 0)
+		memcpy(end, text.data, len);
+	while (len > 0 && end[len - 1] == 0xff)
+		len--;
+	if (len == 0)
+		return (KeyRange) {.kind = KEYRANGE_FROM,.begin = text};
+	end[len - 1]++;
+	return (KeyRange) {.kind = KEYRANGE_SPAN,.begin = text,.end = bytes_make(end, len)};
 }

@@ -102,7 +102,7 @@ static void accept_login(PasswordWork *work, const Identity *identity, int64_t e
 static void answer_jwt(PasswordWork *work, Bytes user);
 static bool propose_login(PasswordWork *work, const Identity *identity, int64_t expires_s);
 static void on_login(void *arg, const Completion *done);
-static void refuse(PasswordWork *work, ErrCode error);
+static void refuse_password(PasswordWork *work, ErrCode error);
 static void tell_outcome(const PasswordWork *work, ClavResult result);
 static void ignore_answer(void *arg, const ModuleReport *answer);
 static void end_work(PasswordWork *work);
@@ -156,7 +156,7 @@ logins_work(void)
 		STAILQ_REMOVE_HEAD(&all, link);
 		if (due_ms >= 0 && due_ms <= now_ms)
 		{
-			refuse(work, ERR_AUTH_FAILED);
+			refuse_password(work, ERR_AUTH_FAILED);
 			continue;
 		}
 		STAILQ_INSERT_TAIL(&held_back, work, link);
@@ -369,7 +369,7 @@ on_method(void *arg, const ModuleReport *grant)
 	else if (grant->result == CLAV_UNAVAILABLE)
 		error = ERR_NOT_CHECKED;
 	if (error != ERR_NONE)
-		refuse(work, error);
+		refuse_password(work, error);
 	else if (grant->n == MODULE_PROOF_TOKEN_AS_PASSWORD)
 		return_token(work, identity.user, buf_bytes(&work->secret));
 	else if (grant->n == MODULE_PROOF_TOKEN_AS_NAME)
@@ -430,7 +430,7 @@ begin_hash(PasswordWork *work)
 
 	if (work->secret.len > AUTH_MAX_PASSWORD_BYTES)
 	{
-		refuse(work, work->kind == INQUIRY_LOGIN ? ERR_AUTH_FAILED : ERR_PASSWORD_TOO_LONG);
+		refuse_password(work, work->kind == INQUIRY_LOGIN ? ERR_AUTH_FAILED : ERR_PASSWORD_TOO_LONG);
 		return;
 	}
 	if (work->kind == INQUIRY_LOGIN)
@@ -497,7 +497,7 @@ finish_hash(PasswordWork *work)
 	if (job->new_phc[0] != '\0')
 		renew_hash(work);
 	if (job->error != ERR_NONE)
-		refuse(work, job->error);
+		refuse_password(work, job->error);
 	else if (work->kind == INQUIRY_HASH)
 	{
 		if (guc_password_grace > 0)
@@ -545,7 +545,7 @@ accept_login(PasswordWork *work, const Identity *identity, int64_t expires_s)
 		end_work(work);
 	}
 	else if (!propose_login(work, identity, expires_s))
-		refuse(work, ERR_TOO_MANY_REQUESTS);
+		refuse_password(work, ERR_TOO_MANY_REQUESTS);
 }
 
 /* A JWT needs no log entry: each member can check it. */
@@ -612,7 +612,7 @@ on_login(void *arg, const Completion *done)
 
 	if (done->error != ERR_NONE)
 	{
-		refuse(work, done->error);
+		refuse_password(work, done->error);
 		return;
 	}
 	(void) INJECTION_POINT("login-applied");
@@ -629,7 +629,7 @@ on_login(void *arg, const Completion *done)
 }
 
 static void
-refuse(PasswordWork *work, ErrCode error)
+refuse_password(PasswordWork *work, ErrCode error)
 {
 	tell_outcome(work, error == ERR_AUTH_FAILED ? CLAV_REFUSED : CLAV_UNAVAILABLE);
 	answer_error(&work->asker, error);

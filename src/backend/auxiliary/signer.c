@@ -75,7 +75,7 @@ static void *help(void *unused);
 static bool answer_next(void);
 static bool take(Task *task);
 static size_t answer(const Task *task, uint8_t *signature, size_t size);
-static size_t refuse(int slot, const char *reason);
+static size_t refuse_signature(int slot, const char *reason);
 static bool is_first(int slot);
 static EVP_PKEY *find_key(const uint8_t id[SIGNING_ID_BYTES]);
 
@@ -191,14 +191,14 @@ answer(const Task *task, uint8_t *signature, size_t size)
 	size_t		len;
 
 	if (!signing_decode(bytes_make(task->text, task->text_bytes), &question))
-		return refuse(task->slot, "it is not for a TLS handshake");
+		return refuse_signature(task->slot, "it is not for a TLS handshake");
 	if (!is_first(task->slot))
-		return refuse(task->slot, "the connection had its signature");
+		return refuse_signature(task->slot, "the connection had its signature");
 	pthread_mutex_lock(&lock);
 	key = find_key(question.key_id);
 	pthread_mutex_unlock(&lock);
 	if (key == NULL)
-		return refuse(task->slot, "the key is not in force");
+		return refuse_signature(task->slot, "the key is not in force");
 	len = signing_sign(key, &question, signature, size);
 	EVP_PKEY_free(key);
 	return len;
@@ -206,7 +206,7 @@ answer(const Task *task, uint8_t *signature, size_t size)
 
 /* Returns 0.  One line for each connection, however often it asks. */
 static size_t
-refuse(int slot, const char *reason)
+refuse_signature(int slot, const char *reason)
 {
 	uint64_t	generation = control_generation(slot);
 

@@ -47,7 +47,7 @@ static pid_t postmaster;
 
 static int64_t note_calls(void);
 static void serve(const MailboxQuestion *question);
-static void refuse(Reply *reply, const char *sqlstate, const char *text);
+static void refuse_question(Reply *reply, const char *sqlstate, const char *text);
 static bool may_administer(const MailboxQuestion *question, Reply *reply);
 static void cancel(const Inquiry *inquiry);
 static void kill_client(const Inquiry *inquiry, Reply *reply);
@@ -106,7 +106,7 @@ serve(const MailboxQuestion *question)
 	Buf			answer;
 
 	if (!inquiry_decode(question->text, &inquiry))
-		refuse(&reply, "XX000", "the question makes no sense");
+		refuse_question(&reply, "XX000", "the question makes no sense");
 	else if (inquiry.kind == INQUIRY_CANCEL)
 		cancel(&inquiry);
 	else if (may_administer(question, &reply))
@@ -118,7 +118,7 @@ serve(const MailboxQuestion *question)
 		else if (inquiry.kind == INQUIRY_RELOAD)
 			reload(&reply);
 		else
-			refuse(&reply, "XX000", "the question makes no sense");
+			refuse_question(&reply, "XX000", "the question makes no sense");
 	}
 	buf_init(&text, NULL);
 	buf_init(&answer, NULL);
@@ -130,7 +130,7 @@ serve(const MailboxQuestion *question)
 }
 
 static void
-refuse(Reply *reply, const char *sqlstate, const char *text)
+refuse_question(Reply *reply, const char *sqlstate, const char *text)
 {
 	reply->sqlstate = sqlstate;
 	snprintf(reply->text, sizeof(reply->text), "%s", text);
@@ -143,7 +143,7 @@ may_administer(const MailboxQuestion *question, Reply *reply)
 
 	if (proof_permits(question->slot, question->generation, &(AccessList) {.ops = &need,.n = 1}))
 		return true;
-	refuse(reply, "42501", "permission denied");
+	refuse_question(reply, "42501", "permission denied");
 	return false;
 }
 
@@ -174,7 +174,7 @@ kill_client(const Inquiry *inquiry, Reply *reply)
 	if (signal_client(pid, SIGINT))
 		elog_info("ended the connection of process %d, by the console", pid);
 	else
-		refuse(reply, "42704", "there is no such session");
+		refuse_question(reply, "42704", "there is no such session");
 }
 
 static void
@@ -198,7 +198,7 @@ reload(Reply *reply)
 	elog_info("reload, by the console");
 	/* if it has ended, this process has another parent */
 	if (getppid() != postmaster || kill(postmaster, SIGHUP) != 0)
-		refuse(reply, "58000", "the postmaster does not answer");
+		refuse_question(reply, "58000", "the postmaster does not answer");
 }
 
 /* 0: it is no number */

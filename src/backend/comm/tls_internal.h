@@ -32,6 +32,7 @@ typedef struct TlsPolicy
 	size_t		hostnames_len;
 	RevocationList *lists;
 	uint32_t	nlists;
+	uint32_t	lists_cap;
 } TlsPolicy;
 
 /* the state of one call of tls_context_create() */

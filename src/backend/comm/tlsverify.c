@@ -26,6 +26,7 @@
 #include <openssl/x509v3.h>
 
 /* lib and utils */
+#include "lib/array.h"
 #include "lib/bytes.h"
 #include "utils/elog.h"
 #include "utils/mmgr.h"
@@ -347,8 +348,7 @@ add_list(TlsJob *job, X509_CRL *crl)
 		X509_STORE_get0_objects(SSL_CTX_get_cert_store(job->ctx));
 	X509_REVOKED *unused;
 
-	policy->lists = xrealloc(policy->lists,
-							 (policy->nlists + 1) * sizeof(*policy->lists));
+	array_reserve(NULL, policy->lists, policy->lists_cap, policy->nlists + 1);
 	list = &policy->lists[policy->nlists++];
 	*list = (RevocationList) {.crl = crl};
 	for (int i = 0; i < sk_X509_OBJECT_num(objects) && list->signer == NULL; i++)

@@ -33,7 +33,7 @@
 
 /* this layer and below */
 #include "common/logop.h"
-#include "dispatch/decode.h"
+#include "decode.h"
 
 /* each level of nested transactions has two levels of messages */
 #define MAX_MESSAGE_DEPTH (2 * LOGOP_MAX_TXN_DEPTH + 1)

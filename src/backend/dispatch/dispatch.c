@@ -19,7 +19,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "dispatch/decode.h"
+#include "decode.h"
 #include "dispatch/dispatch.h"
 #include "request/handler.h"
 #include "request/identify.h"

@@ -84,8 +84,8 @@ static void feed(GatewayCall *call, Cursor *input);
 static void take_message(GatewayCall *call);
 static bool value_to_wire(GatewayCall *call, Bytes value, Buf *wire);
 static void refuse_split(GatewayCall *call);
-static void refuse(GatewayCall *call, ErrCode error, int code,
-				   const char *text);
+static void refuse_call(GatewayCall *call, ErrCode error, int code,
+						const char *text);
 static void cancel_request(GatewayCall *call);
 static void begin_stream(GatewayCall *call);
 static void answer_status(GatewayCall *call, GrpcStatus status);
@@ -181,7 +181,7 @@ void
 call_turn(GatewayCall *call)
 {
 	if (call->is_untellable)
-		refuse(call, ERR_INTERNAL, -1, NULL);
+		refuse_call(call, ERR_INTERNAL, -1, NULL);
 	if (call->wants_room && call->req != NULL &&
 		call->x->carrier->ops->backlog(call->x->carrier) <
 		REQUEST_BACKLOG_BYTES / 2)
@@ -201,7 +201,7 @@ call_stop(GatewayCall *call)
 	/* over a WebSocket the request may never arrive */
 	if ((call->rpc->flags & RPC_FLAG_ENDLESS) ||
 		(call->x->head->is_websocket && !has_begun))
-		refuse(call, ERR_STOPPED, -1, NULL);
+		refuse_call(call, ERR_STOPPED, -1, NULL);
 }
 
 int64_t
@@ -214,7 +214,7 @@ void
 call_on_timer(GatewayCall *call, int64_t now_ms)
 {
 	if (call->deadline_ms != 0 && now_ms >= call->deadline_ms)
-		refuse(call, ERR_DEADLINE_EXCEEDED, -1, NULL);
+		refuse_call(call, ERR_DEADLINE_EXCEEDED, -1, NULL);
 }
 
 size_t
@@ -277,8 +277,8 @@ take_fields(GatewayCall *call)
 	}
 	if (!call->meta.is_too_large)
 		return true;
-	refuse(call, ERR_NONE, GRPC_RESOURCE_EXHAUSTED,
-		   "claviger: the headers of the request are too large");
+	refuse_call(call, ERR_NONE, GRPC_RESOURCE_EXHAUSTED,
+				"claviger: the headers of the request are too large");
 	return false;
 }
 
@@ -293,8 +293,8 @@ take_deadline(GatewayCall *call)
 		return true;
 	if (!metadata_timeout_ms(call->meta.timeout, &timeout_ms, &why))
 	{
-		refuse(call, ERR_NONE, GRPC_INVALID_ARGUMENT,
-			   mcx_printf(call->x->mcx, "invalid grpc-timeout: %s", why));
+		refuse_call(call, ERR_NONE, GRPC_INVALID_ARGUMENT,
+					mcx_printf(call->x->mcx, "invalid grpc-timeout: %s", why));
 		return false;
 	}
 	call->deadline_ms = clock_monotonic_ms() + timeout_ms;
@@ -338,7 +338,7 @@ finish_body(GatewayCall *call)
 
 	if (!call->has_value && !jsonsplit_is_between(&call->split))
 	{
-		refuse(call, ERR_NONE, GRPC_INVALID_ARGUMENT, "unexpected EOF");
+		refuse_call(call, ERR_NONE, GRPC_INVALID_ARGUMENT, "unexpected EOF");
 		return;
 	}
 	buf_init(&wire, NULL);
@@ -376,7 +376,7 @@ take_rest(GatewayCall *call)
 	if (!call->body_is_complete || call->has_told_end)
 		return;
 	if (!jsonsplit_is_between(&call->split))
-		refuse(call, ERR_NONE, GRPC_INVALID_ARGUMENT, "unexpected EOF");
+		refuse_call(call, ERR_NONE, GRPC_INVALID_ARGUMENT, "unexpected EOF");
 	else if (request_takes_messages(call->req))
 	{
 		call->has_told_end = true;
@@ -440,14 +440,14 @@ value_to_wire(GatewayCall *call, Bytes value, Buf *wire)
 	buf_reserve(wire, value.len + 64);
 	if (!json_to_wire(call->rpc->request, value, wire, error, sizeof(error)))
 	{
-		refuse(call, ERR_NONE, GRPC_INVALID_ARGUMENT, error);
+		refuse_call(call, ERR_NONE, GRPC_INVALID_ARGUMENT, error);
 		return false;
 	}
 	if (wire->len <= arrival_max_bytes())
 		return true;
-	refuse(call, ERR_NONE, GRPC_RESOURCE_EXHAUSTED,
-		   mcx_printf(call->x->mcx, "grpc: received message larger than max (%zu vs. %zu)",
-					  wire->len, arrival_max_bytes()));
+	refuse_call(call, ERR_NONE, GRPC_RESOURCE_EXHAUSTED,
+				mcx_printf(call->x->mcx, "grpc: received message larger than max (%zu vs. %zu)",
+						   wire->len, arrival_max_bytes()));
 	return false;
 }
 
@@ -456,13 +456,13 @@ refuse_split(GatewayCall *call)
 {
 	const JsonSplit *split = &call->split;
 
-	refuse(call, ERR_NONE, split->is_too_large ? GRPC_RESOURCE_EXHAUSTED :
-		   GRPC_INVALID_ARGUMENT,
-		   split->is_too_large ?
-		   mcx_printf(call->x->mcx, "claviger: the request is larger than max (%zu)",
-					  split->max_bytes) :
-		   mcx_printf(call->x->mcx, "proto: syntax error (line 1:1): %s",
-					  split->why));
+	refuse_call(call, ERR_NONE, split->is_too_large ? GRPC_RESOURCE_EXHAUSTED :
+				GRPC_INVALID_ARGUMENT,
+				split->is_too_large ?
+				mcx_printf(call->x->mcx, "claviger: the request is larger than max (%zu)",
+						   split->max_bytes) :
+				mcx_printf(call->x->mcx, "proto: syntax error (line 1:1): %s",
+						   split->why));
 }
 
 /*
@@ -470,7 +470,7 @@ refuse_split(GatewayCall *call)
  * of gRPC and a text.
  */
 static void
-refuse(GatewayCall *call, ErrCode error, int code, const char *text)
+refuse_call(GatewayCall *call, ErrCode error, int code, const char *text)
 {
 	GrpcStatus	status = {code, 200, text};
 
@@ -633,7 +633,7 @@ answer_message(GatewayCall *call, Bytes message)
 	{
 		elog_error("an answer of %s could not be told in JSON",
 				   call->rpc->method);
-		refuse(call, ERR_INTERNAL, -1, NULL);
+		refuse_call(call, ERR_INTERNAL, -1, NULL);
 	}
 	wipe_and_free(&out);
 }

@@ -122,7 +122,7 @@ static bool advance_websocket(HttpSession *session);
 static bool take_messages(HttpSession *session);
 static void end_exchange(HttpSession *session);
 static void wipe_fields(HttpHead *head);
-static void refuse(HttpSession *session, int status, const char *why);
+static void refuse_request(HttpSession *session, int status, const char *why);
 static void linger(HttpSession *session);
 static void enter(HttpSession *session, SessionPhase phase);
 static void take_input(HttpSession *session, size_t n);
@@ -282,12 +282,12 @@ http_session_on_timer(HttpSession *session, int64_t now_ms)
 			case PHASE_HEAD:
 				/* an idle connection just ends */
 				if (session->head_has_begun)
-					refuse(session, 408, "the request did not arrive in time");
+					refuse_request(session, 408, "the request did not arrive in time");
 				else
 					enter(session, PHASE_OVER);
 				break;
 			case PHASE_BODY:
-				refuse(session, 408, "the request did not arrive in time");
+				refuse_request(session, 408, "the request did not arrive in time");
 				break;
 			case PHASE_WEBSOCKET:
 				websocket_on_timer(session->websocket, is_held(session),
@@ -372,13 +372,13 @@ advance_head(HttpSession *session)
 	}
 	if (session->empty_lines > EMPTY_LINES_MAX)
 	{
-		refuse(session, 400, "malformed request");
+		refuse_request(session, 400, "malformed request");
 		return true;
 	}
 	len = httphead_length(data, &session->scanned);
 	if (len > HTTP_MAX_HEAD_BYTES || (len == 0 && data.len > HTTP_MAX_HEAD_BYTES))
 	{
-		refuse(session, 431, "the header of the request is too large");
+		refuse_request(session, 431, "the header of the request is too large");
 		return true;
 	}
 	return len > 0 && begin_request(session, bytes_make(data.data, len));
@@ -410,7 +410,7 @@ begin_request(HttpSession *session, Bytes head)
 		status = websocket_check_head(&session->head, &why);
 	if (status != 0)
 	{
-		refuse(session, status, why);
+		refuse_request(session, status, why);
 		return true;
 	}
 	take_input(session, head.len);
@@ -473,7 +473,7 @@ advance_body(HttpSession *session)
 	take_input(session, before - cursor_left(&input));
 	if (session->body.state == HTTPBODY_BAD)
 	{
-		refuse(session, 400, "malformed chunked body");
+		refuse_request(session, 400, "malformed chunked body");
 		return true;
 	}
 	if (session->body.state != HTTPBODY_END)
@@ -586,7 +586,7 @@ wipe_fields(HttpHead *head)
  * connection.  If the handler has begun an answer, only end the connection.
  */
 static void
-refuse(HttpSession *session, int status, const char *why)
+refuse_request(HttpSession *session, int status, const char *why)
 {
 	const char *reason = httptext_reason(status);
 	Buf			text;

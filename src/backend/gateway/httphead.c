@@ -40,7 +40,7 @@ static int	on_url(http_parser *parser, const char *at, size_t len);
 static int	on_field(http_parser *parser, const char *at, size_t len);
 static int	on_value(http_parser *parser, const char *at, size_t len);
 static int	on_complete(http_parser *parser);
-static int	refuse(HeadParse *parse, int status, const char *why);
+static int	refuse_head(HeadParse *parse, int status, const char *why);
 static bool has_sound_lines(Bytes data, HeadParse *parse);
 static bool is_sound_line(Bytes line);
 static bool check_version(HeadParse *parse, const http_parser *parser);
@@ -87,7 +87,7 @@ httphead_parse(Bytes data, MemContext *mcx, HttpHead1 *head, const char **why)
 		http_parser_execute(&parser, &settings, (const char *) data.data,
 							data.len);
 		if (!parse->is_complete && parse->status == 0)
-			refuse(parse, 400, "malformed request");
+			refuse_head(parse, 400, "malformed request");
 	}
 	if (parse->status == 0)
 	{
@@ -140,7 +140,7 @@ on_url(http_parser *parser, const char *at, size_t len)
 	HeadParse  *parse = parser->data;
 
 	if (parse->head->head.target.len > 0)
-		return refuse(parse, 400, "malformed request line");
+		return refuse_head(parse, 400, "malformed request line");
 	parse->head->head.target = mcx_bytes_dup(parse->mcx, bytes_make(at, len));
 	return 0;
 }
@@ -151,7 +151,7 @@ on_field(http_parser *parser, const char *at, size_t len)
 	HeadParse  *parse = parser->data;
 
 	if (parse->nfields == HTTP_MAX_FIELDS)
-		return refuse(parse, 431, "too many header fields");
+		return refuse_head(parse, 431, "too many header fields");
 	parse->fields[parse->nfields++].name = bytes_make(at, len);
 	return 0;
 }
@@ -162,7 +162,7 @@ on_value(http_parser *parser, const char *at, size_t len)
 	HeadParse  *parse = parser->data;
 
 	if (parse->nfields == 0)
-		return refuse(parse, 400, "malformed header field");
+		return refuse_head(parse, 400, "malformed header field");
 	parse->fields[parse->nfields - 1].value = bytes_make(at, len);
 	return 0;
 }
@@ -181,7 +181,7 @@ on_complete(http_parser *parser)
 
 /* Note the first reason. Always returns non-zero, which stops http-parser. */
 static int
-refuse(HeadParse *parse, int status, const char *why)
+refuse_head(HeadParse *parse, int status, const char *why)
 {
 	if (parse->status == 0)
 	{
@@ -204,12 +204,12 @@ has_sound_lines(Bytes data, HeadParse *parse)
 		Bytes		line;
 
 		if (end == NULL || end == data.data + at || end[-1] != '\r')
-			return refuse(parse, 400, "malformed line") == 0;
+			return refuse_head(parse, 400, "malformed line") == 0;
 		line = bytes_make(data.data + at, (size_t) (end - data.data) - at - 1);
 		/* a line that begins with a blank would continue the line before */
 		if (!is_sound_line(line) ||
 			(line.len > 0 && (line.data[0] == ' ' || line.data[0] == '\t')))
-			return refuse(parse, 400, "malformed line") == 0;
+			return refuse_head(parse, 400, "malformed line") == 0;
 		is_first = false;
 		at += line.len + 2;
 	}
@@ -230,7 +230,7 @@ static bool
 check_version(HeadParse *parse, const http_parser *parser)
 {
 	if (parser->http_major != 1 || parser->http_minor > 1)
-		return refuse(parse, 505, "HTTP version not supported") == 0;
+		return refuse_head(parse, 505, "HTTP version not supported") == 0;
 	parse->head->is_http10 = parser->http_minor == 0;
 	parse->head->wants_close = parse->head->is_http10;
 	return true;
@@ -242,14 +242,14 @@ check_target(HeadParse *parse)
 	Bytes		target = parse->head->head.target;
 
 	if (target.len > MAX_TARGET_BYTES)
-		return refuse(parse, 414, "the request target is too long") == 0;
+		return refuse_head(parse, 414, "the request target is too long") == 0;
 	if (target.len == 0 || (target.data[0] != '/' &&
 							!bytes_equal_cstr(target, "*")))
-		return refuse(parse, 400, "absolute request targets are not served") == 0;
+		return refuse_head(parse, 400, "absolute request targets are not served") == 0;
 	for (size_t i = 0; i < target.len; i++)
 		if (target.data[i] <= 0x20 || target.data[i] >= 0x7f ||
 			target.data[i] == '#')
-			return refuse(parse, 400, "malformed request target") == 0;
+			return refuse_head(parse, 400, "malformed request target") == 0;
 	return true;
 }
 
@@ -278,11 +278,11 @@ take_fields(HeadParse *parse)
 		if (!take_field(parse, &parse->fields[i], &seen))
 			return false;
 	if (!(seen & SEEN_HOST) && !parse->head->is_http10)
-		return refuse(parse, 400, "missing required Host header") == 0;
+		return refuse_head(parse, 400, "missing required Host header") == 0;
 	if ((seen & SEEN_LENGTH) && (seen & SEEN_ENCODING))
-		return refuse(parse, 400, "both Content-Length and Transfer-Encoding") == 0;
+		return refuse_head(parse, 400, "both Content-Length and Transfer-Encoding") == 0;
 	if ((seen & SEEN_ENCODING) && parse->head->is_http10)
-		return refuse(parse, 400, "Transfer-Encoding in HTTP/1.0") == 0;
+		return refuse_head(parse, 400, "Transfer-Encoding in HTTP/1.0") == 0;
 	return true;
 }
 
@@ -291,7 +291,7 @@ static bool
 once(HeadParse *parse, unsigned *seen, unsigned which, const char *why)
 {
 	if (*seen & which)
-		return refuse(parse, 400, why) == 0;
+		return refuse_head(parse, 400, why) == 0;
 	*seen |= which;
 	return true;
 }
@@ -308,7 +308,7 @@ take_field(HeadParse *parse, HttpField *field, unsigned *seen)
 	Bytes		name;
 
 	if (!httphead_is_token(field->name))
-		return refuse(parse, 400, "malformed header field") == 0;
+		return refuse_head(parse, 400, "malformed header field") == 0;
 	name = lower_dup(parse->mcx, field->name);
 	if (bytes_equal_cstr(name, "host"))
 	{
@@ -323,7 +323,7 @@ take_field(HeadParse *parse, HttpField *field, unsigned *seen)
 		if (!once(parse, seen, SEEN_ENCODING, "Transfer-Encoding is given twice"))
 			return false;
 		if (!equal_nocase(value, "chunked"))
-			return refuse(parse, 501, "unsupported transfer encoding") == 0;
+			return refuse_head(parse, 501, "unsupported transfer encoding") == 0;
 		parse->head->is_chunked = true;
 		head->body_bytes = -1;
 		return true;
@@ -335,7 +335,7 @@ take_field(HeadParse *parse, HttpField *field, unsigned *seen)
 	if (bytes_equal_cstr(name, "expect"))
 	{
 		if (!equal_nocase(value, "100-continue"))
-			return refuse(parse, 417, "unknown expectation") == 0;
+			return refuse_head(parse, 417, "unknown expectation") == 0;
 		parse->head->expects_continue = !parse->head->is_http10;
 	}
 	if (bytes_equal_cstr(name, "authorization") &&
@@ -353,11 +353,11 @@ take_length(HeadParse *parse, Bytes value)
 	int64_t		n = 0;
 
 	if (value.len == 0 || value.len > 15)
-		return refuse(parse, 400, "malformed Content-Length") == 0;
+		return refuse_head(parse, 400, "malformed Content-Length") == 0;
 	for (size_t i = 0; i < value.len; i++)
 	{
 		if (value.data[i] < '0' || value.data[i] > '9')
-			return refuse(parse, 400, "malformed Content-Length") == 0;
+			return refuse_head(parse, 400, "malformed Content-Length") == 0;
 		n = n * 10 + (value.data[i] - '0');
 	}
 	parse->head->head.body_bytes = n;

@@ -79,8 +79,8 @@ static void fill_request(GrpcStream *stream, Request *req);
 static void wipe(Bytes secret);
 static void cancel(GrpcStream *stream);
 static void release_reservation(GrpcStream *stream);
-static bool refuse(GrpcStream *stream, int code, int http_status,
-				   const char *text);
+static bool refuse_with_text(GrpcStream *stream, int code, int http_status,
+							 const char *text);
 static bool refuse_quoting(GrpcStream *stream, int code, int http_status,
 						   const char *before, Bytes quoted,
 						   const char *after);
@@ -199,10 +199,10 @@ stream_end(GrpcStream *stream)
 		start_if_room(stream);
 	}
 	else if (stream->frame.prefix_len == 0)
-		refuse(stream, GRPC_INTERNAL, 200,
-			   "cardinality violation: received no request message from non-client-streaming RPC");
+		refuse_with_text(stream, GRPC_INTERNAL, 200,
+						 "cardinality violation: received no request message from non-client-streaming RPC");
 	else
-		refuse(stream, GRPC_INTERNAL, 200, "unexpected EOF");
+		refuse_with_text(stream, GRPC_INTERNAL, 200, "unexpected EOF");
 }
 
 /*
@@ -409,8 +409,8 @@ check_head(GrpcStream *stream)
 	const GrpcHead *head = &stream->head;
 
 	if (head->is_too_large)
-		return refuse(stream, GRPC_RESOURCE_EXHAUSTED, 431,
-					  "claviger: the headers of the request are too large");
+		return refuse_with_text(stream, GRPC_RESOURCE_EXHAUSTED, 431,
+								"claviger: the headers of the request are too large");
 	if (!metadata_is_grpc(head->content_type))
 		return refuse_quoting(stream, GRPC_INVALID_ARGUMENT, 415,
 							  "invalid gRPC request content-type ",
@@ -467,7 +467,7 @@ find_rpc(GrpcStream *stream)
 	else
 		text = mcx_printf(mcx, "unknown service %s",
 						  mcx_strndup(mcx, service.data, service.len));
-	return refuse(stream, GRPC_UNIMPLEMENTED, 200, text);
+	return refuse_with_text(stream, GRPC_UNIMPLEMENTED, 200, text);
 }
 
 /* Read grpc-timeout. A timeout of 0 has passed already. */
@@ -603,22 +603,22 @@ stream_refuse_frame(GrpcStream *stream, GrpcFrameResult result)
 	switch (result)
 	{
 		case GRPC_FRAME_TOO_LARGE:
-			refuse(stream, GRPC_RESOURCE_EXHAUSTED, 200,
-				   mcx_printf(mcx, "grpc: received message larger than max (%u vs. %zu)",
-							  stream->frame.length, arrival_max_bytes()));
+			refuse_with_text(stream, GRPC_RESOURCE_EXHAUSTED, 200,
+							 mcx_printf(mcx, "grpc: received message larger than max (%u vs. %zu)",
+										stream->frame.length, arrival_max_bytes()));
 			break;
 		case GRPC_FRAME_COMPRESSED:
-			refuse(stream, GRPC_INTERNAL, 200,
-				   "grpc: compressed flag set with identity or empty encoding");
+			refuse_with_text(stream, GRPC_INTERNAL, 200,
+							 "grpc: compressed flag set with identity or empty encoding");
 			break;
 		case GRPC_FRAME_BAD_FLAG:
-			refuse(stream, GRPC_INTERNAL, 200,
-				   mcx_printf(mcx, "grpc: received unexpected payload format %u",
-							  stream->frame.prefix[0]));
+			refuse_with_text(stream, GRPC_INTERNAL, 200,
+							 mcx_printf(mcx, "grpc: received unexpected payload format %u",
+										stream->frame.prefix[0]));
 			break;
 		default:
-			refuse(stream, GRPC_INTERNAL, 200,
-				   "cardinality violation: received multiple request messages for non-client-streaming RPC");
+			refuse_with_text(stream, GRPC_INTERNAL, 200,
+							 "cardinality violation: received multiple request messages for non-client-streaming RPC");
 			break;
 	}
 }
@@ -844,7 +844,7 @@ stream_check_outbox(GrpcSession *session)
  * check can return it.
  */
 static bool
-refuse(GrpcStream *stream, int code, int http_status, const char *text)
+refuse_with_text(GrpcStream *stream, int code, int http_status, const char *text)
 {
 	stream_refuse(stream, (GrpcStatus) {code, http_status, text});
 	return false;
@@ -854,7 +854,7 @@ static bool
 refuse_quoting(GrpcStream *stream, int code, int http_status,
 			   const char *before, Bytes quoted, const char *after)
 {
-	return refuse(stream, code, http_status,
-				  mcx_printf(stream->mcx, "%s%s%s", before,
-							 status_quote(stream->mcx, quoted), after));
+	return refuse_with_text(stream, code, http_status,
+							mcx_printf(stream->mcx, "%s%s%s", before,
+									   status_quote(stream->mcx, quoted), after));
 }

@@ -73,22 +73,12 @@ static void encode_roles(const ClavGrant *grant, Buf *out);
 static int	compare_names(const void *a, const void *b);
 static ClavResult keep_events(const ClavModule *module, char *lines);
 static char *text_of(Bytes b);
+static uint64_t host_functions(const ClavModule *module);
 
 void
 host_set_report(HostReportFn report)
 {
 	send_report = report;
-}
-
-uint64_t
-host_functions(const ClavModule *module)
-{
-	return (module->authenticate != NULL ? MODULE_HAS(MODULE_AUTHENTICATE) : 0) |
-		(module->check_password != NULL ? MODULE_HAS(MODULE_CHECK_PASSWORD) : 0) |
-		(module->admit != NULL ? MODULE_HAS(MODULE_ADMIT) : 0) |
-		(module->outcome != NULL ? MODULE_HAS(MODULE_OUTCOME) : 0) |
-		(module->limit != NULL ? MODULE_HAS(MODULE_LIMIT) : 0) |
-		(module->audit != NULL ? MODULE_HAS(MODULE_AUDIT) : 0);
 }
 
 ClavResult
@@ -481,4 +471,16 @@ clav_count(const char *name, uint64_t n)
 		.text = bytes_from_cstr(name),
 		.n = n,
 	});
+}
+
+/* The functions that the module has, as MODULE_HAS() bits. */
+static uint64_t
+host_functions(const ClavModule *module)
+{
+	return (module->authenticate != NULL ? MODULE_HAS(MODULE_AUTHENTICATE) : 0) |
+		(module->check_password != NULL ? MODULE_HAS(MODULE_CHECK_PASSWORD) : 0) |
+		(module->admit != NULL ? MODULE_HAS(MODULE_ADMIT) : 0) |
+		(module->outcome != NULL ? MODULE_HAS(MODULE_OUTCOME) : 0) |
+		(module->limit != NULL ? MODULE_HAS(MODULE_LIMIT) : 0) |
+		(module->audit != NULL ? MODULE_HAS(MODULE_AUDIT) : 0);
 }

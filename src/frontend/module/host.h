@@ -24,9 +24,6 @@ extern void host_set_report(HostReportFn report);
  */
 extern ClavResult host_answer(const ClavModule *module, const ModuleQuestion *question);
 
-/* The functions that the module has: MODULE_HAS_x. */
-extern uint64_t host_functions(const ClavModule *module);
-
 /* ---- settings.c ---- */
 
 /*

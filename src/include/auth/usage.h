@@ -53,11 +53,6 @@ extern UsageItem usage_item(uint8_t access, const KeyRange *range);
 extern bool usage_add(UsageSet *set, const UsageItem *item);
 
 extern KeyRange usage_range(const UsageItem *item);
-/*
- * The range of all keys that begin with this; its end is in a static buffer
- * until the next call.
- */
-extern KeyRange usage_prefix(Bytes text);
 
 /* longer names are not noted */
 #define USAGE_USER_BYTES 256

@@ -25,6 +25,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/array.h"
 #include "lib/foreign.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -85,7 +86,8 @@ const size_t guc_nentries = lengthof(guc_entries);
 
 /* every string ever given to a variable, so that none is lost */
 static char **held_strings;
-static size_t nheld_strings;
+static uint32_t nheld_strings;
+static uint32_t held_strings_cap;
 
 /* for guc_reload(); a copy, because a process title may overwrite argv */
 static char **saved_argv;
@@ -129,6 +131,7 @@ guc_init_defaults(void)
 		free(held_strings[--nheld_strings]);
 	free(held_strings);
 	held_strings = NULL;
+	held_strings_cap = 0;
 	save_argv(0, NULL);
 	apply_log_settings();
 }
@@ -669,8 +672,7 @@ hold_string(const char *s)
 	size_t		size = strlen(s) + 1;
 	char	   *copy = xmalloc(size);
 
-	held_strings = xrealloc(held_strings,
-							(nheld_strings + 1) * sizeof(*held_strings));
+	array_reserve(NULL, held_strings, held_strings_cap, nheld_strings + 1);
 	held_strings[nheld_strings++] = copy;
 	return memcpy(copy, s, size);
 }
