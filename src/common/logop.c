@@ -168,6 +168,10 @@ identity_decode(Bytes *text, Identity *identity)
 	return true;
 }
 
+/*
+ * Also refuses trailing bytes, and a version other than logop_encode() would
+ * choose.
+ */
 bool
 logop_decode(Bytes data, LogOp *op, MemContext *mcx)
 {

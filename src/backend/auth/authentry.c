@@ -286,6 +286,7 @@ role_put_perm(RoleEntry *mine, uint32_t perm_type, const KeyRange *range)
 	move_interval(&mine->write, range, was_write, perm_writes(perm_type));
 }
 
+/* Has the role a permission for exactly this range, of any type? */
 bool
 role_has_perm(const RoleEntry *role, const KeyRange *range)
 {

@@ -335,6 +335,7 @@ check_user_op(Caller *caller, const AccessOp *op)
 	return ERR_PERMISSION_DENIED;
 }
 
+/* May the caller read the keys of all leases? */
 static bool
 covers_every_lease(Caller *caller)
 {

@@ -266,6 +266,7 @@ get_role_names(Cursor *cur, Bytes *names, uint32_t n)
 	return true;
 }
 
+/* Read n permissions, which must be in ascending order. */
 static bool
 get_perms(Cursor *cur, RolePerm *perms, size_t n)
 {

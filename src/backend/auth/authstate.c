@@ -349,6 +349,7 @@ role_grant_permission(const Change *change, const LogOp *op)
 	return ERR_NONE;
 }
 
+/* Only a range that was granted in exactly this form can be revoked. */
 static ErrCode
 role_revoke_permission(const Change *change, const LogOp *op)
 {

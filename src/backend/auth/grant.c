@@ -132,6 +132,7 @@ grant_revoke(uint32_t place, Buf *token)
 	forget(entry);
 }
 
+/* The entry of a token, or NULL.  Compares the bytes in constant time. */
 static KnownToken *
 find(Bytes token)
 {

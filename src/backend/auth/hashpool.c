@@ -123,6 +123,7 @@ hashpool_count(void)
 
 /* ---- Thread: hashing ---- */
 
+/* The main function of a hashing thread. */
 static void *
 run_jobs(void *unused)
 {
@@ -151,6 +152,7 @@ lower_priority(void)
 	(void) setpriority(PRIO_PROCESS, 0, nice_now + NICE_STEP);
 }
 
+/* Thread: hashing.  Sleep until there is a job, and take the oldest. */
 static HashJob *
 take_waiting(void)
 {
@@ -174,6 +176,7 @@ put_done(HashJob *job)
 	wakeup_send(control_own_slot());
 }
 
+/* Thread: hashing.  Make or verify a hash, time it, and wipe the password. */
 static void
 run_job(HashJob *job)
 {

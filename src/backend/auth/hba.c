@@ -414,6 +414,7 @@ read_address(HbaReader *reader, const HbaLine *line, uint32_t *at, Rule *rule)
 	return true;
 }
 
+/* Read the number behind the slash of an address. */
 static bool
 read_prefix(const char *text, bool is_ipv4, unsigned *bits)
 {
@@ -539,6 +540,7 @@ read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 	return true;
 }
 
+/* Does the rule's method fit its type of connection? */
 static bool
 check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule)
 {
@@ -554,6 +556,7 @@ check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule)
 
 /* ---- finding ---- */
 
+/* Does the rule apply to this type of connection and this address? */
 static bool
 fits_origin(const Rule *rule, const HbaOrigin *origin)
 {

@@ -277,6 +277,7 @@ decode_object(Bytes part)
 	return NULL;
 }
 
+/* Returns NULL, or why the header of a token is refused. */
 static const char *
 check_header(const json_t *header, const JwtMethod *method)
 {

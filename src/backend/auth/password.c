@@ -360,6 +360,7 @@ parse_phc(Bytes text, Phc *phc)
 		rest.len == 0;
 }
 
+/* If *rest begins with text, remove that and return true. */
 static bool
 skip_text(Bytes *rest, const char *text)
 {

@@ -450,6 +450,7 @@ furthest_of(const PermTree *const *trees, uint32_t n, Bound at)
 	return best;
 }
 
+/* Has one of the trees a range that holds this key? */
 static bool
 covers_point(const PermTree *const *trees, uint32_t n, Bytes key)
 {

@@ -137,6 +137,7 @@ usage_add(UsageSet *set, const UsageItem *item)
 	return true;
 }
 
+/* Does item include all keys and all kinds of access of other? */
 static bool
 covers(const UsageItem *item, const UsageItem *other)
 {

@@ -53,6 +53,7 @@ static void take_rules(void);
 static void choose_modules(void);
 static void note_hooks(void);
 
+/* Check passwords and tokens for the backends until the server stops. */
 void
 AuthenticatorMain(const AuxiliaryStart *start)
 {
@@ -144,6 +145,7 @@ reload_if_asked(void)
 
 /* ---- host rules and modules ---- */
 
+/* Take over the host rules that the postmaster has published. */
 static void
 take_rules(void)
 {
@@ -233,6 +235,7 @@ identity_of_grant(const ModuleReport *grant, const StoreVersion *v, Identity *id
 	return fits ? ERR_NONE : ERR_AUTH_FAILED;
 }
 
+/* The client's IP address, or "local".  The result points into text. */
 Bytes
 address_text(const HbaOrigin *origin, char text[ADDRESS_TEXT_BYTES])
 {

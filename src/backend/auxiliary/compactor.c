@@ -72,6 +72,7 @@ look(void)
 	return policy.next_ms > now_ms ? policy.next_ms - now_ms : 0;
 }
 
+/* Propose a compaction, and note its revision if the proposal was sent. */
 static void
 propose(int64_t revision)
 {

@@ -268,6 +268,7 @@ apply_rules_to(int slot)
 	}
 }
 
+/* A module asks for it: make each grant that depends on the module due now. */
 static void
 recheck_all(ModuleUse *use)
 {
@@ -298,6 +299,7 @@ is_same_identity(const Identity *a, const Identity *b)
 		bytes_equal(a->limits, b->limits);
 }
 
+/* Void the proof of a grant, wake its backend, and forget the grant. */
 static void
 revoke(LiveGrantEntry *entry, const char *why)
 {

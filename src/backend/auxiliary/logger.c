@@ -17,6 +17,9 @@
 /* this layer and below */
 #include "auxiliary/auxiliary.h"
 
+/*
+ * Copy the backends' lines to the log files; at a stop, empty the pipe first.
+ */
 void
 LoggerMain(const AuxiliaryStart *start)
 {

@@ -196,6 +196,7 @@ take_passwords(void)
 	}
 }
 
+/* Copy an inquiry into work, unless too many passwords wait already. */
 static ErrCode
 begin(PasswordWork *work, const Inquiry *inquiry)
 {
@@ -664,6 +665,7 @@ ignore_answer(void *arg, const ModuleReport *answer_of_module)
 {
 }
 
+/* Wipe the secrets, and free work. */
 static void
 end_work(PasswordWork *work)
 {

@@ -314,6 +314,7 @@ count(const ModuleUse *use, ProcState state)
 	return n;
 }
 
+/* A process of the module that is in this state, or NULL. */
 static Proc *
 find(ModuleUse *use, ProcState state)
 {
@@ -325,6 +326,9 @@ find(ModuleUse *use, ProcState state)
 	return NULL;
 }
 
+/*
+ * Send a question to a process, and wipe the copy, which may hold a password.
+ */
 static void
 give_question(Proc *proc, WaitingQuestion *question)
 {
@@ -406,6 +410,10 @@ on_answer(ModuleUse *use, Proc *proc, const ModuleReport *answer)
 	finish(question, answer);
 }
 
+/*
+ * A new process has answered its settings.  If it refuses them, all waiting
+ * questions fail.
+ */
 static void
 on_started(ModuleUse *use, Proc *proc, const ModuleReport *answer)
 {
@@ -460,6 +468,10 @@ reap(ModuleUse *use, Proc *proc)
 
 /* ---- time ---- */
 
+/*
+ * Kill processes that answer too late, and fail questions that have waited too
+ * long.
+ */
 static void
 look_at_time(ModuleUse *use, int64_t now_ms)
 {

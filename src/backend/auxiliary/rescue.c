@@ -90,6 +90,7 @@ rescue_work(void)
 	return step == RESCUE_NOTHING ? -1 : AGAIN_MS;
 }
 
+/* Returns false at the end of the file and for an empty line. */
 static bool
 read_line(FILE *file, char *line, size_t size)
 {

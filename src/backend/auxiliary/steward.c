@@ -57,6 +57,9 @@ static int32_t pid_of(Bytes text);
 static int	find_client(int32_t pid);
 static bool signal_client(int32_t pid, int signo);
 
+/*
+ * Do for console sessions what their sandbox forbids, until the server stops.
+ */
 void
 StewardMain(const AuxiliaryStart *start)
 {
@@ -136,6 +139,10 @@ refuse_question(Reply *reply, const char *sqlstate, const char *text)
 	snprintf(reply->text, sizeof(reply->text), "%s", text);
 }
 
+/*
+ * Has the asking client proved to be an administrator?  If not, sets the
+ * refusal.
+ */
 static bool
 may_administer(const MailboxQuestion *question, Reply *reply)
 {
@@ -162,6 +169,7 @@ cancel(const Inquiry *inquiry)
 		(void) signal_client(pid, CONTROL_CANCEL_SIGNAL);
 }
 
+/* KILL SESSION. */
 static void
 kill_client(const Inquiry *inquiry, Reply *reply)
 {
@@ -177,6 +185,10 @@ kill_client(const Inquiry *inquiry, Reply *reply)
 		refuse_question(reply, "42704", "there is no such session");
 }
 
+/*
+ * ALTER SYSTEM.  The inquiry's user is the setting's name, its secret the
+ * value; place 1 means RESET.
+ */
 static void
 set(const Inquiry *inquiry, Reply *reply)
 {
@@ -231,6 +243,10 @@ find_client(int32_t pid)
 	return -1;
 }
 
+/*
+ * Signal a client's backend.  The pidfd and the second look ensure that no
+ * other process with a reused id gets the signal.
+ */
 static bool
 signal_client(int32_t pid, int signo)
 {

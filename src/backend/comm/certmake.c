@@ -112,6 +112,7 @@ fill_in(X509 *cert, const CertRequest *request, EVP_PKEY *key, const X509 *ca)
 		X509_set_pubkey(cert, key) == 1;
 }
 
+/* A request without a usage makes the certificate of a CA. */
 static bool
 add_extensions(X509 *cert, const CertRequest *request, X509 *ca)
 {

@@ -438,6 +438,7 @@ remember_handshake(Conn *conn)
 	conn->has_pending = SSL_has_pending(conn->ssl) != 0;
 }
 
+/* Bytes that were read ahead at the start of the connection come first. */
 static ConnResult
 read_plain(Conn *conn, void *data, size_t size, size_t *got)
 {

@@ -202,6 +202,7 @@ add_block(OutQueue *queue, size_t size, bool begins)
 	return block;
 }
 
+/* Copy data into a block that has room for it. */
 static void
 put(OutQueue *queue, OutBlock *block, Bytes data)
 {
@@ -232,6 +233,10 @@ drop(OutQueue *queue, OutBlock *block)
 
 /* ---- the sums ---- */
 
+/*
+ * Count n more bytes in the queue and its outbox.  The first bytes that must
+ * move start the clock of the send timeout.
+ */
 static void
 note_more(OutQueue *queue, size_t n)
 {
@@ -243,6 +248,7 @@ note_more(OutQueue *queue, size_t n)
 	box->bytes += n;
 }
 
+/* Count n fewer bytes in the queue and its outbox. */
 static void
 note_less(OutQueue *queue, size_t n)
 {

@@ -297,6 +297,7 @@ signature_settable_params(void *data, void *provider)
 	return settable;
 }
 
+/* Called by OpenSSL before each signature: note key, digest and padding. */
 static int
 signature_init(void *data, const char *digest, void *key,
 			   const OSSL_PARAM params[])
@@ -383,6 +384,7 @@ static const OSSL_ALGORITHM signatures[] = {
 	{NULL, NULL, NULL, NULL},
 };
 
+/* Called by OpenSSL: the algorithms that this provider offers. */
 static const OSSL_ALGORITHM *
 query_operation(void *provider, int operation, int *is_volatile)
 {

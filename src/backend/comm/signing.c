@@ -140,6 +140,10 @@ is_certificate_verify(Bytes message)
 		(hash_bytes == 32 || hash_bytes == 48);
 }
 
+/*
+ * Has the message the form that a TLS 1.2 server signs for ECDHE (RFC 8422,
+ * 5.4)?
+ */
 static bool
 is_server_key_exchange(Bytes message)
 {

@@ -480,6 +480,7 @@ find_cipher(SSL_CTX *ctx, const char *name)
 	return NULL;
 }
 
+/* Load the server's chain, and note the dates of its certificates. */
 static bool
 load_certificate(TlsJob *job)
 {
@@ -633,6 +634,7 @@ tls_complain(TlsJob *job, const char *fmt,...)
 	return false;
 }
 
+/* Set the job's error from OpenSSL's error queue.  Returns false. */
 bool
 tls_complain_openssl(TlsJob *job, const char *setting, const char *path)
 {
@@ -679,6 +681,7 @@ tls_note_list(TlsJob *job, X509_CRL *crl)
 				  X509_CRL_get0_lastUpdate(crl), X509_CRL_get0_nextUpdate(crl));
 }
 
+/* Complete *date and keep it, for warnings and metrics about expiry. */
 static void
 note_date(TlsJob *job, ValidityDate *date, const X509_NAME *subject,
 		  const ASN1_TIME *from, const ASN1_TIME *until)

@@ -413,6 +413,7 @@ is_issuer(X509_STORE_CTX *store, X509 *cert, X509 *issuer)
 	return is_one;
 }
 
+/* Is cert one of the store's own objects?  An equal copy does not count. */
 static bool
 is_trusted(X509_STORE *store, const X509 *cert)
 {

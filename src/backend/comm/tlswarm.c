@@ -105,6 +105,7 @@ sign_here(const SigningQuestion *question, uint8_t *signature, size_t size)
 	return signing_sign(private_key, question, signature, size);
 }
 
+/* Join two TLS sessions by buffers in memory. */
 static bool
 connect_pair(SSL *client, SSL *server)
 {

@@ -47,6 +47,7 @@ static ReqResult on_verdict(Request *req, const Verdict *verdict);
 static Bytes loggable_name(Request *req, Bytes name);
 static ReqResult fail_login(Request *req, Bytes name);
 
+/* Authenticate.  The read barrier makes the login see the newest password. */
 ReqResult
 command_authenticate(Request *req)
 {

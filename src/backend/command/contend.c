@@ -182,6 +182,7 @@ grant(Request *req)
 	return request_propose(req, &op, on_granted);
 }
 
+/* The lease for a contender without one was granted, or refused. */
 static ReqResult
 on_granted(Request *req, const Completion *done)
 {
@@ -194,6 +195,7 @@ on_granted(Request *req, const Completion *done)
 	return put_key(req);
 }
 
+/* Propose the transaction that creates the contender's key. */
 static ReqResult
 put_key(Request *req)
 {
@@ -208,6 +210,7 @@ put_key(Request *req)
 	return request_propose(req, &op, on_put);
 }
 
+/* The contender's key was written, or refused. */
 static ReqResult
 on_put(Request *req, const Completion *done)
 {
@@ -365,6 +368,7 @@ watch_authorize(Watch *watch, const StoreVersion *v)
 	return authorize(v, &c->req->identity, &c->access);
 }
 
+/* Look at the lock again if a watched key was deleted. */
 static void
 watch_events(Watch *watch, const StoreVersion *v, const KvVersion *const *kvs,
 			 size_t n)

@@ -74,6 +74,7 @@ static const WatchOps observe_ops = {
 
 /* ---- becoming leader, and being it ---- */
 
+/* Campaign: wait until the client is the leader of an election. */
 ReqResult
 command_campaign(Request *req)
 {
@@ -89,6 +90,7 @@ command_campaign(Request *req)
 	return contend(req, &ask);
 }
 
+/* Write the LeaderKey to the answer of Campaign. */
 static void
 elected(Request *req, const StoreVersion *v, const KvVersion *own)
 {
@@ -103,6 +105,7 @@ elected(Request *req, const StoreVersion *v, const KvVersion *own)
 	pbwire_put_bytes_always(&req->body, CAMPAIGN_LEADER, buf_bytes(&leader));
 }
 
+/* Proclaim: change the leader's value without a new election. */
 ReqResult
 command_proclaim(Request *req)
 {
@@ -119,6 +122,7 @@ command_proclaim(Request *req)
 	return change_own(req, leader, &op, on_proclaimed);
 }
 
+/* Resign: delete the leader's key. */
 ReqResult
 command_resign(Request *req)
 {
@@ -188,6 +192,7 @@ command_leader(Request *req)
 	return request_read_barrier(req, leader_at_point);
 }
 
+/* Leader, after the read barrier. */
 static ReqResult
 leader_at_point(Request *req)
 {

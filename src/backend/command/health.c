@@ -99,6 +99,7 @@ read_answer(Request *req, const StoreVersion *v)
 	return ERR_NONE;
 }
 
+/* Only the empty service name, the server as a whole, is known. */
 static ErrCode
 check_answer(Request *req, const StoreVersion *v)
 {

@@ -201,6 +201,7 @@ read_chunk(RangeStream *state)
 	return ERR_NONE;
 }
 
+/* Count one more slice of the keys that are not sent. */
 static ErrCode
 count_rest(RangeStream *state)
 {

@@ -149,6 +149,10 @@ ask_hashes(Request *req)
 	return result;
 }
 
+/*
+ * Keep the password hashes that the authenticator has decrypted, and ask for
+ * more.
+ */
 static ReqResult
 on_hashes(Request *req, const Verdict *verdict)
 {
@@ -179,6 +183,7 @@ measure_slice(Request *req)
 	return send_begin(req);
 }
 
+/* The size of the snapshot is known: begin to send it. */
 static ReqResult
 send_begin(Request *req)
 {
@@ -317,6 +322,7 @@ send_blob(Request *req, Bytes blob, uint64_t remaining)
 	return req->error == ERR_NONE;
 }
 
+/* Send the SHA-256 of the file as the last message, and end the stream. */
 static ReqResult
 send_hash(Request *req)
 {
@@ -333,6 +339,7 @@ send_hash(Request *req)
 	return request_end(req);
 }
 
+/* Does the client read the snapshot too slowly?  Logs it if so. */
 static bool
 is_too_slow(const Request *req)
 {

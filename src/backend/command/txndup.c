@@ -224,6 +224,7 @@ join_puts(const Footprint *a, const Footprint *b, Footprint *out)
 	}
 }
 
+/* Merge two lists of deleted ranges that are sorted by their first keys. */
 static void
 join_dels(const Footprint *a, const Footprint *b, Footprint *out)
 {

@@ -298,6 +298,7 @@ judge(WatchStream *stream, const StoreVersion *v,
 	return NULL;
 }
 
+/* Answer "created" and "canceled" at once; the stream stays open. */
 static void
 refuse_watch(WatchStream *stream, int64_t revision, const char *reason)
 {
@@ -697,6 +698,7 @@ tell_notify(WatchStream *stream, const StoreVersion *v)
 	}
 }
 
+/* Has each watch of the stream caught up with the store? */
 static bool
 all_synced(const WatchStream *stream)
 {
@@ -726,6 +728,7 @@ set_timer(WatchStream *stream)
 	(void) request_wait_until(stream->req, stream->notify_ms, on_timer);
 }
 
+/* Progress notifications are due: the next turn sends them. */
 static ReqResult
 on_timer(Request *req)
 {

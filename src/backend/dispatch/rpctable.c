@@ -70,6 +70,7 @@ rpc_service_exists(Bytes service)
 	return false;
 }
 
+/* Build the hash table of RPC names, with linear probing. */
 static void
 fill_slots(void)
 {

@@ -451,6 +451,7 @@ value_to_wire(GatewayCall *call, Bytes value, Buf *wire)
 	return false;
 }
 
+/* Refuse a body that could not be cut into JSON values. */
 static void
 refuse_split(GatewayCall *call)
 {

@@ -292,6 +292,7 @@ answer_checks(HealthRun *run)
 	exchange_answer(x, has_failed ? 503 : 200, CONTENT_TEXT, buf_bytes(&out));
 }
 
+/* Does the query have exclude=NAME? */
 static bool
 is_excluded(const HttpExchange *x, const char *name)
 {

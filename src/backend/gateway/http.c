@@ -628,6 +628,7 @@ linger(HttpSession *session)
 	session->phase_ms = session->now_ms + LINGER_MS;
 }
 
+/* Begin a phase; its time limit counts from now. */
 static void
 enter(HttpSession *session, SessionPhase phase)
 {

@@ -145,6 +145,7 @@ on_url(http_parser *parser, const char *at, size_t len)
 	return 0;
 }
 
+/* Called by http-parser with the name of a header field. */
 static int
 on_field(http_parser *parser, const char *at, size_t len)
 {
@@ -156,6 +157,7 @@ on_field(http_parser *parser, const char *at, size_t len)
 	return 0;
 }
 
+/* Called by http-parser with the value of the last field. */
 static int
 on_value(http_parser *parser, const char *at, size_t len)
 {
@@ -236,6 +238,7 @@ check_version(HeadParse *parse, const http_parser *parser)
 	return true;
 }
 
+/* The target must be "*" or a path of printable ASCII without a fragment. */
 static bool
 check_target(HeadParse *parse)
 {
@@ -347,6 +350,7 @@ take_field(HeadParse *parse, HttpField *field, unsigned *seen)
 	return true;
 }
 
+/* Read Content-Length: 15 digits at most, so that it cannot overflow. */
 static bool
 take_length(HeadParse *parse, Bytes value)
 {

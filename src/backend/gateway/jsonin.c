@@ -256,6 +256,7 @@ note_field(JsonIn *in, const ProtobufCMessageDescriptor *type,
 	return true;
 }
 
+/* Append one value, or each element of an array for a repeated field. */
 static bool
 put_field(JsonIn *in, const ProtobufCFieldDescriptor *field,
 		  const json_t *value)

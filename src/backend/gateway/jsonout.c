@@ -286,6 +286,7 @@ put_value(const ProtobufCFieldDescriptor *field, const WireField *value,
 	}
 }
 
+/* Append the name of an enum value, or its number if it has no name. */
 static void
 put_enum(const ProtobufCEnumDescriptor *type, int value, Buf *out)
 {
@@ -298,6 +299,7 @@ put_enum(const ProtobufCEnumDescriptor *type, int value, Buf *out)
 		buf_printf(out, "%d", value);
 }
 
+/* Append a JSON string in base64 with padding. */
 static void
 put_base64(Buf *out, Bytes bytes)
 {

@@ -136,9 +136,11 @@ take(JsonSplit *split, uint8_t c)
 	}
 }
 
+/* Take one character inside a JSON string, and notice the string's end. */
 static void
 take_in_string(JsonSplit *split, uint8_t c)
 {
+	Assert(split->in_string);
 	buf_put_u8(&split->value, c);
 	if (split->is_escaped)
 		split->is_escaped = false;

@@ -409,6 +409,7 @@ put_versions(Buf *out)
 	}
 }
 
+/* Write a metric with one line for each RPC; get() chooses the number. */
 static void
 put_rpc_counter(Buf *out, const char *name, const char *help,
 				uint64_t (*get) (const RpcStats *stats))

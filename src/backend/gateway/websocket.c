@@ -559,6 +559,7 @@ put_frame(WebSocket *ws, uint8_t opcode, Bytes payload)
 	(void) n;
 }
 
+/* Queue a Close frame; with CODE_NONE it has no payload. */
 static void
 put_close(WebSocket *ws, unsigned code, const char *why)
 {

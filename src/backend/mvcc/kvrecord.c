@@ -116,6 +116,7 @@ get_revision(Cursor *cur, int64_t *v)
 	return true;
 }
 
+/* Do the fields of a record fit a deleted key, or a living one? */
 static bool
 is_sound(const KvRecord *kv, bool is_tombstone)
 {

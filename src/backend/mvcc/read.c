@@ -472,6 +472,7 @@ has_filter(const RangeOp *op)
 		op->min_create_revision != 0 || op->max_create_revision != 0;
 }
 
+/* Is the version within the revision bounds of a Range?  0 is no bound. */
 static bool
 passes_filter(const RangeOp *op, const KvVersion *kv)
 {

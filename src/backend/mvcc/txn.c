@@ -222,6 +222,7 @@ txn_prepare(TxnRun *run, const TxnOp *txn)
 	return ERR_NONE;
 }
 
+/* Check the puts in an operation, before the transaction changes anything. */
 static ErrCode
 put_check(TxnRun *run, const KvOp *op)
 {
@@ -419,6 +420,7 @@ range_execute(TxnRun *run, const RangeOp *op)
 	return error;
 }
 
+/* Run a Put of a transaction, and append its response if one is wanted. */
 static void
 put_execute(TxnRun *run, const PutOp *op)
 {
@@ -463,6 +465,7 @@ delete_execute(TxnRun *run, const DeleteOp *op)
 	message_end(run->out, arm);
 }
 
+/* Run a nested transaction.  The header of its response is empty. */
 static ErrCode
 nested_execute(TxnRun *run, const TxnOp *txn)
 {

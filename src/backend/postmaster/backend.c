@@ -215,6 +215,7 @@ give_way(void)
 	close(fd);
 }
 
+/* Create the waitset, and receive signals through a descriptor in it. */
 static void
 prepare_signals(void)
 {
@@ -630,6 +631,9 @@ next_timeout_ms(void)
 	return next - now > INT_MAX ? INT_MAX : (int) (next - now);
 }
 
+/*
+ * After each turn of the loop: handle the timeouts that are over, and a reload.
+ */
 static void
 on_timers(void)
 {

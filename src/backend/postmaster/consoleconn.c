@@ -58,6 +58,7 @@ is_loopback(const HbaOrigin *origin)
 		memcmp(origin->address, v4_prefix, sizeof(v4_prefix)) == 0;
 }
 
+/* Make a random key other than 0, and write it to the slot. */
 static uint32_t
 make_cancel_key(void)
 {

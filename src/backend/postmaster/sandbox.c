@@ -86,6 +86,7 @@ sandbox_enter(int signal_fd)
 				   strerror(errno));
 }
 
+/* Put the filter into force for this process.  Returns false with errno set. */
 static bool
 install(struct sock_filter *program)
 {

@@ -346,6 +346,10 @@ name_context(Request *req)
 	return request_is_stream(req) ? mcx_create(req->mcx, "identity") : req->mcx;
 }
 
+/*
+ * Replace the request's identity by one that is allocated in mcx.  If that is a
+ * context of its own, the request takes it over.
+ */
 static void
 keep_identity(Request *req, MemContext *mcx, const Identity *identity)
 {

@@ -124,6 +124,7 @@ request_create_own(const RpcInfo *rpc, const Identity *identity,
 	return req;
 }
 
+/* Remove the request from all lists, and free its memory. */
 void
 request_destroy(Request *req)
 {

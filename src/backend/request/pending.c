@@ -215,6 +215,7 @@ pending_count(void)
 	return npending;
 }
 
+/* Copy a record to the end of the queue that waits for room in the ring. */
 static void
 line_up(SubmitKind kind, uint64_t id, Bytes payload)
 {

@@ -196,6 +196,9 @@ request_wait_until(Request *req, int64_t at_ms, ReqTimerFn on_timer)
 	return begin_wait(req);
 }
 
+/*
+ * Encode an operation and send it to the raft worker, unless it is too large.
+ */
 static ReqResult
 submit_entry(Request *req, const LogOp *op)
 {

@@ -609,6 +609,10 @@ malformed(nghttp2_session *h2, int32_t id)
 	return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
 }
 
+/*
+ * Called by nghttp2 with a piece of a body.  The connection's window is
+ * returned at once.
+ */
 static int
 on_data_chunk(nghttp2_session *h2, uint8_t flags, int32_t id,
 			  const uint8_t *data, size_t len, void *arg)

@@ -93,6 +93,7 @@ is_of_connection(Bytes name)
 		bytes_equal_cstr(name, "upgrade");
 }
 
+/* Read content-length.  Returns false if it is malformed or repeated. */
 static bool
 content_length(HeadCheck *check, Bytes value)
 {

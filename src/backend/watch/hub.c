@@ -268,6 +268,10 @@ watch_turn(void)
 	send_ops();
 }
 
+/*
+ * The raft worker has confirmed the ranges that were sent last: send the next
+ * ones.
+ */
 void
 watch_registered(const Completion *done)
 {
@@ -569,6 +573,7 @@ leave_behind(Watch *watch)
 	watch->is_scanning = false;
 }
 
+/* Let each watch that was up to date catch up from this position of the log. */
 static void
 all_fall_behind(uint64_t position)
 {

@@ -100,6 +100,7 @@ watchtree_check(const WatchTree *tree)
 
 /* ---- ranges ---- */
 
+/* The order of the tree: by first key, then kind, then end. */
 static int
 range_compare(const KeyRange *a, const KeyRange *b)
 {

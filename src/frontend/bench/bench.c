@@ -322,6 +322,7 @@ make_watches(Bench *bench)
 	}
 }
 
+/* Write the key that all watches watch, and note the time. */
 static void
 put_watched(Bench *bench)
 {
@@ -570,6 +571,7 @@ wait_once(Bench *bench, int timeout_ms)
 	}
 }
 
+/* Wait for room in the socket only while there is something to send. */
 static void
 poll_slot(Slot *slot)
 {

@@ -115,6 +115,7 @@ read_file(const char *data_dir, const char *setting, const char *name, bool *exi
 	return false;
 }
 
+/* Is the role among those on the command line? */
 static bool
 has_role(const HbaUser *user, Bytes role)
 {
@@ -147,6 +148,7 @@ decide(const Hba *hba, HbaOrigin *origin, const HbaUser *user, const char *kind)
 	return first;
 }
 
+/* Print what the rule's method asks of the client. */
 static void
 explain(const HbaRule *rule)
 {

@@ -381,6 +381,7 @@ add_limit(ClavPolicy *policy, uint8_t flags, ClavAccess access, Bytes key, Bytes
 	limits_add(&policy->limits, flags | (uint8_t) (access & CLAV_READWRITE), key, end);
 }
 
+/* Add a limit for all keys that begin with prefix. */
 static void
 add_prefix(ClavPolicy *policy, uint8_t flags, ClavAccess access, const char *prefix)
 {

@@ -147,6 +147,7 @@ load(const char *dir, const char *name)
 	return NULL;
 }
 
+/* The directory of modules, relative to this program.  The caller frees it. */
 static char *
 default_dir(void)
 {
@@ -391,6 +392,7 @@ print_limits(Bytes limits)
 	}
 }
 
+/* Print the purpose and the options of a module. */
 static void
 describe(const ClavModule *module)
 {

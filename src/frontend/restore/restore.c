@@ -213,6 +213,7 @@ usage_error(const char *fmt,...)
 
 /* ---- before anything is written ---- */
 
+/* FATAL unless the whole snapshot is sound and its revision can be bumped. */
 static void
 check_file(const Options *options, Bytes file, SnapMeta *meta,
 		   uint64_t counts[8])

@@ -231,6 +231,7 @@ bdb_put(TableEnv *env, TableId table, Bytes key, Bytes value)
 	return db->put(db, env->txn, &k, &v, 0);
 }
 
+/* A missing key is no error. */
 static int
 bdb_remove(TableEnv *env, TableId table, Bytes key)
 {
@@ -243,6 +244,10 @@ bdb_remove(TableEnv *env, TableId table, Bytes key)
 	return rc == DB_NOTFOUND ? 0 : rc;
 }
 
+/*
+ * Commit without a sync: the raft log has the changes until the next
+ * checkpoint.
+ */
 static int
 bdb_commit(TableEnv *env)
 {

@@ -344,6 +344,9 @@ hook_open(const char *path, int flags,...)
 	return fd;
 }
 
+/*
+ * close() for Berkeley DB.  For a table, the waiting pages are written first.
+ */
 static int
 hook_close(int fd)
 {

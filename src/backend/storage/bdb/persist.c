@@ -413,6 +413,7 @@ batch_bytes(const Batch *batch)
 	return batch->nsubmits * sizeof(*batch) + batch->changes.len;
 }
 
+/* Append a put or a removal to the batch that is being filled. */
 static void
 add_change(uint8_t what, int table, Bytes key, Bytes value)
 {
@@ -656,6 +657,7 @@ put_progress(const Batch *last)
 	put_number(META_COMPACTED_REVISION, (uint64_t) last->compacted_revision);
 }
 
+/* Write a number to the table "meta". */
 static void
 put_number(Bytes name, uint64_t number)
 {

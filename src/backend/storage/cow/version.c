@@ -493,6 +493,7 @@ retired_oldest(void)
 	return &block->pieces[block->head];
 }
 
+/* Drop the oldest entry of the queue.  One emptied block is kept for reuse. */
 static void
 retired_pop(void)
 {

@@ -478,6 +478,7 @@ counter_add(CounterId id, uint64_t n)
 							  memory_order_relaxed);
 }
 
+/* The sum over all shards; 0 without a control area. */
 uint64_t
 counter_get(CounterId id)
 {

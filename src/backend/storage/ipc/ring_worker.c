@@ -600,6 +600,7 @@ keep_body(uint32_t slot, uint64_t generation, const Completion *completion,
 	set_bit(with_bodies, slot);
 }
 
+/* Double the circular array of a slot's answer bodies. */
 static void
 grow_bodies(WorkerSlot *ws)
 {

@@ -654,6 +654,7 @@ assign(const GucEntry *entry, const GucValue *value)
 		*(bool *) entry->variable = value->boolean;
 }
 
+/* Has the setting this value already? */
 static bool
 is_current(const GucEntry *entry, const GucValue *value)
 {

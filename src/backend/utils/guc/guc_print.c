@@ -145,6 +145,7 @@ guc_print_manual(FILE *out)
 	}
 }
 
+/* The name of a setting with hyphens for underscores; returns out. */
 static const char *
 flag_name(const GucEntry *entry, char *out, size_t size)
 {
@@ -192,6 +193,7 @@ put_bounds(FILE *out, const GucEntry *entry)
 		fprintf(out, ", %" PRId64 " to %" PRId64, entry->min, entry->max);
 }
 
+/* Print the default of a setting in libconfig's syntax. */
 static void
 put_literal(FILE *out, const GucEntry *entry)
 {

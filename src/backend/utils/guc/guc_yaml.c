@@ -243,6 +243,7 @@ find_entry(const char *block, const char *key)
 	return NULL;
 }
 
+/* Does this key of etcd's file introduce nested settings? */
 static bool
 is_block(const char *key)
 {
