@@ -11,10 +11,10 @@
 #include "server.h"
 
 /* lib and utils */
+#include "lib/utf8.h"
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "dispatch/decode.h"
 #include "gateway/route.h"
 
 #include "http_feed.h"

@@ -15,6 +15,7 @@
 #include "health.pb-c.h"
 
 /* lib and utils */
+#include "lib/utf8.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 

@@ -98,22 +98,6 @@ decode_message(const ProtobufCMessageDescriptor *type, Bytes wire,
 	return ERR_NONE;
 }
 
-bool
-utf8_is_valid(Bytes text)
-{
-	size_t		i = 0;
-
-	while (i < text.len)
-	{
-		size_t		n = utf8_sequence(text.data + i, text.len - i);
-
-		if (n == 0)
-			return false;
-		i += n;
-	}
-	return true;
-}
-
 /*
  * Check the fields of one message, which is `depth` levels deep (1: the
  * outermost).

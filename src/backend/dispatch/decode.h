@@ -25,6 +25,4 @@ extern ErrCode decode_message(const ProtobufCMessageDescriptor *type,
 							  Bytes wire, MemContext *mcx, void **message,
 							  const char **why);
 
-extern bool utf8_is_valid(Bytes text);
-
 #endif							/* DISPATCH_DECODE_H */

@@ -16,6 +16,7 @@
 #include "etcdserverpb.pb-c.h"
 
 /* lib and utils */
+#include "lib/utf8.h"
 #include "utils/elog.h"
 
 /* this layer and below */

@@ -62,7 +62,6 @@ static void put_needs(Buf *out, const AccessList *access, const AccessReport *re
 static bool put_need(Buf *out, const AccessOp *op, const AccessGrant *grant);
 static void put_range(Buf *out, const KeyRange *range);
 static void put_key(Buf *out, const char *name, Bytes key);
-static bool is_utf8(Bytes text);
 static void add_event(Request *req, Bytes text);
 static void send_events(void);
 static void on_kept(Request *none, const Inquiry *inquiry, const Verdict *verdict);
@@ -305,7 +304,7 @@ put_key(Buf *out, const char *name, Bytes key)
 
 	if (is_cut)
 		key.len = MAX_KEY_BYTES;
-	if (is_utf8(key))
+	if (utf8_is_valid(key))
 	{
 		buf_printf(out, ",\"%s\":", name);
 		json_put_string(out, key);
@@ -315,17 +314,6 @@ put_key(Buf *out, const char *name, Bytes key)
 				   (int) base64_encode(BASE64_PLAIN, key, text), text);
 	if (is_cut)
 		buf_printf(out, ",\"%s_is_cut\":true", name);
-}
-
-static bool
-is_utf8(Bytes text)
-{
-	size_t		i = 0;
-	size_t		n;
-
-	while (i < text.len && (n = utf8_sequence(text.data + i, text.len - i)) > 0)
-		i += n;
-	return i == text.len;
 }
 
 /*

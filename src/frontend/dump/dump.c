@@ -52,7 +52,6 @@ static void dump_lease(const SnapRecord *record);
 static void dump_key(const SnapRecord *record);
 static void put_text(const char *name, Bytes text);
 static void put_string(Bytes text);
-static bool text_is_utf8(Bytes text);
 static void put_base64(Bytes bytes);
 static void print_help(FILE *out);
 
@@ -320,7 +319,7 @@ dump_key(const SnapRecord *record)
 static void
 put_text(const char *name, Bytes text)
 {
-	if (text_is_utf8(text))
+	if (utf8_is_valid(text))
 	{
 		printf(",\"%s\":", name);
 		put_string(text);
@@ -348,20 +347,6 @@ put_string(Bytes text)
 			putchar(c);
 	}
 	putchar('"');
-}
-
-static bool
-text_is_utf8(Bytes text)
-{
-	size_t		n;
-
-	for (size_t i = 0; i < text.len; i += n)
-	{
-		n = utf8_sequence(text.data + i, text.len - i);
-		if (n == 0)
-			return false;
-	}
-	return true;
 }
 
 static void

@@ -8,6 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/bytes.h"
+
 /*
  * Returns the length of the UTF-8 sequence at p, or 0 if it is not one (RFC
  * 3629: no overlong forms, no surrogates, nothing above U+10FFFF).  left is the
@@ -42,6 +44,20 @@ utf8_sequence(const uint8_t *p, size_t left)
 		if ((p[i] & 0xc0) != 0x80)
 			return 0;
 	return n;
+}
+
+static inline bool
+utf8_is_valid(Bytes text)
+{
+	size_t		n;
+
+	for (size_t i = 0; i < text.len; i += n)
+	{
+		n = utf8_sequence(text.data + i, text.len - i);
+		if (n == 0)
+			return false;
+	}
+	return true;
 }
 
 #endif							/* LIB_UTF8_H */
