@@ -35,7 +35,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (size == 0)
 		return 0;
 	elog_set_level(LOG_LEVEL_FATAL);
-	gateway_init();
 	mcx = mcx_create(NULL, "fuzz");
 	session = http_session_create(mcx, &conn, &gateway_handler);
 	http_feed(session, pull_all, bytes_make(data + 1, size - 1), data[0], 1);

@@ -110,7 +110,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (size < 2)
 		return 0;
 	elog_set_level(LOG_LEVEL_FATAL);
-	gateway_init();
 	mcx = mcx_create(NULL, "fuzz");
 	buf_init(&output, NULL);
 	session = http_session_create(mcx, &conn, &gateway_handler);

@@ -44,6 +44,13 @@
 #define CACHE_LINE_BYTES 64
 
 /*
+ * For static variables of several pages.  The linker sorts variables by their
+ * alignment (Makefile.global), so these do not lie between the small ones, and
+ * a backend writes to fewer pages.
+ */
+#define LARGE_VARIABLE __attribute__((aligned(CACHE_LINE_BYTES)))
+
+/*
  * Assert what must be true.  Never judge with it what a client or a disk
  * sent, and never let it do work: release builds compile it out.
  */

@@ -18,7 +18,7 @@
 #include "lib/buf.h"
 #include "lib/bytes.h"
 
-/* call once in each process, before the first conversion */
+/* Set up jansson, once in a process.  json_to_wire() calls this itself. */
 extern void json_init(void);
 
 /*

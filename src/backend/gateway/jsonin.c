@@ -84,11 +84,16 @@ static bool integer_of_double(double d, bool *is_negative, uint64_t *v);
 static bool is_number_text(const char *text, bool *is_whole);
 static bool decode_base64(const char *text, size_t len, Buf *out);
 
+/* Done at the first use, because it costs the process a private page. */
 void
 json_init(void)
 {
+	static bool is_done;
 	uint32_t	seed;
 
+	if (is_done)
+		return;
+	is_done = true;
 	json_set_alloc_funcs(json_alloc, json_free);
 	/*
 	 * The seed of jansson's hash tables.  By itself, jansson would read it from
@@ -105,10 +110,12 @@ json_to_wire(const ProtobufCMessageDescriptor *type, Bytes text, Buf *wire,
 {
 	JsonIn		in = {error, error_size, wire};
 	json_error_t why;
-	json_t	   *root = json_loadb((const char *) text.data, text.len,
-								  JSON_REJECT_DUPLICATES, &why);
+	json_t	   *root;
 	bool		ok;
 
+	json_init();
+	root = json_loadb((const char *) text.data, text.len,
+					  JSON_REJECT_DUPLICATES, &why);
 	if (root == NULL)
 	{
 		leave_out_input(why.text);

@@ -19,7 +19,7 @@ static void put_label(Buf *out, const char *name, const char *value);
 void
 metrics_write_certificates(Buf *out)
 {
-	static Validity validity;
+	static Validity validity LARGE_VARIABLE;
 
 	validity_read(&validity);
 	if (validity.n == 0)

@@ -31,7 +31,6 @@
 #include "exchange.h"
 #include "gateway/route.h"
 #include "health.h"
-#include "json.h"
 #include "metrics.h"
 #include "request/status.h"
 #include "storage/ipc/control.h"
@@ -92,12 +91,6 @@ static Bytes find_field(const HttpHead *head, const char *name);
 static bool list_has(const char *list, Bytes word);
 static Bytes host_name(Bytes host);
 static bool begins_with(Bytes text, const char *prefix);
-
-void
-gateway_init(void)
-{
-	json_init();
-}
 
 /* ---- what the carrier calls ---- */
 

@@ -96,7 +96,7 @@ typedef struct Backend
 } Backend;
 
 /* a backend is one process with one connection */
-static Backend backend;
+static Backend backend LARGE_VARIABLE;
 
 static void attach(const BackendStart *start);
 static void give_way(void);

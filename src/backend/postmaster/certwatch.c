@@ -46,6 +46,7 @@
 #include "certwatch.h"
 #include "comm/keyvault.h"
 #include "errand.h"
+#include "heapholes.h"
 #include "selfcert.h"
 #include "storage/ipc/published.h"
 
@@ -269,6 +270,7 @@ load_settled(char *error, size_t error_size)
 {
 	TlsContext *fresh = NULL;
 
+	heapholes_release();
 	for (int i = 0; i < LOAD_TRIES && fresh == NULL; i++)
 	{
 		FileMark	after[FILE_COUNT];

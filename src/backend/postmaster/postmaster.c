@@ -63,6 +63,7 @@
 #include "backend.h"
 #include "certwatch.h"
 #include "children.h"
+#include "heapholes.h"
 #include "memlimit.h"
 #include "postmaster/pidfile.h"
 #include "postmaster/postmaster.h"
@@ -897,6 +898,7 @@ start_client(int fd, Listener *listener, bool may_begin,
 	}
 
 	note_origin(slot, listener, peer);
+	heapholes_fill();
 
 	/*
 	 * before the fork, because the child inherits the settings of this moment
@@ -1202,6 +1204,7 @@ reload(void)
 	size_t		size = sizeof(pidfile.reload_text);
 
 	sdnotify_reload_begins();
+	heapholes_release();
 	pidfile.reload_failed = !guc_reload(take_files, text, size);
 	if (pidfile.reload_failed)
 		elog_write(LOG_LEVEL_ERROR, NULL, "All settings, certificates, host rules and modules stay as "

@@ -68,7 +68,6 @@ session_create(MemContext *mcx, SessionProtocol protocol, const HttpConn *conn,
 	};
 
 	Assert(protocol == PROTOCOL_HTTP2 || protocol == PROTOCOL_HTTP1);
-	gateway_init();
 	if (protocol == PROTOCOL_HTTP2)
 		session->grpc = grpc_session_create(mcx, &options);
 	else

@@ -199,7 +199,7 @@ note_usage(const Request *req, const AccessList *access)
 	{
 		char		user[USAGE_USER_BYTES];
 		UsageSet	set;
-	}			known[8];
+	}			known[8] LARGE_VARIABLE;
 	Bytes		user = req->identity.user;
 	size_t		place = 0;
 

@@ -10,7 +10,4 @@
 /* for the carriers: gateway/http.h, and rpc/grpc.h for HTTP/2 */
 extern const HttpHandlerOps gateway_handler;
 
-/* call once in each process before a carrier is given gateway_handler */
-extern void gateway_init(void);
-
 #endif							/* GATEWAY_ROUTE_H */

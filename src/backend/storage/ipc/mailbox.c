@@ -66,7 +66,7 @@ static uint64_t counter;
 static uint64_t *taken[MAILBOX_LANES];
 
 /* the service's: the question that it looks at */
-static uint8_t copy[MAILBOX_MAX_BYTES];
+static uint8_t copy[MAILBOX_MAX_BYTES] LARGE_VARIABLE;
 static size_t copied;
 
 static size_t texts_offset(const ControlSizes *sizes);
