@@ -637,10 +637,6 @@ get_operation(Decoder *d, LogOp *op)
 	return false;
 }
 
-/*
- * Read a transaction.  Its counts are checked against the bytes that are left
- * before anything is allocated.
- */
 static bool
 get_member_change(Decoder *d, MemberChangeOp *change)
 {
@@ -655,6 +651,10 @@ get_member_change(Decoder *d, MemberChangeOp *change)
 		get_bytes(d, &change->witnesses) && get_uint32(d, &change->nsilent);
 }
 
+/*
+ * Read a transaction.  Its counts are checked against the bytes that are left
+ * before anything is allocated.
+ */
 static bool
 get_txn(Decoder *d, TxnOp *txn, unsigned depth)
 {

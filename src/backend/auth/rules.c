@@ -182,6 +182,10 @@ rules_name_roles(void)
 	return names_roles;
 }
 
+/*
+ * A module's grant brings its own roles; all other users have their stored
+ * ones.
+ */
 static bool
 person_has_role(const HbaUser *user, Bytes role)
 {

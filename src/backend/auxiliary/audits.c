@@ -178,10 +178,6 @@ complete_all(const Asker *asker, const Inquiry *inquiry, Buf *events)
 	return false;
 }
 
-/*
- * Append one event as a JSON object.  Time, user and address are added here, so
- * that a backend cannot forge them.
- */
 static void
 begin_event(Buf *event)
 {
@@ -195,6 +191,10 @@ begin_event(Buf *event)
 	buf_printf(event, "{\"time\":\"%s.%03dZ\"", text, (int) (now_ms % 1000));
 }
 
+/*
+ * Append one event as a JSON object.  Time, user and address are added here, so
+ * that a backend cannot forge them.
+ */
 static void
 complete(const Asker *asker, Bytes who, Bytes members, Buf *event)
 {

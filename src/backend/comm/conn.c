@@ -125,7 +125,6 @@ conn_allow_tls_request(Conn *conn)
 	conn->may_request_tls = true;
 }
 
-/* End TLS if it is intact, and close the socket.  Harmless for NULL. */
 void
 conn_expect_host(Conn *conn, const char *host)
 {
@@ -143,6 +142,7 @@ conn_expect_host(Conn *conn, const char *host)
 		failed(conn, "OpenSSL refuses the host name");
 }
 
+/* End TLS if it is intact, and close the socket.  Harmless for NULL. */
 void
 conn_destroy(Conn *conn)
 {
@@ -321,7 +321,7 @@ conn_peer_name(const Conn *conn)
 }
 
 /*
- * Create the TLS session, which reads and writes through socket_bio_method().
+ * Create the TLS session, which reads and writes through our own BIO.
  */
 static bool
 attach_tls(Conn *conn, TlsContext *tls)

@@ -305,7 +305,6 @@ finish_context(TlsJob *job, bool is_good)
 	return tls;
 }
 
-/* Set the range of TLS versions; the default is 1.2 and newer. */
 static bool
 prepare_for_clients(TlsJob *job)
 {
@@ -335,6 +334,7 @@ prepare_for_peers(TlsJob *job)
 	return load_certificate(job) && use_key_file(job);
 }
 
+/* Set the range of TLS versions; the default is 1.2 and newer. */
 static bool
 set_versions(TlsJob *job)
 {

@@ -83,6 +83,7 @@ request_timeout_ms(void)
 	return guc_request_timeout_ms();
 }
 
+/* A record never overtakes those in the queue. */
 void
 pending_submit_ring(Request *req, SubmitKind kind, Bytes payload)
 {

@@ -379,6 +379,10 @@ check_compaction(GucDraft *draft)
 				retention->string);
 }
 
+/*
+ * Certificate and key must come together, and a URL with TLS needs them or
+ * auto_tls.
+ */
 static bool
 check_certificates(GucDraft *draft)
 {
