@@ -271,15 +271,32 @@ test_clock(void **state)
 	assert_int_equal(lease_renew(lease, 0), 0);
 	assert_int_equal(lease_remaining_ms(lease, 0), 0);
 
-	/* who begins to lead gives all that is known to be left */
+	/* a start gives all that is known to be left */
 	assert_true(lease_set_remaining(draft, 1, 4));
-	lease_promote(draft, 100000);
+	lease_restart_all(draft, 100000);
 	lease = lease_find(draft, 1);
 	assert_int_equal(lease_remaining_ms(lease, 100000), 4000);
 	assert_int_equal(lease_renew(lease, 100001), LEASE_NEEDS_LOG);
 	assert_int_equal(lease_remaining_ms(lease, 100000), 4000);
 	assert_true(lease_set_remaining(draft, 1, 0));
 	assert_int_equal(lease_renew(lease_find(draft, 1), 100001), 10);
+
+	/* a new leader keeps the time, but for a grace within the granted time */
+	lease_promote(draft, 105001, 2000);
+	assert_int_equal(lease_remaining_ms(lease, 105001), 5000);
+	lease_promote(draft, 200000, 2000);
+	assert_int_equal(lease_remaining_ms(lease, 200000), 2000);
+	lease_promote(draft, 200000, 60000);
+	assert_int_equal(lease_remaining_ms(lease, 200000), 10000);
+
+	/* the log overrules this member's clock, but a checkpoint adds no time */
+	assert_true(lease_expire(lease, 300000));
+	lease_extend(lease, 300000);
+	assert_int_equal(lease_remaining_ms(lease, 300000), 10000);
+	assert_true(lease_set_remaining(draft, 1, 4));
+	lease_limit(lease_find(draft, 1), 300000);
+	lease_limit(lease_find(draft, 1), 301000);
+	assert_int_equal(lease_remaining_ms(lease, 300000), 4000);
 }
 
 static void

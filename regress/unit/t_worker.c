@@ -453,8 +453,14 @@ test_leases(void **state)
 	assert_int_equal(ask_lease(LOGOP_LEASE_REVOKE, IDENTITY_INTERNAL, 2, 0),
 					 ERR_LEASE_NOT_FOUND);
 
-	/* with a rest in the log a renewal goes through the log */
+	/* a checkpoint that a renewal has overtaken is left out */
 	assert_int_equal(ask_checkpoint(IDENTITY_INTERNAL, 1, 50), ERR_NONE);
+	assert_int_equal(renew(1, &ttl), ERR_NONE);
+	assert_int_equal(ttl, 100);
+
+	/* with a rest in the log a renewal goes through the log */
+	usleep(1100000);
+	assert_int_equal(ask_checkpoint(IDENTITY_INTERNAL, 1, 99), ERR_NONE);
 	assert_int_equal(renew(1, &ttl), ERR_NONE);
 	assert_int_equal(ttl, LEASE_NEEDS_LOG);
 	assert_int_equal(ask_op(&renewal, &c), ERR_NONE);

@@ -189,6 +189,18 @@ logop_decode(Bytes data, LogOp *op, MemContext *mcx)
 		get_operation(&d, op) && cursor_left(&d.cur) == 0;
 }
 
+LogOpKind
+logop_peek_kind(Bytes data)
+{
+	Cursor		cur = cursor_make(data);
+	uint8_t		version;
+	uint16_t	kind;
+
+	if (!cursor_get_u8(&cur, &version) || !cursor_get_u16(&cur, &kind))
+		kind = 0;
+	return (LogOpKind) kind;
+}
+
 Identity
 identity_copy(MemContext *mcx, const Identity *identity)
 {

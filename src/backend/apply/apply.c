@@ -87,8 +87,6 @@ static ErrCode apply_lease_grant(ApplyState *apply, Entry *entry);
 static ErrCode apply_lease_revoke(ApplyState *apply, Entry *entry);
 static ErrCode apply_lease_renew(ApplyState *apply, Entry *entry);
 static void apply_lease_checkpoint(ApplyState *apply, const Entry *entry);
-static void lease_remaining(ApplyState *apply, int64_t id,
-							int64_t remaining_sec);
 static ErrCode apply_login(ApplyState *apply, const Entry *entry);
 static void apply_to_logins(ApplyState *apply, const LogOp *op);
 static LoginChange login_change(ApplyState *apply);
@@ -415,19 +413,21 @@ apply_lease_revoke(ApplyState *apply, Entry *entry)
 
 /*
  * Reset the remaining time of the last checkpoint, and renew the clock of this
- * member.  The result is the new time in seconds, 0 if the lease has expired
- * here.
+ * member.  The result is the new time in seconds.
  */
 static ErrCode
 apply_lease_renew(ApplyState *apply, Entry *entry)
 {
-	const LeaseEntry *lease;
+	int64_t		id = entry->op.lease.id;
+	const LeaseEntry *lease = lease_find(apply->draft, id);
 
-	lease_remaining(apply, entry->op.lease.id, 0);
-	lease = lease_find(apply->draft, entry->op.lease.id);
 	if (lease == NULL)
 		return ERR_LEASE_NOT_FOUND;
-	entry->result->count = lease_renew(lease, clock_monotonic_ms());
+	lease_extend(lease, clock_monotonic_ms());
+	entry->result->count = lease->granted_sec;
+	if (lease->remaining_sec > 0 && lease_set_remaining(apply->draft, id, 0))
+		persist_lease(apply, id);
+	counter_add(COUNTER_LEASES_RENEWED, 1);
 	return ERR_NONE;
 }
 
@@ -436,15 +436,14 @@ static void
 apply_lease_checkpoint(ApplyState *apply, const Entry *entry)
 {
 	for (uint32_t i = 0; i < entry->op.checkpoint.n; i++)
-		lease_remaining(apply, entry->op.checkpoint.leases[i].id,
-						entry->op.checkpoint.leases[i].remaining_sec);
-}
+	{
+		const LeaseCheckpoint *rest = &entry->op.checkpoint.leases[i];
 
-static void
-lease_remaining(ApplyState *apply, int64_t id, int64_t remaining_sec)
-{
-	if (lease_set_remaining(apply->draft, id, remaining_sec))
-		persist_lease(apply, id);
+		if (!lease_set_remaining(apply->draft, rest->id, rest->remaining_sec))
+			continue;
+		persist_lease(apply, rest->id);
+		lease_limit(lease_find(apply->draft, rest->id), clock_monotonic_ms());
+	}
 }
 
 /*

@@ -33,6 +33,10 @@
  * the log, and that of all leases when the server stops.  A lease that is
  * renewed regularly needs no checkpoint: its remaining time is close to its
  * full time.
+ *
+ * A member that has just started has the same gap in its knowledge, and may lead
+ * next.  So the lessor also writes the remaining time of all leases when a member
+ * has connected and caught up.
  */
 #include "server.h"
 
@@ -51,6 +55,8 @@
 
 /* between walks; less than the minimum time to live of a lease */
 #define SCAN_MS 1000
+/* between looks for members that have connected, in a cluster */
+#define PEERS_MS 100
 /* leases looked at under one pin */
 #define SLICE 4096
 /* revokes per second, and revokes that have no answer yet */
@@ -92,7 +98,12 @@ static uint32_t nrevoking;
 static LeaseCheckpoint checkpoints[CHECKPOINT_LEASES];
 static uint32_t ncheckpoints;
 
+/* for each place of RaftStatus.members: connected_since_ms at the last note */
+static int64_t noted_since_ms[STATUS_MAX_MEMBERS];
+
 static int64_t look(void);
+static bool take_newcomers(void);
+static void note_all_rests(void);
 static void scan(int64_t now_ms, int64_t horizon_ms);
 static bool scan_slice(uint64_t *from, int64_t now_ms, int64_t horizon_ms,
 					   bool is_checkpoint);
@@ -100,7 +111,7 @@ static int64_t revoke_due(int64_t now_ms);
 static DueHeap *next_due(int64_t now_ms);
 static bool revoke(int64_t id);
 static void on_revoked(void *arg, const Completion *done);
-static void note_rest(const LeaseEntry *lease, int64_t now_ms, bool is_last);
+static void note_rest(const LeaseEntry *lease, int64_t now_ms, bool is_exact);
 static void propose_checkpoint(void);
 static void last_word(void);
 static void heap_push(DueHeap *heap, Due d);
@@ -128,8 +139,10 @@ look(void)
 	{
 		due_with_keys.n = due_empty.n = 0;
 		next_scan_ms = 0;
-		return SCAN_MS;
+		return PEERS_MS;
 	}
+	if (take_newcomers())
+		note_all_rests();
 	if (now_ms >= next_scan_ms)
 	{
 		next_scan_ms = now_ms + SCAN_MS;
@@ -138,6 +151,8 @@ look(void)
 	next_ms = revoke_due(clock_monotonic_ms());
 	if (next_ms > next_scan_ms)
 		next_ms = next_scan_ms;
+	if (!atomic_load(&store_raft_status()->reads_are_local))
+		next_ms = clock_earlier(next_ms, now_ms + PEERS_MS);
 	now_ms = clock_monotonic_ms();
 	return next_ms <= now_ms ? 0 : next_ms - now_ms;
 }
@@ -301,17 +316,17 @@ on_revoked(void *arg, const Completion *done)
 
 /*
  * Add the lease to the next checkpoint if the remaining time differs enough
- * from what a restart would assume; for the last checkpoint (is_last) one
+ * from what a restart would assume; with is_exact one
  * second is enough.  Rounds up, so that no lease expires early.
  */
 static void
-note_rest(const LeaseEntry *lease, int64_t now_ms, bool is_last)
+note_rest(const LeaseEntry *lease, int64_t now_ms, bool is_exact)
 {
 	int64_t		rest_ms = lease_remaining_ms(lease, now_ms);
 	int64_t		rest_sec = rest_ms > 0 ? (rest_ms + 999) / 1000 : 1;
 	int64_t		known_sec = lease->remaining_sec > 0 ? lease->remaining_sec :
 		lease->granted_sec;
-	int64_t		worth_sec = is_last ? 1 : guc_lease_checkpoint_interval / 1000;
+	int64_t		worth_sec = is_exact ? 1 : guc_lease_checkpoint_interval / 1000;
 
 	Assert(ncheckpoints < CHECKPOINT_LEASES);
 	if (lease->granted_sec < CHECKPOINT_MIN_SEC ||
@@ -342,26 +357,50 @@ propose_checkpoint(void)
 	ncheckpoints = 0;
 }
 
-/*
- * Write the remaining time of all leases to the log before the server stops.
- * No client is connected any more, so no lease is renewed meanwhile.
- */
+/* Has another member connected and caught up since the last call? */
+static bool
+take_newcomers(void)
+{
+	const RaftStatus *status = store_raft_status();
+	bool		has_newcomer = false;
+
+	for (size_t i = 0; i < lengthof(status->members); i++)
+	{
+		const MemberStatus *member = &status->members[i];
+		uint64_t	id = atomic_load(&member->id);
+		int64_t		since_ms = atomic_load(&member->connected_since_ms);
+
+		if (id == 0 || id == atomic_load(&status->member_id) ||
+			since_ms <= noted_since_ms[i] || !atomic_load(&member->is_caught_up))
+			continue;
+		noted_since_ms[i] = since_ms;
+		has_newcomer = true;
+	}
+	return has_newcomer;
+}
+
 static void
-last_word(void)
+note_all_rests(void)
 {
 	int64_t		now_ms = clock_monotonic_ms();
-	const StoreVersion *v;
+	const StoreVersion *v = store_pin();
 	CowCursor	cursor;
 	const CowItem *item;
 
-	if (!auxiliary_is_leader())
-		return;
-	v = store_pin();
 	for (item = cowtree_seek(&v->leases, &cursor, BYTES_EMPTY); item != NULL;
 		 item = cowtree_next(&cursor))
 		note_rest(lease_from_item(item), now_ms, true);
 	store_unpin();
 	propose_checkpoint();
+}
+
+/* Write the remaining time of all leases to the log before the server stops. */
+static void
+last_word(void)
+{
+	if (!auxiliary_is_leader())
+		return;
+	note_all_rests();
 	if (!auxiliary_wait_outstanding(LAST_WORD_MS))
 		elog_warning("stops without having noted how much is left of leases");
 }

@@ -176,7 +176,7 @@ on_applied(Request *req, const Completion *done)
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
 	put_answer(&req->body, &change->op);
-	change->until_ms = clock_monotonic_ms() + request_timeout_ms();
+	change->until_ms = clock_monotonic_ms() + guc_request_timeout_ms();
 	return answer_when_followed(req);
 }
 

@@ -7,9 +7,10 @@
  * memory here.  If the lease is unknown or has expired, the answer has a time
  * of 0 and the stream goes on.  Any other error ends the stream.
  *
- * A keepalive makes no log entry (lease/renewal.h), with one exception: after a
- * checkpoint has saved a shorter remaining time, the renewal goes through the
- * log once.  Otherwise a restart would return to the shorter time.
+ * In a cluster each keepalive is a log entry.  A single member makes none
+ * (lease/renewal.h), with one exception: after a checkpoint has saved a shorter
+ * remaining time, the renewal goes through the log once.  Otherwise a restart
+ * would return to the shorter time.
  *
  * Each message needs a valid token and the rights for its lease.
  */
@@ -47,6 +48,7 @@ typedef struct KeepAlive
 static ReqResult on_message(Request *req, const void *message);
 static ReqResult on_half_close(Request *req);
 static ReqResult renew(Request *req);
+static ReqResult renew_by_log(Request *req);
 static ReqResult on_renewed(Request *req, const Completion *done);
 static ReqResult on_logged(Request *req, const Completion *done);
 static ReqResult answer(Request *req, int64_t revision, int64_t ttl_sec);
@@ -91,9 +93,22 @@ static ReqResult
 renew(Request *req)
 {
 	KeepAlive  *state = req->handler_state;
+	bool		needs_log = lease_clocks_are_many(store_pin());
 
+	store_unpin();
 	Assert(state->is_busy);
+	if (needs_log)
+		return renew_by_log(req);
 	return request_renew_lease(req, state->id, on_renewed);
+}
+
+static ReqResult
+renew_by_log(Request *req)
+{
+	const KeepAlive *state = req->handler_state;
+	LogOp		op = {.kind = LOGOP_LEASE_RENEW,.lease.id = state->id};
+
+	return request_propose(req, &op, on_logged);
 }
 
 /*
@@ -104,7 +119,6 @@ static ReqResult
 on_renewed(Request *req, const Completion *done)
 {
 	KeepAlive  *state = req->handler_state;
-	LogOp		op = {.kind = LOGOP_LEASE_RENEW,.lease.id = state->id};
 
 	Assert(state->is_busy);
 	(void) INJECTION_POINT("lease-renewed");
@@ -113,7 +127,7 @@ on_renewed(Request *req, const Completion *done)
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
 	if (done->count == LEASE_NEEDS_LOG)
-		return request_propose(req, &op, on_logged);
+		return renew_by_log(req);
 	return answer(req, done->revision, done->count);
 }
 

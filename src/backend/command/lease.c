@@ -2,8 +2,8 @@
  * lease.c
  *	  LeaseGrant, LeaseRevoke, LeaseTimeToLive, LeaseLeases.
  *
- * The remaining time of a lease is read from its clock, which only the raft
- * worker of the leader changes.  With one member, the leader is this server.
+ * The remaining time of a lease is read from this member's clock.  Behind the
+ * read barrier that clock has all renewals that were answered.
  */
 #include "server.h"
 
@@ -122,9 +122,12 @@ command_lease_time_to_live(Request *req)
 	return request_read_barrier(req, time_to_live_at_point);
 }
 
+/* As in etcd, a member without a leader lists the leases that it knows. */
 ReqResult
 command_lease_leases(Request *req)
 {
+	if (atomic_load(&store_raft_status()->leader_id) == 0)
+		return leases_at_point(req);
 	return request_read_barrier(req, leases_at_point);
 }
 

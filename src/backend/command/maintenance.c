@@ -188,7 +188,7 @@ transfer_look(Request *req)
 
 	if (atomic_load(&store_raft_status()->leader_id) == message->targetid)
 		return REQ_DONE;
-	if (now_ms >= req->started_ms + request_timeout_ms())
+	if (now_ms >= req->started_ms + guc_request_timeout_ms())
 		return request_fail(req, ERR_TIMEOUT_LEADER_TRANSFER);
 	return request_wait_until(req, now_ms + TRANSFER_POLL_MS, transfer_look);
 }

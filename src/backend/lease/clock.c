@@ -14,6 +14,7 @@
 /* this layer and below */
 #include "lease/lease.h"
 
+static void postpone(const LeaseEntry *lease, int64_t until_ms);
 static int64_t full_ms(const LeaseEntry *lease);
 
 int64_t
@@ -69,9 +70,40 @@ lease_expire(const LeaseEntry *lease, int64_t now_ms)
 	return true;
 }
 
-/* Start the clocks of all leases anew.  Thread: consensus, or the loader. */
+/*
+ * The table has a new member before raft has it, and raft has a removed member
+ * longer than the table.
+ */
+bool
+lease_clocks_are_many(const StoreVersion *v)
+{
+	return v->members.nitems > 1 ||
+		!atomic_load(&store_raft_status()->reads_are_local);
+}
+
+/* Another member may answer this renewal, so this one must not refuse it. */
 void
-lease_promote(const StoreVersion *v, int64_t now_ms)
+lease_extend(const LeaseEntry *lease, int64_t now_ms)
+{
+	postpone(lease, now_ms + lease->granted_sec * 1000);
+}
+
+/* This corrects the clock of a member that started after the last renewal. */
+void
+lease_limit(const LeaseEntry *lease, int64_t now_ms)
+{
+	int64_t		limit_ms = now_ms + full_ms(lease);
+	int64_t		deadline_ms = atomic_load(&lease->clock->deadline_ms);
+
+	while (deadline_ms > limit_ms &&
+		   !atomic_compare_exchange_weak(&lease->clock->deadline_ms,
+										 &deadline_ms, limit_ms))
+		continue;
+}
+
+/* Start the clocks of all leases anew.  Thread: consensus. */
+void
+lease_restart_all(const StoreVersion *v, int64_t now_ms)
 {
 	CowCursor	cursor;
 	const CowItem *item;
@@ -81,8 +113,37 @@ lease_promote(const StoreVersion *v, int64_t now_ms)
 	{
 		const LeaseEntry *lease = lease_from_item(item);
 
-		atomic_store(&lease->clock->deadline_ms, now_ms + full_ms(lease));
+		postpone(lease, now_ms + full_ms(lease));
 	}
+}
+
+/* No lease gets more than its granted time.  Thread: consensus. */
+void
+lease_promote(const StoreVersion *v, int64_t now_ms, int64_t grace_ms)
+{
+	CowCursor	cursor;
+	const CowItem *item;
+
+	for (item = cowtree_seek(&v->leases, &cursor, BYTES_EMPTY); item != NULL;
+		 item = cowtree_next(&cursor))
+	{
+		const LeaseEntry *lease = lease_from_item(item);
+		int64_t		granted_ms = lease->granted_sec * 1000;
+
+		postpone(lease, now_ms + (grace_ms < granted_ms ? grace_ms : granted_ms));
+	}
+}
+
+/* Move the deadline to until_ms unless it is later.  LEASE_OVER is earlier. */
+static void
+postpone(const LeaseEntry *lease, int64_t until_ms)
+{
+	int64_t		deadline_ms = atomic_load(&lease->clock->deadline_ms);
+
+	while (deadline_ms < until_ms &&
+		   !atomic_compare_exchange_weak(&lease->clock->deadline_ms,
+										 &deadline_ms, until_ms))
+		continue;
 }
 
 /*

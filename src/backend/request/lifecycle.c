@@ -71,6 +71,7 @@ static void count_awaited(Request *req, bool is_awaited);
 static bool goes_on(Request *req);
 static ReqResult continue_from_ring(Request *req, const Completion *done);
 static void finish(Request *req);
+static bool has_missed_leader(const Request *req);
 static void log_if_slow(const Request *req, int64_t end_us);
 static void make_answer(Request *req);
 static ReqResult give_up(Request *req, ErrCode error);
@@ -351,6 +352,8 @@ finish(Request *req)
 				   req->rpc->method);
 		request_fail(req, ERR_INTERNAL);
 	}
+	if (has_missed_leader(req))
+		request_fail(req, ERR_NO_LEADER);
 	pending_give_up(req);
 	timer_forget(req);
 	request_move(req, REQ_ANSWERED);
@@ -371,6 +374,18 @@ finish(Request *req)
 	if (requests_outstanding() == 0)
 		show_rpc(RPC_NONE);
 	req->ops->finished(req);
+}
+
+/* etcd sends these three to its leader, and reports a timeout as "no leader". */
+static bool
+has_missed_leader(const Request *req)
+{
+	if (req->error != ERR_TIMEOUT && req->error != ERR_DEADLINE_EXCEEDED)
+		return false;
+	return (req->rpc->id == RPC_LEASE_LEASE_KEEP_ALIVE ||
+			req->rpc->id == RPC_LEASE_LEASE_TIME_TO_LIVE ||
+			req->rpc->id == RPC_CLUSTER_MEMBER_PROMOTE) &&
+		atomic_load(&store_raft_status()->leader_id) == 0;
 }
 
 /*

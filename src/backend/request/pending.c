@@ -30,7 +30,6 @@
 
 /* this layer and below */
 #include "consult.h"
-#include "request/handler.h"
 #include "request/pending.h"
 #include "storage/ipc/control.h"
 
@@ -77,12 +76,6 @@ pending_init(void)
 	LIST_INIT(&pending);
 }
 
-int64_t
-request_timeout_ms(void)
-{
-	return guc_request_timeout_ms();
-}
-
 /* A record never overtakes those in the queue. */
 void
 pending_submit_ring(Request *req, SubmitKind kind, Bytes payload)
@@ -100,7 +93,7 @@ pending_submit_ring(Request *req, SubmitKind kind, Bytes payload)
 	req->ring_id = id;
 	req->ring_kind = kind;
 	LIST_INSERT_HEAD(bucket_of(id), req, bucket_link);
-	enter(req, request_timeout_ms());
+	enter(req, guc_request_timeout_ms());
 }
 
 void

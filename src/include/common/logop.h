@@ -202,6 +202,9 @@ extern Identity identity_copy(MemContext *mcx, const Identity *identity);
 #define LOGOP_MAX_TXN_DEPTH 64
 extern bool logop_decode(Bytes data, LogOp *op, MemContext *mcx);
 
+/* The kind of an entry without decoding it; 0 if the entry is too short. */
+extern LogOpKind logop_peek_kind(Bytes data);
+
 /* how many bytes the operation may add to the store, by etcd's estimate */
 extern uint64_t logop_cost(const LogOp *op);
 

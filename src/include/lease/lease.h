@@ -13,8 +13,8 @@
  *	                    '--> LeaseClock, shared by all versions of the entry
  *
  * The clock is not replicated: each member has its own, and only the leader's
- * counts.  It is one atomic word, so a keepalive changes no StoreVersion and
- * needs no log entry:
+ * counts.  It is one atomic word, so a keepalive changes no StoreVersion.  With
+ * a single member it needs no log entry either:
  *
  *	granted -> deadline D --renew (D > now)--> deadline D' > D
  *	               |
@@ -23,6 +23,9 @@
  *
  * Both steps are compare-and-swap in the raft worker.  So once a keepalive is
  * answered, the lease lives at least until its new deadline.
+ *
+ * In a cluster each keepalive is a log entry, and the order of the log decides
+ * between it and a revoke (raft/worker/leases.c).
  *
  * A lease may point to the KvVersion itself, because it holds only the newest
  * version of a living key.  Compaction frees no version that a pinned reader
@@ -117,11 +120,21 @@ extern int64_t lease_renew(const LeaseEntry *lease, int64_t now_ms);
  */
 extern bool lease_expire(const LeaseEntry *lease, int64_t now_ms);
 
-/*
- * Give every lease all the time that may be left of it.  Called when this
- * member becomes leader, and after a start.
- */
-extern void lease_promote(const StoreVersion *v, int64_t now_ms);
+/* Do other members keep clocks too?  Then renewals go through the log. */
+extern bool lease_clocks_are_many(const StoreVersion *v);
+
+/* For a renewal from the log: the full time, even if the clock has run out. */
+extern void lease_extend(const LeaseEntry *lease, int64_t now_ms);
+
+/* For a checkpoint from the log: no more time than the entry has noted. */
+extern void lease_limit(const LeaseEntry *lease, int64_t now_ms);
+
+/* After a start: give every lease all the time that may be left of it. */
+extern void lease_restart_all(const StoreVersion *v, int64_t now_ms);
+
+/* For a new leader: every lease keeps its time, but has grace_ms at least. */
+extern void lease_promote(const StoreVersion *v, int64_t now_ms,
+						  int64_t grace_ms);
 
 /* ---- changing (Thread: apply) ---- */
 

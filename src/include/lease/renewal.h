@@ -9,7 +9,7 @@
  * depended on: the auth revision and the keys of the lease.  If one of them has
  * changed since, the backend checks again.
  *
- * A renewal makes no log entry, because deadlines are not replicated
+ * Such a renewal makes no log entry, so only a single member uses it
  * (lease/lease.h).
  */
 #ifndef LEASE_RENEWAL_H

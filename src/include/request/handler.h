@@ -124,9 +124,6 @@ extern ErrCode request_recheck(Request *req, const StoreVersion *v,
 
 /* ---- to wait ---- */
 
-/* How long a request may wait for the cluster. */
-extern int64_t request_timeout_ms(void);
-
 /*
  * Wait for an event that request/ does not know, such as the change of a
  * watched key.  There is no timeout except the client's deadline.

@@ -35,7 +35,6 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "lease/lease.h"
 #include "peer/peer.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
@@ -394,6 +393,7 @@ follow(const NodeUpdate *update)
 
 	if (update->vote_changed)
 		store_vote(update);
+	leases_follow(update);
 	take_state(update);
 	if (update->nentries > 0)
 	{
@@ -423,12 +423,6 @@ take_state(const NodeUpdate *update)
 	/* even a learner could answer a write before it is published here */
 	bool		reads_are_local = update->is_ready && roster_is_alone();
 
-	if (update->is_ready && !state.is_ready)
-	{
-		/* without a leader no client could renew its lease */
-		lease_promote(store_pin(), clock_monotonic_ms());
-		store_unpin();
-	}
 	if (reads_are_local != atomic_load(&status->reads_are_local))
 		atomic_store(&status->reads_are_local, reads_are_local);
 	if (update->term != state.term || update->leader_id != state.leader_id)

@@ -38,6 +38,7 @@
 #include "lease/lease.h"
 #include "lease/renewal.h"
 #include "mvcc/mvcc.h"
+#include "peer/peer.h"
 #include "storage/bdb/persist.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
@@ -101,8 +102,11 @@ static ErrCode check_sender(const RaftWaiter *who, const Identity *identity);
 static bool quota_is_near(void);
 static ErrCode authorize_sender(const RaftWaiter *who, const Identity *identity,
 								const StoreVersion *v, const AccessList *needs);
-static bool is_lessors(const LogOp *op);
-static bool is_too_early(const LogOp *op);
+static ErrCode authorize_lease(const RaftWaiter *who, const Identity *identity,
+							   const StoreVersion *v, int64_t id);
+static ErrCode check_lease_rights(const RaftWaiter *who);
+static ErrCode open_peer_port(const RaftWaiter *who);
+static RaftEntry *make_entry(const Submission *s);
 static void renew_lease(const Submission *s, const RaftWaiter *who);
 static void propose(RaftEntry **batch, uint32_t n);
 static RaftLoad unapplied_load(void);
@@ -343,16 +347,14 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 					   who->request_id, s->payload.len);
 		submission_answer(who, error);
 	}
-	else if (is_lessors(&me.op) && !consensus->is_ready)
-		submission_answer(who, ERR_NO_LEADER);
-	else if (is_too_early(&me.op))
-		submission_answer(who, ERR_LEASE_EXIST);
+	else if ((error = leases_admit(&me.op)) != ERR_NONE)
+		submission_answer(who, error);
 	else
 	{
-		entry = raft_entry_create(s->payload);
+		entry = make_entry(s);
 		entry->has_waiter = true;
 		entry->waiter = *who;
-		entry->is_leader_only = is_lessors(&me.op);
+		entry->is_leader_only = leases_is_lessors(&me.op);
 		entry->steps = me.op_steps;
 		me.batch_steps += me.op_steps;
 		batch[(*n)++] = entry;
@@ -431,6 +433,10 @@ check_logop(const RaftWaiter *who)
 			me.op.identity.kind == IDENTITY_INTERNAL ? ERR_NONE : ERR_INTERNAL;
 	if (me.op.kind == LOGOP_QUOTA_REACHED && !quota_is_near())
 		return ERR_INTERNAL;
+	if (me.op.kind == LOGOP_MEMBER_ADD)
+		return open_peer_port(who);
+	if (leases_are_touched_by(me.op.kind))
+		return check_lease_rights(who);
 	return check_sender(who, &me.op.identity);
 }
 
@@ -474,40 +480,73 @@ authorize_sender(const RaftWaiter *who, const Identity *identity, const StoreVer
 	return error == ERR_NONE ? authorize(v, identity, needs) : error;
 }
 
-/* Does the operation follow from the clocks of leases?  The leader's count. */
-static bool
-is_lessors(const LogOp *op)
+/*
+ * If the lease has many keys, the check of rights would take too long here, and
+ * the backend's counts.
+ */
+static ErrCode
+authorize_lease(const RaftWaiter *who, const Identity *identity,
+				const StoreVersion *v, int64_t id)
 {
-	return op->identity.kind == IDENTITY_INTERNAL &&
-		(op->kind == LOGOP_LEASE_REVOKE || op->kind == LOGOP_LEASE_CHECKPOINT);
+	AccessOp	needs[] = {
+		{.need = NEED_IDENTITY},
+		{.need = NEED_LEASE_WRITE, .lease = id},
+	};
+	AccessList	list = {.ops = needs,.n = lengthof(needs)};
+	const LeaseEntry *lease = lease_find(v, id);
+
+	if (lease != NULL && lease->keys.nitems > RENEWAL_CHECKED_KEYS)
+		list.n = 1;
+	return authorize_sender(who, identity, v, &list);
+}
+
+/* A flood of entries that apply refuses could keep a lease from expiring. */
+static ErrCode
+check_lease_rights(const RaftWaiter *who)
+{
+	ErrCode		error = authorize_lease(who, &me.op.identity, store_pin(),
+										me.op.lease.id);
+
+	store_unpin();
+	return error;
 }
 
 /*
- * The lessor wants to revoke a lease whose time is not over: a keepalive came
- * in between.  If it is over, no keepalive can come any more.
+ * A single member that cannot listen for others must not get a second one: it
+ * would refuse its next start.  Only an administrator may have the port opened.
  */
-static bool
-is_too_early(const LogOp *op)
+static ErrCode
+open_peer_port(const RaftWaiter *who)
 {
-	const LeaseEntry *lease;
-	bool		is_early;
+	AccessOp	need = {.need = NEED_ADMIN};
+	char		reason[1024];
+	ErrCode		error = authorize_sender(who, &me.op.identity, store_pin(),
+										 &(AccessList) {.ops = &need,.n = 1});
 
-	if (op->kind != LOGOP_LEASE_REVOKE ||
-		op->identity.kind != IDENTITY_INTERNAL)
-		return false;
-	lease = lease_find(store_pin(), op->lease.id);
-	is_early = lease != NULL && !lease_expire(lease, clock_monotonic_ms());
 	store_unpin();
-	return is_early;
+	if (error != ERR_NONE || peer_start(true, reason, sizeof(reason)))
+		return error;
+	elog_error("no member can be added: %s", reason);
+	return ERR_NO_PEER_PORT;
+}
+
+/* A checkpoint is encoded again, because leases_admit() may have cut it. */
+static RaftEntry *
+make_entry(const Submission *s)
+{
+	Buf			encoded;
+
+	if (me.op.kind != LOGOP_LEASE_CHECKPOINT)
+		return raft_entry_create(s->payload);
+	buf_init(&encoded, me.scratch);
+	logop_encode(&me.op, &encoded);
+	return raft_entry_create(buf_bytes(&encoded));
 }
 
 /*
  * The consensus thread renews a lease itself: a deadline is an atomic word, and
  * a queue to the apply thread would have to be bounded.  In the rings,
  * keepalives take turns with other submissions.
- *
- * If the lease has many keys, the check of rights would take too long here, and the backend's
- * counts.
  */
 static void
 renew_lease(const Submission *s, const RaftWaiter *who)
@@ -517,27 +556,18 @@ renew_lease(const Submission *s, const RaftWaiter *who)
 		.request_id = who->request_id,
 		.revision = v->kv_revision,
 	};
-	AccessOp	needs[] = {{.need = NEED_IDENTITY}, {.need = NEED_LEASE_WRITE}};
-	AccessList	list = {.ops = needs,.n = lengthof(needs)};
 	Bytes		payload = s->payload;
 	Identity	identity;
-	const LeaseEntry *lease;
 	LeaseRenewal renewal;
 
-	if (!consensus->is_ready)
-		done.error = ERR_NO_LEADER;
-	else if (!identity_decode(&payload, &identity) ||
-			 !lease_renewal_decode(payload, &renewal))
+	if (!identity_decode(&payload, &identity) ||
+		!lease_renewal_decode(payload, &renewal))
 		done.error = ERR_INTERNAL;
 	else
-	{
-		lease = lease_find(v, renewal.id);
-		needs[1].lease = renewal.id;
-		if (lease != NULL && lease->keys.nitems > RENEWAL_CHECKED_KEYS)
-			list.n = 1;
-		done.error = authorize_sender(who, &identity, v, &list);
-	}
-	if (done.error == ERR_NONE)
+		done.error = authorize_lease(who, &identity, v, renewal.id);
+	if (done.error == ERR_NONE && leases_need_log(v))
+		done.count = LEASE_NEEDS_LOG;
+	else if (done.error == ERR_NONE)
 		done.error = lease_renewal_execute(v, &renewal, clock_monotonic_ms(),
 										   &done.count);
 	store_unpin();
@@ -557,6 +587,7 @@ propose(RaftEntry **batch, uint32_t n)
 		.submit.entries = batch,
 		.submit.n = n,
 	});
+	leases_end_batch();
 }
 
 /* All that is proposed, here or at another member, and not yet applied. */

@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #include "apply/apply.h"
+#include "common/logop.h"
 #include "lib/buf.h"
 #include "raft/log.h"
 #include "raft/node.h"
@@ -69,6 +70,19 @@ extern bool submission_may_sleep(void);
 /* Do submissions stay in the rings until apply gets on? */
 extern bool submission_awaits_apply(void);
 extern void submission_answer(const RaftWaiter *who, ErrCode error);
+
+/* ---- leases.c.  Thread: consensus. ---- */
+
+extern void leases_follow(const NodeUpdate *update);
+/* Does the operation follow from the clocks of leases?  The leader's count. */
+extern bool leases_is_lessors(const LogOp *op);
+/* Does an entry of this kind hold its lease's expiry up until it is applied? */
+extern bool leases_are_touched_by(LogOpKind kind);
+/* for each operation before it joins a batch, and after the batch is proposed */
+extern ErrCode leases_admit(LogOp *op);
+extern void leases_end_batch(void);
+/* Must a renewal on this version go through the log? */
+extern bool leases_need_log(const StoreVersion *v);
 
 /* ---- replicate.c.  Thread: consensus. ---- */
 
