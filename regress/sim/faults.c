@@ -79,7 +79,7 @@ fault_run(void)
 			{
 				if (members[i].is_used && members[i].is_alive && chance(600))
 					member_checkpoint(&members[i],
-									  (uint32_t) between(1, 400));
+									  (uint32_t) between(1, 200));
 			}
 			break;
 		case 14:
@@ -257,7 +257,7 @@ add_member(Member *leader)
 	if (leader->applied > 1)
 		member_fetch(m, leader);
 	member_boot(m);
-	if (member_change(leader, &c) != ENGINE_CHANGE_PROPOSED)
+	if (member_reconfigure(leader, &c) != ENGINE_CHANGE_PROPOSED)
 		member_forget(m);
 }
 
@@ -270,7 +270,7 @@ remove_member(Member *leader, const EngineMember *list, uint32_t n)
 	c.member = list[between(0, n - 1)];
 	if (c.member.role == MEMBER_VOTER && nvoters <= (chance(100) ? 2 : 3))
 		return;
-	if (member_change(leader, &c) == ENGINE_CHANGE_OWN_REMOVAL)
+	if (member_reconfigure(leader, &c) == ENGINE_CHANGE_OWN_REMOVAL)
 		member_transfer(leader, 0);
 }
 
@@ -284,7 +284,7 @@ promote_member(Member *leader, const EngineMember *list, uint32_t n)
 		if (list[i].role != MEMBER_LEARNER)
 			continue;
 		c.member = list[i];
-		if (member_change(leader, &c) == ENGINE_CHANGE_PROPOSED)
+		if (member_reconfigure(leader, &c) == ENGINE_CHANGE_PROPOSED)
 			return;
 	}
 }

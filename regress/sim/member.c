@@ -118,7 +118,7 @@ member_boot(Member *m)
 	m->role = ENGINE_FOLLOWER;
 	m->is_installing = m->disk_is_busy = m->flush_is_due = false;
 	m->nout = 0;
-	m->paused_until = 0;
+	m->paused_until = m->timer_us = 0;
 	m->applied = m->reported = m->durable_index;
 	m->applied_term = m->durable_term;
 	m->configuration = m->durable_configuration;
@@ -233,14 +233,21 @@ arm_timer(Member *m)
 	uint64_t	wait_us = deadline <= now ? 1000 :
 		(deadline - now) * 1000 * 1000 / m->clock_permille + 1;
 
-	event_at(now_us + wait_us, EVENT_TIMER, m->slot, m->life, ++m->timer,
-			 NULL);
+	/* an earlier timer will do: most steps put the deadline off */
+	if (m->timer_us != 0 && m->timer_us <= now_us + wait_us)
+		return;
+	m->timer_us = now_us + wait_us;
+	event_at(m->timer_us, EVENT_TIMER, m->slot, m->life, m->timer_us, NULL);
 }
 
 void
 member_on_timer(Member *m)
 {
-	step(m, &(NodeEvent) {.kind = NODE_TIMER});
+	m->timer_us = 0;
+	if (clock_ms(m) < node_deadline_ms(m->node))
+		arm_timer(m);
+	else
+		step(m, &(NodeEvent) {.kind = NODE_TIMER});
 }
 
 /* ---- what the node wants ---- */
@@ -393,14 +400,13 @@ static void
 send_encoded(Member *m, const EngineMessage *message)
 {
 	const Member *to = member_by_id(message->to);
-	Buf			buf;
+	static Buf	buf;
 
 	if (to == NULL)
 		return;
-	buf_init(&buf, NULL);
+	buf.len = 0;
 	engine_message_encode(message, &buf);
 	network_send(m->slot, to->slot, buf_bytes(&buf));
-	buf_free(&buf);
 }
 
 /*
@@ -430,8 +436,10 @@ void
 member_receive(Member *m, Bytes bytes)
 {
 	EngineMessage message;
-	MemContext *mcx = mcx_create(NULL, "message");
+	static MemContext *mcx;
 
+	if (mcx == NULL)
+		mcx = mcx_create(NULL, "message");
 	if (!engine_message_decode(bytes, &message, mcx))
 		violation("member %" PRIu64 " gets bytes that are no message", m->id);
 	/* The slot may belong to another member by now. */
@@ -440,7 +448,7 @@ member_receive(Member *m, Bytes bytes)
 		violation("member %" PRIu64 " gets a message of kind %d from %"
 				  PRIu64 " that makes no sense", m->id, message.kind,
 				  message.from);
-	mcx_destroy(mcx);
+	mcx_reset(mcx);
 }
 
 /* ---- disk ---- */
@@ -448,6 +456,7 @@ member_receive(Member *m, Bytes bytes)
 static void
 disk_queue(Member *m, DiskOp *op)
 {
+	op->queued_us = now_us;
 	if (m->disk_tail == NULL)
 		m->disk_head = op;
 	else
@@ -466,7 +475,12 @@ disk_start(Member *m)
 		return;
 	m->disk_is_busy = true;
 	if (m->disk_head->n == 0)
-		us *= 20;
+		us *= m->disk_slow_us > 0 ? 3 : 20;
+	/* as in the log thread, one sync serves all writes that waited for it */
+	else if (m->disk_head->queued_us < m->batch_begun_us)
+		us = 0;
+	else
+		m->batch_begun_us = now_us;
 	event_at(now_us + us, EVENT_DISK, m->slot, m->life, 0, NULL);
 }
 
@@ -703,7 +717,7 @@ member_read(Member *m)
 }
 
 EngineChangeResult
-member_change(Member *m, const EngineChange *change)
+member_reconfigure(Member *m, const EngineChange *change)
 {
 	NodeEvent	event = {.kind = NODE_CHANGE,.change = change};
 	NodeUpdate	update;

@@ -3,9 +3,9 @@
  *	  One seed from the beginning to the verdict.
  *
  *	0 .. seconds		clients, faults, changes
- *	+ 6 s				all healed: progress must be made, and a change of the
+ *	+ 2 s				all healed: progress must be made, and a change of the
  *						configuration must be possible
- *	+ 6 s				no more writes: all members must come to the same index
+ *	+ 1 s				no more writes: all members must come to the same index
  */
 #include "server.h"
 
@@ -15,8 +15,8 @@
 /* this layer and below */
 #include "sim.h"
 
-#define HEAL_US ((uint64_t) 6 * SEC)
-#define REST_US ((uint64_t) 6 * SEC)
+#define HEAL_US ((uint64_t) 2 * SEC)
+#define REST_US ((uint64_t) 1 * SEC)
 
 typedef struct Phases
 {
@@ -79,7 +79,7 @@ make_cluster(void)
 	Buf			configuration;
 
 	network_has_streams = chance(600);
-	client_pause_us = between(2, 12) * MS;
+	client_pause_us = (chance(100) ? between(2, 8) : between(8, 40)) * MS;
 	for (uint32_t i = 0; i < n; i++)
 	{
 		list[i].id = i + 1;
@@ -126,7 +126,7 @@ run_event(const Event *event)
 			if (phases.is_healed)
 				return;
 			fault_run();
-			event_at(now_us + between(20, 500) * MS, EVENT_FAULT, 0, 0, 0,
+			event_at(now_us + between(20, 350) * MS, EVENT_FAULT, 0, 0, 0,
 					 NULL);
 			return;
 		default:
@@ -147,7 +147,7 @@ run_member_event(Member *m, const Event *event)
 	switch (event->kind)
 	{
 		case EVENT_TIMER:
-			if (event->number == m->timer)
+			if (event->number == m->timer_us)
 				member_on_timer(m);
 			break;
 		case EVENT_DELIVER:
@@ -186,7 +186,7 @@ probe_configuration(void)
 	c.member.id = leader->id;
 	snprintf(c.member.address, sizeof(c.member.address), "probe%" PRIu64,
 			 leader->term);
-	if (member_change(leader, &c) != ENGINE_CHANGE_PROPOSED)
+	if (member_reconfigure(leader, &c) != ENGINE_CHANGE_PROPOSED)
 		return;
 	phases.probe = engine_last_index(node_engine(leader->node));
 	phases.probe_term = leader->term;
@@ -210,7 +210,7 @@ judge(void)
 
 		if (m == NULL || m->applied != agreed_last)
 			return SIM_NOT_CONVERGED;
-		ledger_check(m, phases.rest_at - SEC);
+		ledger_check(m, phases.rest_at - HEAL_US / 4);
 	}
 	if (phases.probe == 0 || phases.probe > agreed_last ||
 		agreed_at(phases.probe)->term != phases.probe_term)

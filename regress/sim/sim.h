@@ -141,6 +141,7 @@ typedef struct History
 typedef struct DiskOp
 {
 	struct DiskOp *next;
+	uint64_t	queued_us;
 	EngineInstall install;		/* if n is 0 */
 	uint32_t	n;
 	RaftEntry  *entries[];
@@ -170,13 +171,14 @@ typedef struct Member
 	EngineRole	role;
 	uint64_t	term;
 	uint64_t	commit_index;
-	uint64_t	timer;			/* number of the timer that counts */
+	uint64_t	timer_us;		/* of the timer that counts; 0: none */
 
 	RaftLog    *log;			/* on disk */
 	uint64_t	first_kept;		/* entries before it are gone */
 	DiskOp	   *disk_head;
 	DiskOp	   *disk_tail;
 	bool		disk_is_busy;
+	uint64_t	batch_begun_us;
 	uint64_t	disk_slow_us;	/* 0: not slow */
 
 	RaftEntry  *to_apply;		/* committed, in order */
@@ -227,7 +229,7 @@ extern void member_forget(Member *m);
 extern void member_checkpoint(Member *m, uint32_t keep);
 extern void member_submit(Member *m, RaftEntry **entries, uint32_t n);
 extern void member_read(Member *m);
-extern EngineChangeResult member_change(Member *m, const EngineChange *change);
+extern EngineChangeResult member_reconfigure(Member *m, const EngineChange *change);
 extern bool member_transfer(Member *m, uint64_t target);
 extern void member_receive(Member *m, Bytes bytes);
 extern void member_on_timer(Member *m);

@@ -56,10 +56,10 @@ static_assert((int) RAFT_COMMAND == ENTRY_COMMAND &&
 #define MAX_INFLIGHT_ENTRIES (1u << 20)
 /*
  * The library offers a snapshot again after so many election timeouts, because
- * the first offer may have been lost.  If the state is still on its way, the
- * caller drops the second offer.
+ * the first offer may have been lost.  A member that is fetching a state ignores
+ * further offers.
  */
-#define INSTALL_SNAPSHOT_TIMEOUTS 30
+#define INSTALL_SNAPSHOT_TIMEOUTS 2
 
 static void set_up(RaftEngine *engine, const EngineStart *start);
 static bool check_start(const EngineStart *start, char *error,
