@@ -73,7 +73,8 @@ alarm_load(StoreVersion *draft, Bytes key, Bytes record)
 		return "the key is not an alarm";
 	if (record.len != 1 || record.data[0] != TABLES_RECORD_VERSION)
 		return "the record is of an unknown version";
-	alarm_raise(draft, member_id, type);
+	if (draft != NULL)
+		alarm_raise(draft, member_id, type);
 	return NULL;
 }
 

@@ -135,7 +135,7 @@ user_load(StoreVersion *draft, Bytes name, Bytes record)
 	bool		sound;
 
 	if (!authrecord_open(name, record, &cur) ||
-		auth_user(draft, name) != NULL ||
+		(draft != NULL && auth_user(draft, name) != NULL) ||
 		!get_user(&cur, &parts) ||
 		!get_count(&cur, ROLE_NAME_MIN_BYTES, AUTH_MAX_USER_ROLES, &nroles))
 		return false;
@@ -145,7 +145,7 @@ user_load(StoreVersion *draft, Bytes name, Bytes record)
 	parts.nroles = (uint32_t) nroles;
 	sound = get_role_names(&cur, roles, parts.nroles) &&
 		cursor_left(&cur) == 0;
-	if (sound)
+	if (sound && draft != NULL)
 		cowtree_put(&draft->users, &user_make(&parts)->item);
 	free(roles);
 	return sound;
@@ -161,13 +161,13 @@ role_load(StoreVersion *draft, Bytes name, Bytes record)
 	bool		sound;
 
 	if (!authrecord_open(name, record, &cur) ||
-		auth_role(draft, name) != NULL ||
+		(draft != NULL && auth_role(draft, name) != NULL) ||
 		!get_count(&cur, PERM_MIN_BYTES, UINT64_MAX, &nperms))
 		return false;
 
 	perms = xmalloc((size_t) nperms * sizeof(*perms) + 1);
 	sound = get_perms(&cur, perms, (size_t) nperms) && cursor_left(&cur) == 0;
-	if (sound)
+	if (sound && draft != NULL)
 	{
 		RoleEntry  *role = role_make(name);
 

@@ -65,6 +65,7 @@ typedef enum RowKind
 
 static const char *const row_names[ROW_KINDS] = {"login///", "revoked/", "voidupto"};
 
+static const char *read_row(Bytes key, Bytes record, uint64_t applied_index, LoginInfo *login);
 static const LoginInfo *next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms);
 static void trim_all(const LoginChange *change, uint64_t keep);
 static void trim_owner(const LoginChange *change, const Identity *owner, uint64_t keep);
@@ -280,15 +281,11 @@ const char *
 login_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms)
 {
 	RowKind		kind = row_kind(key);
-	LoginInfo	login = {.index = index_in(key),.is_inherited = true};
-	Cursor		cur;
+	LoginInfo	login;
+	const char *problem = read_row(key, record, draft->applied_index, &login);
 
-	Assert(kind != ROW_KINDS);
-	if (login.index == 0 || login.index > draft->applied_index)
-		return "the key is not the index of an applied entry";
-	if (!authrecord_open(key, record, &cur) ||
-		(kind == ROW_LOGIN && !decode_login(&cur, &login)) || cursor_left(&cur) != 0)
-		return "the record is not that of a login";
+	if (problem != NULL)
+		return problem;
 	login.born_ms = now_ms - login.used_age_ms;
 	if (kind == ROW_LOGIN)
 		link_login(draft, &login);
@@ -296,6 +293,31 @@ login_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms)
 		link_revoked(draft, login.index);
 	else
 		draft->logins.void_index = login.index;
+	return NULL;
+}
+
+const char *
+login_check_row(Bytes key, Bytes record, uint64_t applied_index)
+{
+	LoginInfo	login;
+
+	return read_row(key, record, applied_index, &login);
+}
+
+/* Returns NULL, or why the row is not sound. */
+static const char *
+read_row(Bytes key, Bytes record, uint64_t applied_index, LoginInfo *login)
+{
+	RowKind		kind = row_kind(key);
+	Cursor		cur;
+
+	Assert(kind != ROW_KINDS);
+	*login = (LoginInfo) {.index = index_in(key),.is_inherited = true};
+	if (login->index == 0 || login->index > applied_index)
+		return "the key is not the index of an applied entry";
+	if (!authrecord_open(key, record, &cur) ||
+		(kind == ROW_LOGIN && !decode_login(&cur, login)) || cursor_left(&cur) != 0)
+		return "the record is not that of a login";
 	return NULL;
 }
 

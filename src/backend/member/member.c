@@ -192,7 +192,8 @@ member_load(StoreVersion *draft, Bytes key, Bytes record)
 		return "the key is not a member id";
 	if (!member_decode(record, &info) || info.id != id)
 		return "the record is not this member";
-	member_put(draft, &info);
+	if (draft != NULL)
+		member_put(draft, &info);
 	return NULL;
 }
 

@@ -219,6 +219,14 @@ peer_state(uint64_t id)
 	return link->out.channel != NULL ? PEER_CONNECTED : link->failure;
 }
 
+const char *
+peer_told_urls(uint64_t id)
+{
+	const Link *link = find_link(id);
+
+	return link != NULL ? link->told_urls : "";
+}
+
 /*
  * A stream outlasts a change of the URLs, because the member listens at the new
  * ones only after its restart.

@@ -27,6 +27,10 @@
  * example, starts would otherwise keep the machine busy.  No worker starts if a
  * stop signal comes in CRASHED.
  *
+ * A worker that has fetched a state from another member asks to start over.  That
+ * takes the same way through CRASHED, but without a pause, and the backends get
+ * time to answer their clients.
+ *
  * Signals:
  *	SIGTERM		smart stop: finish running requests
  *	SIGINT		fast stop: end them
@@ -38,6 +42,7 @@
 /* system */
 #include <netinet/in.h>
 #include <signal.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
@@ -100,7 +105,13 @@
 #define SIDE_PAUSE_MS 20		/* until those of one kind are counted again */
 /* time for auxiliary processes to end when the server stops */
 #define AUXILIARY_STOP_MS 10000
+/* looks at a starting worker: a fiftieth of its time so far, within these bounds */
 #define READY_POLL_MS 5
+#define READY_POLL_MAX_MS 200
+/* a member without a leader for so many election timeouts waits for others */
+#define WAITING_ELECTIONS 3
+/* time for backends to end their requests when the worker starts over */
+#define START_OVER_GRACE_MS 1000
 #define ACCEPT_PAUSE_MS 100		/* after running out of descriptors */
 #define REFUSAL_WARNING_MS 10000	/* between two lines about refusals */
 
@@ -136,6 +147,7 @@ typedef struct Gate
 
 static PostmasterState state;
 static int	exit_status;
+static bool is_only_initialising;
 static bool worker_was_ready;
 static bool is_stop_wanted;		/* came in PM_CRASHED */
 static Listener listeners[MAX_LISTENERS];
@@ -155,10 +167,14 @@ static int64_t auxiliaries_until;	/* in PM_STOPPING_AUXILIARIES */
 static RestartPause worker_pause;
 static StallWatch stall_watch;	/* of the running raft worker */
 static int64_t restart_due_ms;	/* in PM_CRASHED: not before */
+static int64_t grace_until_ms;	/* in PM_CRASHED, for backends; 0: over */
+static int64_t starting_since_ms;	/* in PM_STARTING */
+static int64_t leaderless_since_ms; /* likewise */
 static PidFile pidfile;
 
 static void prepare_data_dir(void);
 static void initialise_in_child(void);
+static int	wait_for_initialisation(pid_t pid, const sigset_t *signals);
 static bool any_listener_needs_tls(void);
 static void open_listeners(void);
 static void open_more_listeners(const char *urls, ListenerUse use);
@@ -182,6 +198,7 @@ static void close_in_child(void);
 static void run_loop(void);
 static void stop_if_removed(void);
 static void check_worker_ready(void);
+static void note_waiting(void);
 static void watch_worker(void);
 static void report_listeners(void);
 static Listener *listener_of(int fd);
@@ -202,6 +219,7 @@ static void on_client_exit(const Child *child, int status);
 static void begin_stop(int signo);
 static void go_on_stopping(void);
 static void begin_restart(void);
+static void begin_start_over(void);
 static bool children_are_gone(void);
 static void copy_last_lines(void);
 static void restart_if_due(void);
@@ -278,6 +296,8 @@ int
 PostmasterInitialise(void)
 {
 	umask(0077);
+	signal(SIGPIPE, SIG_IGN);
+	is_only_initialising = true;
 	prepare_data_dir();
 	return 0;
 }
@@ -349,28 +369,63 @@ prepare_data_dir(void)
 		initialise_in_child();
 }
 
-/* FATAL if the child fails. */
+/* FATAL if the child fails.  A join may take long, so a stop interrupts it. */
 static void
 initialise_in_child(void)
 {
-	pid_t		pid = fork();
-	int			status;
+	sigset_t	signals;
+	pid_t		pid;
 
+	sigemptyset(&signals);
+	sigaddset(&signals, SIGCHLD);
+	if (strcmp(guc_initial_cluster_state, "existing") == 0)
+	{
+		sigaddset(&signals, SIGTERM);
+		sigaddset(&signals, SIGINT);
+		sigaddset(&signals, SIGQUIT);
+		publish_state("joining");
+	}
+	sigprocmask(SIG_BLOCK, &signals, NULL);
+	pid = fork();
 	if (pid < 0)
 		elog_fatal("could not fork: %s", strerror(errno));
 	if (pid == 0)
 	{
 		elog_set_process_name("initialise");
+		(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
 		raft_initialise_data_dir(guc_data_dir);
 		_exit(0);
 	}
-	if (waitpid(pid, &status, 0) != pid || !WIFEXITED(status) ||
-		WEXITSTATUS(status) != 0)
+	if (wait_for_initialisation(pid, &signals) != 0)
 		elog_fatal_hint(NULL, "The lines above say why.  The next start begins "
 						"with it again.",
 						"data directory \"%s\" could not be initialised",
 						guc_data_dir);
 	elog_info("data directory \"%s\" initialised", guc_data_dir);
+}
+
+/* Returns the child's status.  Any of the signals but SIGCHLD ends the server. */
+static int
+wait_for_initialisation(pid_t pid, const sigset_t *signals)
+{
+	const struct timespec look = {.tv_nsec = READY_POLL_MAX_MS * 1000000};
+	bool		is_stopped = false;
+	int			status = -1;
+
+	while (waitpid(pid, &status, WNOHANG) == 0)
+	{
+		int			signo = sigtimedwait(signals, NULL, &look);
+
+		if (signo < 0)
+			sdnotify_ping(clock_monotonic_ms());
+		else if (signo != SIGCHLD)
+			is_stopped = kill(pid, SIGKILL) == 0;
+	}
+	pidfile_remove(guc_data_dir);
+	if (!is_stopped || is_only_initialising)
+		return status;
+	elog_info("stop asked for: the next start begins to join again");
+	exit(EXIT_SUCCESS);
 }
 
 static bool
@@ -532,6 +587,7 @@ start_raft_worker(void)
 	Assert(children_count(CHILD_RAFT_WORKER) == 0);
 	set_state(PM_STARTING);
 	worker_was_ready = false;
+	starting_since_ms = leaderless_since_ms = clock_monotonic_ms();
 	stall_watch = (StallWatch) {0};
 	publish_state("starting");
 	pid = children_fork();
@@ -599,7 +655,8 @@ static int
 state_timeout_ms(void)
 {
 	if (state == PM_STARTING)
-		return READY_POLL_MS;
+		return (int) clock_earlier(READY_POLL_MAX_MS, READY_POLL_MS +
+								   (clock_monotonic_ms() - starting_since_ms) / 50);
 	if (state == PM_RUNNING)
 	{
 		int64_t		now_ms = clock_monotonic_ms();
@@ -623,6 +680,8 @@ state_timeout_ms(void)
 
 		return left <= 0 ? 0 : left > INT_MAX ? INT_MAX : (int) left;
 	}
+	if (state == PM_CRASHED && grace_until_ms != 0)
+		return START_OVER_GRACE_MS / 10;
 	return -1;
 }
 
@@ -682,7 +741,10 @@ check_worker_ready(void)
 {
 	Assert(state == PM_STARTING);
 	if (!atomic_load(&store_raft_status()->is_ready))
+	{
+		note_waiting();
 		return;
+	}
 	worker_was_ready = true;
 	restartpause_ready(&worker_pause, clock_monotonic_ms());
 	(void) INJECTION_POINT("postmaster-worker-ready");
@@ -692,6 +754,29 @@ check_worker_ready(void)
 	publish_state("ready");
 	report_listeners();
 	sdnotify_ready();
+}
+
+/* Tell the log, clav_ctl and systemd if the data is loaded but no leader comes. */
+static void
+note_waiting(void)
+{
+	const RaftStatus *status = store_raft_status();
+	int64_t		now_ms = clock_monotonic_ms();
+	bool		is_waiting;
+
+	if (atomic_load(&status->consensus_turns) == 0 ||
+		atomic_load(&status->leader_id) != 0)
+		leaderless_since_ms = now_ms;
+	is_waiting = now_ms - leaderless_since_ms >=
+		WAITING_ELECTIONS * guc_election_timeout;
+	if (is_waiting == (strcmp(pidfile.state, "waiting") == 0))
+		return;
+	publish_state(is_waiting ? "waiting" : "starting");
+	if (!is_waiting)
+		return;
+	elog_info("waiting for other members: clients are served when a majority "
+			  "has elected a leader");
+	sdnotify_waiting();
 }
 
 /*
@@ -1028,6 +1113,11 @@ on_child_exits(void)
 static void
 on_worker_exit(int status)
 {
+	if (WIFEXITED(status) && WEXITSTATUS(status) == RAFT_EXIT_START_OVER)
+	{
+		begin_start_over();
+		return;
+	}
 	if (state == PM_STOPPING_WORKER && WIFEXITED(status) &&
 		WEXITSTATUS(status) == 0)
 	{
@@ -1073,6 +1163,23 @@ begin_restart(void)
 	auxproc_signal_all(SIGQUIT);
 }
 
+/* The same at the worker's wish.  A stop that is under way wins. */
+static void
+begin_start_over(void)
+{
+	is_stop_wanted = state != PM_STARTING && state != PM_RUNNING;
+	restart_due_ms = clock_monotonic_ms();
+	grace_until_ms = restart_due_ms + START_OVER_GRACE_MS;
+	set_state(PM_CRASHED);
+	children_signal_clients(SIGINT);
+	auxproc_signal_all(SIGKILL);
+	if (is_stop_wanted)
+		return;
+	elog_info("starting over from disk, as the raft worker has asked");
+	publish_state("starting");
+	sdnotify_starting_over();
+}
+
 static void
 on_client_exit(const Child *child, int status)
 {
@@ -1103,8 +1210,14 @@ static void
 restart_if_due(void)
 {
 	Assert(state == PM_CRASHED);
+	if (grace_until_ms != 0 && clock_monotonic_ms() >= grace_until_ms)
+	{
+		children_signal_clients(SIGKILL);
+		grace_until_ms = 0;
+	}
 	if (!children_are_gone())
 		return;
+	grace_until_ms = 0;
 	copy_last_lines();
 	if (is_stop_wanted)
 	{

@@ -39,6 +39,12 @@ sdnotify_ready(void)
 }
 
 void
+sdnotify_waiting(void)
+{
+	tell("STATUS=Waiting for other members");
+}
+
+void
 sdnotify_starting_over(void)
 {
 	tell("STATUS=Starting over from disk");

@@ -12,6 +12,8 @@
 #include <stdint.h>
 
 extern void sdnotify_ready(void);
+/* the data is loaded, but the cluster has no leader */
+extern void sdnotify_waiting(void);
 /* the raft worker has died, and all starts over from disk */
 extern void sdnotify_starting_over(void);
 extern void sdnotify_stopping(void);

@@ -183,7 +183,8 @@ log_load(const LogOptions *options, uint64_t min_index,
 			goto failed;
 		(void) INJECTION_POINT("log-segment-read");
 	}
-	if (!check_bounds(log, min_index, error, error_size))
+	if (min_index != LOG_ANY_INDEX &&
+		!check_bounds(log, min_index, error, error_size))
 		goto failed;
 	/*
 	 * What was read may come from the page cache, written by a process that

@@ -30,6 +30,7 @@
 
 #define LOCK_FILE_NAME "claviger.lock"
 #define POLL_MS 20
+#define WAITING_TEXT "it waits for other members, and serves when a majority runs"
 
 static int	find_server(const CtlOptions *options, PidFile *pidfile);
 static int	signal_server(const CtlOptions *options, int signo,
@@ -40,6 +41,7 @@ static bool lock_is_held(const char *data_dir, pid_t *holder);
 static void server_path(const CtlOptions *options, char *path, size_t size);
 static int	wait_until_ready(const CtlOptions *options, pid_t pid,
 							 StartLog *log);
+static bool is_waiting(const PidFile *pidfile);
 static void report_exit(int status);
 static int	report_reload(const PidFile *pidfile);
 static void exec_server(char *const *args, int log_fd)
@@ -127,7 +129,7 @@ is_same_path(const char *a, const char *b)
 		a_stat.st_dev == b_stat.st_dev && a_stat.st_ino == b_stat.st_ino;
 }
 
-/* Wait until the server serves, ends, or the timeout is over. */
+/* Wait until the server serves, waits for others, ends, or time is over. */
 static int
 wait_until_ready(const CtlOptions *options, pid_t pid, StartLog *log)
 {
@@ -146,10 +148,12 @@ wait_until_ready(const CtlOptions *options, pid_t pid, StartLog *log)
 			return CTL_FAILED;
 		}
 		if (pidfile_read(options->data_dir, &pidfile) && pidfile.pid == pid &&
-			strcmp(pidfile.state, "ready") == 0)
+			(strcmp(pidfile.state, "ready") == 0 || is_waiting(&pidfile)))
 		{
 			printf("server started (process %d), listening on %s\n", (int) pid,
 				   pidfile.addresses);
+			if (is_waiting(&pidfile))
+				puts(WAITING_TEXT);
 			if (options->log_file == NULL && log->read_fds[1] < 0)
 				printf("its log is not kept; start it with -l FILE to keep it\n");
 			return CTL_OK;
@@ -160,6 +164,12 @@ wait_until_ready(const CtlOptions *options, pid_t pid, StartLog *log)
 			"%d seconds; it is left running\n", (int) pid,
 			options->timeout_sec);
 	return CTL_FAILED;
+}
+
+static bool
+is_waiting(const PidFile *pidfile)
+{
+	return strcmp(pidfile->state, "waiting") == 0;
 }
 
 static void
@@ -229,9 +239,12 @@ ctl_status(const CtlOptions *options)
 		printf("no server runs on %s\n", options->data_dir);
 	if (status != CTL_OK)
 		return status;
-	printf("server runs on %s: process %d, %s, listening on %s\n",
+	printf("server runs on %s: process %d, %s%s%s\n",
 		   options->data_dir, (int) pidfile.pid, pidfile.state,
+		   pidfile.addresses[0] != '\0' ? ", listening on " : "",
 		   pidfile.addresses);
+	if (is_waiting(&pidfile))
+		puts(WAITING_TEXT);
 	return CTL_OK;
 }
 

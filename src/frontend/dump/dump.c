@@ -196,6 +196,9 @@ dump_records(const Options *options, Bytes file)
 			case SNAP_KEYS:
 				dump_key(&record);
 				break;
+			case SNAP_MEMBERS:
+			case SNAP_ALARMS:
+				break;
 		}
 		printf("}\n");
 	}

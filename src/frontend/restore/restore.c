@@ -32,6 +32,7 @@
 
 /* this layer and below */
 #include "raft/worker.h"
+#include "snapshot/check.h"
 
 /* this program */
 #include "../snapinput/snapinput.h"
@@ -86,7 +87,6 @@ static bool restore_in_child(const Options *options, Bytes file,
 							 const SnapMeta *meta);
 static void restore(const Options *options, Bytes file, const SnapMeta *meta);
 static int	fill(void *arg, const TableOps *ops, TableEnv *env);
-static TableId table_of(SnapTable table);
 static void remove_contents(int parent, const char *name);
 static void print_help(FILE *out);
 
@@ -326,32 +326,13 @@ fill(void *arg, const TableOps *ops, TableEnv *env)
 			((n > 0 && (rc = ops->commit(env)) != 0) ||
 			 (rc = ops->txn_begin(env)) != 0))
 			return rc;
-		rc = ops->put(env, table_of(record.table), record.key, record.value);
+		rc = ops->put(env, snapshot_table_id(record.table), record.key,
+					  record.value);
 		n++;
 	}
 	if (rc == 0 && reader.error != NULL)
 		rc = EIO;
 	return rc != 0 || n == 0 ? rc : ops->commit(env);
-}
-
-/* The table on disk for a table of the snapshot. */
-static TableId
-table_of(SnapTable table)
-{
-	switch (table)
-	{
-		case SNAP_AUTH:
-			return TABLE_AUTH;
-		case SNAP_ROLES:
-			return TABLE_ROLES;
-		case SNAP_USERS:
-			return TABLE_USERS;
-		case SNAP_LEASES:
-			return TABLE_LEASE;
-		case SNAP_KEYS:
-			return TABLE_KEY;
-	}
-	elog_fatal("a table without a place");
 }
 
 /*

@@ -24,7 +24,7 @@
 /* this layer and below */
 #include "auth/authstate.h"
 #include "lease/lease.h"
-#include "mvcc/kvrecord.h"
+#include "snapshot/check.h"
 #include "storage/cow/store.h"
 
 /* this program */
@@ -141,24 +141,18 @@ get_pin_word(uint32_t i)
 static const char *
 snapinput_check_record(const SnapMeta *meta, const SnapRecord *record)
 {
-	KvRecord	kv;
+	const char *problem = snapshot_check_record(record, meta);
+	bool		is_new = true;
 
-	switch (record->table)
-	{
-		case SNAP_AUTH:
-			return auth_load(store_draft(), record->key, record->value);
-		case SNAP_ROLES:
-			return role_load(store_draft(), record->key, record->value) ?
-				NULL : "the record is not a role";
-		case SNAP_USERS:
-			return user_load(store_draft(), record->key, record->value) ?
-				NULL : "the record is not a user";
-		case SNAP_KEYS:
-			return kvrecord_read(record->key, record->value, meta->revision,
-								 &kv);
-		case SNAP_LEASES:
-			return lease_load(store_draft(), record->key, record->value) ?
-				NULL : "the record is not a lease";
-	}
-	return "this version knows no such records";
+	if (problem != NULL)
+		return problem;
+	if (record->table == SNAP_AUTH)
+		return auth_load(store_draft(), record->key, record->value);
+	if (record->table == SNAP_ROLES)
+		is_new = role_load(store_draft(), record->key, record->value);
+	else if (record->table == SNAP_USERS)
+		is_new = user_load(store_draft(), record->key, record->value);
+	else if (record->table == SNAP_LEASES)
+		is_new = lease_load(store_draft(), record->key, record->value);
+	return is_new ? NULL : "an earlier record has the same key";
 }

@@ -137,7 +137,7 @@ extern void user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out);
 extern void role_encode(const RoleEntry *role, Buf *out);
 /*
  * Add to the draft.  False if the record is not sound; then the server must
- * not start.
+ * not start.  Without a draft the record is only checked.
  */
 extern bool user_load(StoreVersion *draft, Bytes name, Bytes record);
 extern bool role_load(StoreVersion *draft, Bytes name, Bytes record);

@@ -108,6 +108,8 @@ extern bool peer_send(uint64_t to, PeerFrameKind kind, Bytes frame);
 extern void peer_flush(void);
 extern size_t peer_unsent_bytes(uint64_t to);
 extern PeerState peer_state(uint64_t id);
+/* The URLs that a member gave when it last dialled this one; "" if none. */
+extern const char *peer_told_urls(uint64_t id);
 
 /*
  * The functions below load the private key, so neither the postmaster nor a

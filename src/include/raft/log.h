@@ -71,8 +71,9 @@ extern bool log_create(const LogOptions *options, uint64_t first_index,
  * during the call.  If a crash cut the last write short, the log ends before
  * it, with a warning.  The tables hold the entries up to min_index.  Returns
  * NULL, with an explanation in error, if the log is damaged or does not reach
- * min_index.
+ * min_index.  LOG_ANY_INDEX: log and tables need not meet.
  */
+#define LOG_ANY_INDEX UINT64_MAX
 extern RaftLog *log_load(const LogOptions *options, uint64_t min_index,
 						 void (*fn) (void *arg, const LogEntry *entry),
 						 void *arg, char *error, size_t error_size);

@@ -28,6 +28,9 @@ extern void raft_worker_set_death_fd(int fd);
  */
 extern void raft_worker_set_client_urls(const char *urls);
 
+/* exit status of a worker that asks for a successor; it is no failure */
+#define RAFT_EXIT_START_OVER 75
+
 /* never returns; slot is the worker's own process slot */
 extern void RaftWorkerMain(int slot) __attribute__((noreturn));
 
@@ -54,7 +57,8 @@ extern void raft_lock_data_dir(const char *data_dir);
  * In a data directory that is empty: write cluster and member ids (from
  * initial_cluster, as etcd computes them), the first configuration, empty log
  * and tables.  FATAL with an explanation on failure; the directory then counts
- * as empty, because a marker file is written last.
+ * as empty, because a marker file is written last.  A member that joins gets ids
+ * and tables from the others.  Not in the postmaster: this reads private keys.
  */
 extern void raft_initialise_data_dir(const char *data_dir);
 

@@ -39,7 +39,11 @@ typedef enum SnapTable
 	SNAP_ROLES = 2,
 	SNAP_USERS = 3,
 	SNAP_LEASES = 4,
-	SNAP_KEYS = 5
+	SNAP_KEYS = 5,
+
+	/* only between members (snapshot/statewire.h); no file has them */
+	SNAP_MEMBERS = 14,
+	SNAP_ALARMS = 15
 } SnapTable;
 
 typedef struct SnapMeta

@@ -80,6 +80,7 @@ GUC_INT(lease_checkpoint_interval, 300000, 1000, 86400000, "ms", GUC_RELOAD, "Ti
 GUC_INT(worker_restart_pause, 5000, 0, 60000, "ms", GUC_RELOAD, "Longest pause before a raft worker that ends again and again is started anew.")
 GUC_INT(worker_stall_timeout, 60000, 0, 86400000, "ms", GUC_RELOAD, "Time after which a raft worker or an auxiliary process that has been stopped is replaced, 10 s at least; 0 means never.")
 GUC_INT(persist_queue_bytes, 67108864, 1048576, INT64_MAX, "bytes", GUC_START, "Bytes that may wait to be written to the tables.")
+GUC_INT(snapshot_send_rate, 536870912, 65536, INT64_MAX, "bytes", GUC_RELOAD, "Bytes a second at which the state is sent to a member that lags or joins.")
 GUC_INT(snapshot_catchup_entries, 5000, 0, 100000000, "", GUC_START, "Log entries kept behind a checkpoint for slow members.")
 
 GUC_GROUP("TLS of the client port")

@@ -33,6 +33,7 @@
 #include "storage/ipc/control.h"
 #include "storage/ipc/ring.h"
 #include "watch/registry.h"
+#include "transfer.h"
 #include "worker_internal.h"
 
 /* a batch has at most so many entries */
@@ -107,6 +108,7 @@ static void apply_one(RaftEntry *entry, ApplyResult *result);
 static void answer(const Applied *a);
 static void submit_changes(void);
 static int64_t idle_round(uint32_t *quiet);
+static bool may_remove(int64_t revision);
 static void trim_if_asked(void);
 
 /* The tables stand at index; apply is the thread's until the end. */
@@ -249,7 +251,7 @@ applythread_main(void *arg)
 
 	(void) pthread_setname_np(pthread_self(), "clav apply");
 	registry_init(store_draft());
-	mvcc_compact_set_gate(registry_gate);
+	mvcc_compact_set_gate(may_remove);
 	while (take_entries(&first, &jobs, idle_ms))
 	{
 		take_watches(&jobs);
@@ -451,6 +453,7 @@ idle_round(uint32_t *quiet)
 		submit_changes();
 	ring_collect_bodies();
 	registry_sweep();
+	transfer_sweep();
 	waiting = store_reclaim();
 	trim_if_asked();
 	if (is_more)
@@ -463,6 +466,13 @@ idle_round(uint32_t *quiet)
 		return QUIET_IDLE_MS;
 	}
 	return LONG_IDLE_MS;
+}
+
+/* Watchers, and members that fetch a state, may still need old versions. */
+static bool
+may_remove(int64_t revision)
+{
+	return registry_gate(revision) && transfer_allows_removal(revision);
 }
 
 /* Give free memory back; takes some milliseconds for gigabytes. */

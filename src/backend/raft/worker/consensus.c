@@ -40,6 +40,7 @@
 #include "storage/ipc/control.h"
 #include "storage/ipc/ring.h"
 #include "storage/ipc/takesettings.h"
+#include "transfer.h"
 #include "worker_internal.h"
 
 /* a look at the clock at least so often */
@@ -90,6 +91,7 @@ static bool publish(void);
 static void begin_stop(void);
 static bool may_end(void);
 static void take_results(void);
+static bool may_forget(uint64_t index);
 static void follow(const NodeUpdate *update);
 static void take_state(const NodeUpdate *update);
 static void report_leader(const NodeUpdate *update);
@@ -139,7 +141,10 @@ consensus_run(void)
 		if (me.arrival != ARRIVAL_SERVING)
 			arrive();
 		end_turn();
+		if (transfer_is_over() && !state.is_stopping)
+			worker_start_over();
 	}
+	transfer_stop();
 	peer_stop();
 }
 
@@ -160,6 +165,9 @@ consensus_wake(void)
 {
 	uint64_t	one = 1;
 
+	/* force.c makes checkpoints before this thread has begun */
+	if (wake_fd < 0)
+		return;
 	/* EAGAIN: the counter, which nobody reads, is full after 2^64 calls */
 	if (write(wake_fd, &one, sizeof(one)) < 0 && errno != EAGAIN)
 		elog_error("could not wake the consensus thread: %s", strerror(errno));
@@ -265,6 +273,7 @@ reload(void)
 	(void) elog_reopen();
 	published_take_settings();
 	peer_reload();
+	transfer_take_settings();
 }
 
 /* ---- start and stop ---- */
@@ -365,7 +374,7 @@ take_results(void)
 	buf_free(&configuration);
 
 	index = atomic_load(&durable_index);
-	if (index > me.compacted)
+	if (index > me.compacted && may_forget(index))
 	{
 		/*
 		 * The persist thread may be storing the next pair just now: an index
@@ -383,6 +392,15 @@ take_results(void)
 	}
 }
 
+/* A member that is fetching a state will need all entries behind it. */
+static bool
+may_forget(uint64_t index)
+{
+	uint64_t	oldest = transfer_oldest_index();
+
+	return oldest == 0 || index <= oldest;
+}
+
 /* ---- what the node wants ---- */
 
 /* Carry an update out, in the order that it demands. */
@@ -395,6 +413,8 @@ follow(const NodeUpdate *update)
 		store_vote(update);
 	leases_follow(update);
 	take_state(update);
+	if (update->install != NULL)
+		transfer_fetch(update->leader_id, update->install->index);
 	if (update->nentries > 0)
 	{
 		atomic_store(&status->last_index, update->last_index);

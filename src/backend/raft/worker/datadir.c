@@ -29,6 +29,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "raft/log.h"
 #include "raft/worker.h"
 #include "datadir.h"
 
@@ -37,11 +38,11 @@
 
 static int	lock_fd = -1;
 
+static int	sync_dir(const char *dir);
 static bool make_with_parents(char *path);
 static bool take_lock(const char *path, pid_t *holder);
 static void check_makers(const char *data_dir);
 static void close_to_others(const char *data_dir);
-static bool file_exists(const char *dir, const char *name);
 static bool is_expected(const char *name);
 static void check_contents(const char *data_dir);
 static void check_marker(const char *data_dir);
@@ -131,17 +132,17 @@ bool
 raft_data_dir_is_initialised(const char *data_dir)
 {
 	check_makers(data_dir);
-	if (file_exists(data_dir, MARKER_FILE))
+	if (datadir_has(data_dir, MARKER_FILE))
 	{
 		check_marker(data_dir);
 		return true;
 	}
-	if (file_exists(data_dir, RESTORE_FILE))
+	if (datadir_has(data_dir, RESTORE_FILE))
 		elog_fatal_hint(NULL, "Remove it and run clav_restore again.",
 						"data directory \"%s\" was left half restored",
 						data_dir);
 	/* after a crash during initialisation the next one begins again */
-	if (!file_exists(data_dir, PROGRESS_FILE))
+	if (!datadir_has(data_dir, PROGRESS_FILE))
 		check_contents(data_dir);
 	return false;
 }
@@ -157,6 +158,79 @@ datadir_path(char *path, const char *dir, const char *name)
 {
 	if (snprintf(path, PATH_MAX, "%s/%s", dir, name) >= PATH_MAX)
 		elog_fatal("the path of data directory \"%s\" is too long", dir);
+}
+
+bool
+datadir_has(const char *dir, const char *name)
+{
+	char		path[PATH_MAX];
+	struct stat st;
+
+	datadir_path(path, dir, name);
+	return lstat(path, &st) == 0;
+}
+
+int
+datadir_touch(const char *dir, const char *name)
+{
+	char		path[PATH_MAX];
+	int			fd;
+	int			rc;
+
+	datadir_path(path, dir, name);
+	fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return errno;
+	rc = fsync(fd) == 0 ? sync_dir(dir) : errno;
+	close(fd);
+	return rc;
+}
+
+int
+datadir_rename(const char *dir, const char *from, const char *to)
+{
+	char		from_path[PATH_MAX];
+	char		to_path[PATH_MAX];
+
+	datadir_path(from_path, dir, from);
+	datadir_path(to_path, dir, to);
+	return rename(from_path, to_path) == 0 ? sync_dir(dir) : errno;
+}
+
+int
+datadir_remove(const char *dir, const char *name)
+{
+	char		path[PATH_MAX];
+
+	datadir_path(path, dir, name);
+	return remove(path) == 0 ? sync_dir(dir) : errno;
+}
+
+/* The directory may be the root of a volume, with its lost+found. */
+int
+datadir_clear(const char *path, const char *kept)
+{
+	DIR		   *dir = opendir(path);
+	struct dirent *e;
+	int			rc = 0;
+
+	if (dir == NULL)
+		return errno;
+	while (rc == 0 && (e = readdir(dir)) != NULL)
+	{
+		if ((kept == NULL || strcmp(e->d_name, kept) != 0) &&
+			unlinkat(dirfd(dir), e->d_name, 0) != 0 &&
+			!raft_data_dir_ignores(e->d_name))
+			rc = errno;
+	}
+	closedir(dir);
+	return rc != 0 ? rc : sync_dir(path);
+}
+
+static int
+sync_dir(const char *dir)
+{
+	return log_io_system.fsync_dir(dir) == 0 ? 0 : errno;
 }
 
 /*
@@ -233,7 +307,7 @@ check_makers(const char *data_dir)
 static void
 close_to_others(const char *data_dir)
 {
-	static const char *const subdirs[] = {"tables", "log", "tls"};
+	static const char *const subdirs[] = {"tables", "tables.new", "log", "tls"};
 	char		path[PATH_MAX];
 	struct stat st;
 
@@ -247,16 +321,6 @@ close_to_others(const char *data_dir)
 					   "not be changed: %s", path,
 					   (unsigned) st.st_mode & 07777, strerror(errno));
 	}
-}
-
-static bool
-file_exists(const char *dir, const char *name)
-{
-	char		path[PATH_MAX];
-	struct stat st;
-
-	datadir_path(path, dir, name);
-	return lstat(path, &st) == 0;
 }
 
 /* May a directory without data hold this entry? */
@@ -282,7 +346,7 @@ check_contents(const char *data_dir)
 		elog_fatal_hint(NULL, elog_errno_hint(errno),
 						"could not open data directory \"%s\": %s", data_dir,
 						strerror(errno));
-	if (file_exists(data_dir, "member"))
+	if (datadir_has(data_dir, "member"))
 		elog_fatal_hint("Claviger cannot read it and has changed nothing.",
 						"Name another directory with --data-dir, and copy the "
 						"keys with etcdctl make-mirror.",

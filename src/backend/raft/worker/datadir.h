@@ -1,16 +1,19 @@
 /*
  * datadir.h
- *	  Names in the data directory, for datadir.c and init.c.
+ *	  Names in the data directory, and durable changes of them.
  *
  *	<data>/claviger.version    the marker: format and program; written last
  *	<data>/claviger.lock       locked by the running server, holds its pid
  *	<data>/claviger.init       there while an initialisation runs
  *	<data>/claviger.restore    there while clav_restore fills it
  *	<data>/tables/             Berkeley DB (storage/bdb)
+ *	<data>/tables.*            a state from another member (swap.c)
  *	<data>/log/                raft log and vote (raft/log.c, raft/vote.c)
  */
 #ifndef DATADIR_H
 #define DATADIR_H
+
+#include <stdbool.h>
 
 #define MARKER_FILE "claviger.version"
 #define LOCK_FILE "claviger.lock"
@@ -20,5 +23,14 @@
 
 /* path has PATH_MAX bytes; FATAL if they are too few */
 extern void datadir_path(char *path, const char *dir, const char *name);
+extern bool datadir_has(const char *dir, const char *name);
+
+/* These sync the directory, and return 0 or an errno. */
+extern int	datadir_touch(const char *dir, const char *name);
+extern int	datadir_rename(const char *dir, const char *from, const char *to);
+/* a file, or an empty directory */
+extern int	datadir_remove(const char *dir, const char *name);
+/* remove all files but the one named kept, which may be NULL */
+extern int	datadir_clear(const char *path, const char *kept);
 
 #endif							/* DATADIR_H */

@@ -21,6 +21,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "member/urls.h"
 #include "raft/worker.h"
 #include "firstmembers.h"
 
@@ -51,6 +52,7 @@ firstmembers_read(MemContext *mcx)
 	FirstMembers *first = mcx_alloc0(mcx, sizeof(*first));
 	Bytes		advertised = bytes_from_cstr(guc_initial_advertise_peer_urls);
 	List		own = split_sorted(mcx, advertised, ", ");
+	Buf			normal = {.mcx = mcx};
 
 	for (uint32_t i = 0; i < own.n; i++)
 	{
@@ -69,8 +71,8 @@ firstmembers_read(MemContext *mcx)
 		elog_fatal_hint(NULL, "Give this member one of the names in "
 						"initial-cluster.", "couldn't find local name \"%s\" "
 						"in the initial cluster configuration", guc_name);
-	if (strcmp(first->own->peer_urls,
-			   firstmembers_sort_urls(mcx, advertised)) != 0)
+	if (!urls_normalize(advertised, &normal) ||
+		!bytes_equal_cstr(buf_bytes(&normal), first->own->peer_urls))
 		elog_fatal_hint(NULL, "Write the same URLs in both settings.",
 						"--initial-cluster has %s=%s but missing from "
 						"--initial-advertise-peer-urls=%s", guc_name,
@@ -86,19 +88,6 @@ firstmembers_cluster_id(const FirstMembers *first, Bytes origin)
 	for (uint32_t i = 0; i < first->n; i++)
 		ids[i] = first->members[i].id;
 	return hash_ids(ids, first->n, origin);
-}
-
-const char *
-firstmembers_sort_urls(MemContext *mcx, Bytes urls)
-{
-	List		list = split_sorted(mcx, urls, ", ");
-	Buf			text;
-
-	buf_init(&text, mcx);
-	for (uint32_t i = 0; i < list.n; i++)
-		buf_printf(&text, "%s%s", i == 0 ? "" : ",", list.items[i]);
-	buf_put_u8(&text, 0);
-	return (const char *) text.data;
 }
 
 uint64_t
@@ -183,10 +172,9 @@ find_by_name(FirstMembers *first, const char *name)
 static void
 check_url(const char *setting, const char *url)
 {
-	const char *address = strstr(url, "://");
+	PeerUrl		parsed;
 
-	if (address == NULL || strchr(address + 3, '/') != NULL ||
-		strchr(address + 3, ':') == NULL)
+	if (!urls_parse_peer(bytes_from_cstr(url), &parsed))
 		elog_fatal_hint(NULL, "Write it as http://host:port or "
 						"https://host:port, without a path.",
 						"%s: \"%s\" is not a peer URL", setting, url);

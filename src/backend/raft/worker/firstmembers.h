@@ -32,7 +32,4 @@ extern const FirstMembers *firstmembers_read(MemContext *mcx);
 extern uint64_t firstmembers_cluster_id(const FirstMembers *first,
 										Bytes origin);
 
-/* URLs, separated by commas, in the order of FirstMember.peer_urls */
-extern const char *firstmembers_sort_urls(MemContext *mcx, Bytes urls);
-
 #endif							/* FIRSTMEMBERS_H */

@@ -12,11 +12,13 @@
  * The first state of a cluster is the same on every member.  Index 1 is the
  * first configuration and is in the tables from the beginning; the log begins
  * at index 2.  firstmembers.c computes the ids.
+ *
+ * A member that joins gets the same empty log, and fetches a state (join.c).  Its
+ * raft worker puts that state in place like any later one (swap.c).
  */
 #include "server.h"
 
 /* system */
-#include <dirent.h>
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -36,6 +38,8 @@
 #include "storage/bdb/persist.h"
 #include "datadir.h"
 #include "firstmembers.h"
+#include "join.h"
+#include "swap.h"
 
 #define MARKER_NEW_FILE "claviger.version.new"
 #define FIRST_INDEX 1
@@ -50,49 +54,46 @@ typedef struct NewCluster
 static void write_file(const char *dir, const char *name, const char *text);
 static void sync_dir(const char *dir);
 static void make_empty_dir(const char *data_dir, const char *name);
-static void clear_dir(const char *dir);
-static void make_new_cluster(const char *data_dir, const char *progress_file,
-							 const RaftFirstState *state);
 static void begin_data_dir(const char *data_dir, const char *progress_file);
 static void end_data_dir(const char *data_dir, const char *progress_file);
 static void make_first_state(const char *data_dir, NewCluster *cluster);
 static int	fill_tables(void *arg, const TableOps *ops, TableEnv *env);
 static int	put_member(const FirstMember *member, const TableOps *ops,
 					   TableEnv *env);
-static void make_log(const char *data_dir, const PersistMeta *meta);
+static void make_log(const char *data_dir, uint64_t cluster_id);
 
 void
 raft_initialise_data_dir(const char *data_dir)
 {
-	if (strcmp(guc_initial_cluster_state, "new") != 0)
-		elog_fatal_hint(NULL, "Leave initial-cluster-state at \"new\".",
-						"initial-cluster-state \"%s\": joining a cluster that "
-						"exists is not supported by this version",
-						guc_initial_cluster_state);
-	make_new_cluster(data_dir, PROGRESS_FILE,
-					 &(RaftFirstState) {.kv_revision = 1});
+	MemContext *mcx = mcx_create(NULL, "first members");
+	RaftFirstState empty = {.kv_revision = 1};
+	NewCluster	cluster = {firstmembers_read(mcx), &empty};
+	bool		is_new = strcmp(guc_initial_cluster_state, "new") == 0;
+
+	if (is_new)
+		join_check_new(cluster.members, mcx);
+	begin_data_dir(data_dir, PROGRESS_FILE);
+	if (is_new)
+		make_first_state(data_dir, &cluster);
+	else
+		make_log(data_dir, join_existing(data_dir, cluster.members, mcx));
+	end_data_dir(data_dir, PROGRESS_FILE);
+	mcx_destroy(mcx);
 }
 
 void
 raft_restore_data_dir(const char *data_dir, const RaftFirstState *first)
 {
-	make_new_cluster(data_dir, RESTORE_FILE, first);
+	MemContext *mcx = mcx_create(NULL, "first members");
+	NewCluster	cluster = {firstmembers_read(mcx), first};
+
+	begin_data_dir(data_dir, RESTORE_FILE);
+	make_first_state(data_dir, &cluster);
+	end_data_dir(data_dir, RESTORE_FILE);
+	mcx_destroy(mcx);
 }
 
 /* ---- making ---- */
-
-static void
-make_new_cluster(const char *data_dir, const char *progress_file,
-				 const RaftFirstState *state)
-{
-	MemContext *mcx = mcx_create(NULL, "first members");
-	NewCluster	cluster = {firstmembers_read(mcx), state};
-
-	begin_data_dir(data_dir, progress_file);
-	make_first_state(data_dir, &cluster);
-	end_data_dir(data_dir, progress_file);
-	mcx_destroy(mcx);
-}
 
 /* Announce the work with progress_file, and make the subdirectories. */
 static void
@@ -102,6 +103,8 @@ begin_data_dir(const char *data_dir, const char *progress_file)
 	write_file(data_dir, progress_file, "this directory is being made\n");
 	sync_dir(data_dir);
 	(void) INJECTION_POINT("init-announced");
+	/* a state that an interrupted join has left goes with the tables */
+	swap_tables(data_dir);
 	make_empty_dir(data_dir, "tables");
 	make_empty_dir(data_dir, "log");
 	(void) INJECTION_POINT("init-dirs-made");
@@ -172,27 +175,9 @@ make_empty_dir(const char *data_dir, const char *name)
 		elog_fatal("could not create directory \"%s\": %s", path,
 				   strerror(errno));
 	/* an interrupted initialisation made it */
-	clear_dir(path);
-}
-
-static void
-clear_dir(const char *path)
-{
-	DIR		   *dir = opendir(path);
-	struct dirent *e;
-
-	if (dir == NULL)
-		elog_fatal("could not open directory \"%s\": %s", path,
+	if ((errno = datadir_clear(path, NULL)) != 0)
+		elog_fatal("could not clear directory \"%s\": %s", path,
 				   strerror(errno));
-	while ((e = readdir(dir)) != NULL)
-	{
-		if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0)
-			continue;
-		if (unlinkat(dirfd(dir), e->d_name, 0) != 0)
-			elog_fatal("could not remove \"%s/%s\": %s", path, e->d_name,
-					   strerror(errno));
-	}
-	closedir(dir);
 }
 
 /* Tables, log and vote of a new cluster. */
@@ -229,7 +214,7 @@ make_first_state(const char *data_dir, NewCluster *cluster)
 	buf_free(&meta.configuration);
 	sync_dir(path);
 	(void) INJECTION_POINT("init-tables-made");
-	make_log(data_dir, &meta);
+	make_log(data_dir, meta.cluster_id);
 }
 
 /* A PersistFillFn: the members, then the records of a snapshot. */
@@ -270,24 +255,24 @@ put_member(const FirstMember *member, const TableOps *ops, TableEnv *env)
 	return rc;
 }
 
-/* An empty log that begins behind the tables, and the vote file. */
+/* An empty log that begins behind the first state, and the vote file. */
 static void
-make_log(const char *data_dir, const PersistMeta *meta)
+make_log(const char *data_dir, uint64_t cluster_id)
 {
 	char		path[PATH_MAX];
 	char		error[1024];
 	LogOptions	options = {
 		.dir = path,
 		.segment_bytes = (uint64_t) guc_raft_log_segment_bytes,
-		.cluster_id = meta->cluster_id,
+		.cluster_id = cluster_id,
 	};
 	int			rc;
 
 	datadir_path(path, data_dir, "log");
-	if (!log_create(&options, meta->applied_index + 1, error, sizeof(error)))
+	if (!log_create(&options, FIRST_INDEX + 1, error, sizeof(error)))
 		elog_fatal("%s", error);
 	(void) INJECTION_POINT("init-log-made");
-	rc = vote_create(path, meta->applied_term, 0);
+	rc = vote_create(path, FIRST_TERM, 0);
 	if (rc != 0)
 		elog_fatal("could not make the vote file in \"%s\": %s", path,
 				   strerror(rc));

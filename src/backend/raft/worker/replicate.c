@@ -22,6 +22,7 @@
 /* this layer and below */
 #include "common/logop.h"
 #include "peer/peer.h"
+#include "transfer.h"
 #include "worker_internal.h"
 
 /* a stream with so many unsent bytes takes no more entries */
@@ -74,6 +75,7 @@ replicate_init(void)
 	static const PeerOps ops = {
 		.on_frame = on_frame,
 		.on_connected = on_connected,
+		.on_call = transfer_serve,
 	};
 
 	scratch = mcx_create(NULL, "message of a peer");

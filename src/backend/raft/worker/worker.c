@@ -33,6 +33,8 @@
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/ring.h"
+#include "swap.h"
+#include "transfer.h"
 #include "worker_internal.h"
 
 #define NICE_VALUE (-5)
@@ -49,6 +51,7 @@ static void exit_at_once(int signo);
 static void load_tables(PersistMeta *meta);
 static void on_durable(void *arg, uint64_t index, uint64_t term);
 static void on_defragmented(void *arg, uint64_t ticket);
+static LogOptions log_options(const PersistMeta *meta);
 static RaftLog *load_log(const PersistMeta *meta, RaftNode *node);
 static void take_entry(void *arg, const LogEntry *entry);
 static void start(const PersistMeta *meta, RaftLog *log, RaftNode *node);
@@ -63,6 +66,7 @@ void
 RaftWorkerMain(int slot)
 {
 	PersistMeta meta;
+	LogOptions	options;
 	RaftNode   *node;
 	RaftLog    *log;
 
@@ -80,7 +84,11 @@ RaftWorkerMain(int slot)
 	snprintf(tables_dir, sizeof(tables_dir), "%s/tables", guc_data_dir);
 	snprintf(log_dir, sizeof(log_dir), "%s/log", guc_data_dir);
 
+	transfer_take_settings();
+	swap_tables(guc_data_dir);
 	load_tables(&meta);
+	options = log_options(&meta);
+	swap_fit_log(guc_data_dir, &options, &meta);
 	node = node_create(meta.applied_index);
 	log = load_log(&meta, node);
 	start(&meta, log, node);
@@ -93,6 +101,13 @@ RaftWorkerMain(int slot)
 	log_close(log);
 	elog_info("raft worker has stopped");
 	_exit(0);
+}
+
+/* Any thread.  As after SIGQUIT, the log has all acknowledged entries. */
+void
+worker_start_over(void)
+{
+	_exit(RAFT_EXIT_START_OVER);
 }
 
 /*
@@ -164,14 +179,20 @@ on_defragmented(void *arg, uint64_t ticket)
 	atomic_store(&status->defragmented, ticket);
 }
 
-static RaftLog *
-load_log(const PersistMeta *meta, RaftNode *node)
+static LogOptions
+log_options(const PersistMeta *meta)
 {
-	LogOptions	options = {
+	return (LogOptions) {
 		.dir = log_dir,
 		.segment_bytes = (uint64_t) guc_raft_log_segment_bytes,
 		.cluster_id = meta->cluster_id,
 	};
+}
+
+static RaftLog *
+load_log(const PersistMeta *meta, RaftNode *node)
+{
+	LogOptions	options = log_options(meta);
 	char		error[2048];
 	RaftLog    *log;
 

@@ -162,6 +162,11 @@ extern void applythread_want_wakeups(bool on);
 extern bool applythread_take_configuration(uint64_t *index, Buf *out);
 extern void applythread_stop(void); /* finishes what is queued */
 
+/* ---- worker.c ---- */
+
+/* End at once, and let the postmaster start a new worker with new memory. */
+extern void worker_start_over(void) __attribute__((noreturn));
+
 /* ---- usage.c ---- */
 
 /* Starts the thread that publishes what the process uses of the machine. */

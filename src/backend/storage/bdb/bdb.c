@@ -39,10 +39,10 @@
 /* this layer and below */
 #include "doublewrite.h"
 #include "guard.h"
+#include "persist_internal.h"
 #include "storage/bdb/tables.h"
 
 #define CACHE_BYTES (64 * 1024 * 1024)
-#define PAGE_BYTES (16 * 1024)
 #define LOG_FILE_BYTES (16 * 1024 * 1024)
 #define LOG_BUFFER_BYTES (1024 * 1024)
 /* bdb_compact() handles so many in one step */

@@ -113,6 +113,9 @@ static struct
 	.pages = STAILQ_HEAD_INITIALIZER(dw.pages),
 };
 
+/* the hooks pass the calls of this thread on, and do not look at dw */
+static _Thread_local bool is_exempt;
+
 static int	hook_open(const char *path, int flags,...);
 static int	hook_close(int fd);
 static ssize_t hook_pread(int fd, void *data, size_t n, off_t offset);
@@ -182,6 +185,12 @@ doublewrite_end(void)
 		close(dw.dir_fd);
 	dw.fd = dw.dir_fd = -1;
 	dw.error = 0;
+}
+
+void
+doublewrite_exempt_thread(bool on)
+{
+	is_exempt = on;
 }
 
 bool
@@ -320,6 +329,8 @@ hook_open(const char *path, int flags,...)
 	va_start(args, flags);
 	mode = (mode_t) va_arg(args, int);
 	va_end(args);
+	if (is_exempt)
+		return open(path, flags | O_CLOEXEC, mode);
 	/* the library takes the number of pages from the size of the file */
 	if (is_table(name) && (errno = drain()) != 0)
 		return -1;
@@ -369,7 +380,7 @@ hook_close(int fd)
 static ssize_t
 hook_pread(int fd, void *data, size_t n, off_t offset)
 {
-	const OpenFile *file = STAILQ_EMPTY(&dw.pages) ? NULL : find_file(fd);
+	const OpenFile *file = find_file(fd);
 	const PendingPage *page = file == NULL ? NULL :
 		find_overlap(file, offset, n);
 
@@ -407,8 +418,11 @@ hook_pwrite(int fd, const void *data, size_t n, off_t offset)
 static int
 hook_fsync(int fd)
 {
-	int			rc = find_file(fd) != NULL ? drain() : dw.error;
+	int			rc;
 
+	if (is_exempt)
+		return fdatasync(fd) == 0 ? 0 : errno;
+	rc = find_file(fd) != NULL ? drain() : dw.error;
 	if (rc == 0 && fdatasync(fd) != 0)
 		rc = dw.error = errno;
 	return rc;
@@ -433,6 +447,8 @@ find_file(int fd)
 {
 	OpenFile   *file;
 
+	if (is_exempt)
+		return NULL;
 	LIST_FOREACH(file, &dw.files, link)
 	{
 		if (file->fd == fd)

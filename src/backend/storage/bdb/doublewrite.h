@@ -3,7 +3,7 @@
  *	  Protects the pages of the tables against writes that a power failure cuts
  *	  short.
  *
- * Only bdb.c uses this.  From doublewrite_begin() to doublewrite_end(),
+ * From doublewrite_begin() to doublewrite_end(),
  * Berkeley DB accesses its files through functions of doublewrite.c.  A process
  * can have one environment at a time, and one thread at a time may use it.
  */
@@ -31,6 +31,9 @@ extern int	doublewrite_begin(const char *dir);
  * never synced are lost, as in a crash; recovery restores them from the log.
  */
 extern void doublewrite_end(void);
+
+/* For bulk.c: the calling thread works on files outside the environment. */
+extern void doublewrite_exempt_thread(bool on);
 
 /*
  * Call fn for each page of a batch in order, until fn returns false.  The name

@@ -47,6 +47,7 @@
 
 /* only changes while no thread uses the library */
 static bool makes_tables;
+static _Thread_local bool is_exempt;
 
 static int	read_through(int dir_fd, const char *name, void *buf);
 static int	guarded_unlink(const char *path);
@@ -64,6 +65,12 @@ guard_set(bool create)
 		(rc = db_env_set_func_unlink(guarded_unlink)) != 0)
 		return rc;
 	return db_env_set_func_rename(guarded_rename);
+}
+
+void
+guard_exempt_thread(bool on)
+{
+	is_exempt = on;
 }
 
 int
@@ -136,7 +143,7 @@ check_not_table(const char *path)
 	const char *slash = strrchr(path, '/');
 	const char *name = slash == NULL ? path : slash + 1;
 
-	if (makes_tables)
+	if (is_exempt || makes_tables)
 		return;
 	for (int i = 0; i < TABLE_COUNT; i++)
 	{

@@ -17,4 +17,7 @@ extern int	guard_set(bool create);
  */
 extern int	guard_read_log(const char *dir);
 
+/* For bulk.c: the calling thread makes tables outside the environment. */
+extern void guard_exempt_thread(bool on);
+
 #endif							/* STORAGE_BDB_GUARD_H */

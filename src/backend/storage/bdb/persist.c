@@ -136,6 +136,7 @@ static bool checkpoint_is_due(void);
 static int64_t checkpoint_deadline_ms(void);
 static void checkpoint(void);
 static void check(int rc, const char *what);
+static int	put_meta(void *arg, Bytes key, Bytes value);
 static int	initialise_records(const TableOps *ops, TableEnv *env,
 							   const PersistMeta *meta);
 static void number_record_make(uint64_t number,
@@ -168,6 +169,43 @@ persist_initialise(const TableOps *ops, const char *dir,
 		elog_fatal("could not write the first records of the tables in "
 				   "\"%s\": %s", dir, ops->text(env, rc));
 	ops->close(env);
+}
+
+int
+tables_write_meta(const PersistMeta *meta, MetaPutFn put, void *arg)
+{
+	const struct
+	{
+		Bytes		name;
+		uint64_t	number;
+	}			numbers[] = {
+		{META_FORMAT, TABLES_FORMAT_VERSION},
+		{META_CLUSTER_ID, meta->cluster_id},
+		{META_MEMBER_ID, meta->member_id},
+		{META_APPLIED_INDEX, meta->applied_index},
+		{META_APPLIED_TERM, meta->applied_term},
+		{META_KV_REVISION, (uint64_t) meta->kv_revision},
+		{META_COMPACTED_REVISION, (uint64_t) meta->compacted_revision},
+		{META_CONFIGURATION_INDEX, meta->configuration_index},
+	};
+	Buf			configuration;
+	int			rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < lengthof(numbers); i++)
+	{
+		uint8_t		record[NUMBER_RECORD_BYTES];
+
+		number_record_make(numbers[i].number, record);
+		rc = put(arg, numbers[i].name, bytes_make(record, sizeof(record)));
+	}
+	buf_init(&configuration, NULL);
+	buf_put_u8(&configuration, TABLES_RECORD_VERSION);
+	buf_append(&configuration, meta->configuration.data,
+			   meta->configuration.len);
+	if (rc == 0)
+		rc = put(arg, META_CONFIGURATION, buf_bytes(&configuration));
+	buf_free(&configuration);
+	return rc;
 }
 
 void
@@ -717,39 +755,8 @@ initialise_records(const TableOps *ops, TableEnv *env, const PersistMeta *meta)
 {
 	static const uint8_t off[] = {0};
 	static const uint8_t one[] = {0, 0, 0, 0, 0, 0, 0, 1};
-	const struct
-	{
-		Bytes		name;
-		uint64_t	number;
-	}			numbers[] = {
-		{META_FORMAT, TABLES_FORMAT_VERSION},
-		{META_CLUSTER_ID, meta->cluster_id},
-		{META_MEMBER_ID, meta->member_id},
-		{META_APPLIED_INDEX, meta->applied_index},
-		{META_APPLIED_TERM, meta->applied_term},
-		{META_KV_REVISION, (uint64_t) meta->kv_revision},
-		{META_COMPACTED_REVISION, (uint64_t) meta->compacted_revision},
-		{META_CONFIGURATION_INDEX, meta->configuration_index},
-	};
-	Buf			configuration;
-	int			rc = 0;
+	int			rc = tables_write_meta(meta, put_meta, &(TableReader) {ops, env});
 
-	for (size_t i = 0; rc == 0 && i < lengthof(numbers); i++)
-	{
-		uint8_t		record[NUMBER_RECORD_BYTES];
-
-		number_record_make(numbers[i].number, record);
-		rc = ops->put(env, TABLE_META, numbers[i].name,
-					  bytes_make(record, sizeof(record)));
-	}
-	buf_init(&configuration, NULL);
-	buf_put_u8(&configuration, TABLES_RECORD_VERSION);
-	buf_append(&configuration, meta->configuration.data,
-			   meta->configuration.len);
-	if (rc == 0)
-		rc = ops->put(env, TABLE_META, META_CONFIGURATION,
-					  buf_bytes(&configuration));
-	buf_free(&configuration);
 	if (rc == 0)
 		rc = ops->put(env, TABLE_AUTH, AUTH_KEY_ENABLED,
 					  bytes_make(off, sizeof(off)));
@@ -757,6 +764,14 @@ initialise_records(const TableOps *ops, TableEnv *env, const PersistMeta *meta)
 		rc = ops->put(env, TABLE_AUTH, AUTH_KEY_REVISION,
 					  bytes_make(one, sizeof(one)));
 	return rc;
+}
+
+static int
+put_meta(void *arg, Bytes key, Bytes value)
+{
+	const TableReader *tables = arg;
+
+	return tables->ops->put(tables->env, TABLE_META, key, value);
 }
 
 static void

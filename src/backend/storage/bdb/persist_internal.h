@@ -1,12 +1,14 @@
 /*
  * persist_internal.h
- *	  What persist.c, read.c and guard.c share.
+ *	  What the files of this directory share.
  */
 #ifndef PERSIST_INTERNAL_H
 #define PERSIST_INTERNAL_H
 
 #include "storage/bdb/persist.h"
 #include "utils/elog.h"
+
+#define PAGE_BYTES (16 * 1024)
 
 /* names of the records in meta */
 #define META_FORMAT BYTES_LITERAL("format")
@@ -37,5 +39,9 @@ tables_hint(int rc)
 
 /* Fill meta from the table "meta"; FATAL if a record there is not sound. */
 extern void tables_read_meta(const TableReader *reader, PersistMeta *meta);
+
+/* Call put for each record of a new table "meta"; 0, or its first error. */
+typedef int (*MetaPutFn) (void *arg, Bytes key, Bytes value);
+extern int	tables_write_meta(const PersistMeta *meta, MetaPutFn put, void *arg);
 
 #endif							/* PERSIST_INTERNAL_H */
