@@ -499,6 +499,9 @@ static void
 persist_put_change(void *arg, int table, Bytes key, Bytes value)
 {
 	has_changes = true;
+	/* after a crash the log is only applied if the other members are found */
+	if (table == TABLE_MEMBER && store_draft()->members.nitems > 1)
+		persist_urge_checkpoint();
 	if (value.data == NULL)
 		persist_remove(table, key);
 	else

@@ -68,6 +68,7 @@ typedef struct Batch
 	Buf			changes;
 	uint32_t	nchanges;
 	uint32_t	nsubmits;
+	bool		is_urgent;		/* a checkpoint follows at once */
 	uint64_t	index;
 	uint64_t	term;
 	int64_t		kv_revision;
@@ -109,6 +110,7 @@ typedef struct Persist
 	uint64_t	committed_index;
 	uint64_t	committed_term;
 	uint64_t	bytes_since_checkpoint;
+	bool		is_urgent;		/* such a batch waits for its checkpoint */
 	bool		is_dirty;		/* committed since the last checkpoint */
 	int64_t		dirty_since_ms;
 } Persist;
@@ -278,6 +280,12 @@ persist_configuration(Bytes encoded, uint64_t index)
 				bytes_make(number, sizeof(number)));
 }
 
+void
+persist_urge_checkpoint(void)
+{
+	persist.filling->is_urgent = true;
+}
+
 /*
  * Thread: apply.  Queue the changes since the last call.  Waits while the queue
  * is full.  A batch that is larger than the whole queue enters when the queue
@@ -412,6 +420,7 @@ batch_recycle(Batch *batch)
 	}
 	batch->changes.len = 0;
 	batch->nchanges = 0;
+	batch->is_urgent = false;
 	batch->nsubmits = 1;
 	persist.spare = batch;
 }
@@ -425,7 +434,7 @@ enqueue(Batch *batch)
 {
 	Batch	   *tail = TAILQ_LAST(&persist.queue, BatchQueue);
 
-	if (tail != NULL &&
+	if (tail != NULL && !batch->is_urgent &&
 		tail->nchanges + batch->nchanges <= TRANSACTION_CHANGES &&
 		tail->changes.len + batch->changes.len <= BATCH_KEEP_BYTES)
 	{
@@ -477,8 +486,9 @@ persist_main(void *arg)
 	{
 		if (!TAILQ_EMPTY(&batches))
 			write_batches(&batches);
-		if (checkpoint_is_due())
+		if (persist.is_urgent || checkpoint_is_due())
 			checkpoint();
+		persist.is_urgent = false;
 		if (is_defragmenting())
 			defragment_step();
 	}
@@ -574,6 +584,7 @@ write_batches(BatchQueue *batches)
 		apply_changes(batch);
 		check(INJECTION_POINT("persist-in-transaction"), "write to");
 		bytes += batch_bytes(batch);
+		persist.is_urgent |= batch->is_urgent;
 	}
 	put_progress(last);
 	check(INJECTION_POINT("persist-before-commit"), "commit to");
