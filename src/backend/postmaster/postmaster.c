@@ -147,6 +147,7 @@ typedef struct Gate
 
 static PostmasterState state;
 static int	exit_status;
+static bool had_data;			/* in its directory, before this start */
 static bool is_only_initialising;
 static bool worker_was_ready;
 static bool is_stop_wanted;		/* came in PM_CRASHED */
@@ -279,6 +280,9 @@ PostmasterMain(void)
 	children_init(count_slots(), close_in_child);
 	create_shared_memory();
 	(void) INJECTION_POINT("postmaster-memory-made");
+	/* as in etcd, the setting means nothing for an empty directory */
+	if (guc_force_new_cluster && had_data)
+		raft_force_new_cluster(guc_data_dir);
 	start_raft_worker();
 	run_loop();
 
@@ -365,7 +369,8 @@ prepare_data_dir(void)
 	 */
 	(void) raft_data_dir_is_initialised(guc_data_dir);
 	raft_lock_data_dir(guc_data_dir);
-	if (!raft_data_dir_is_initialised(guc_data_dir))
+	had_data = raft_data_dir_is_initialised(guc_data_dir);
+	if (!had_data)
 		initialise_in_child();
 }
 

@@ -25,6 +25,7 @@ static const CtlCommand commands[] = {
 	{"stop", ctl_stop, "stop it: smart, fast or immediate (-m)"},
 	{"status", ctl_status, "say whether it runs, and where it listens"},
 	{"reload", ctl_reload, "read settings and certificates again"},
+	{"force-new-cluster", ctl_force_new_cluster, "start it as the only member, after the quorum is lost"},
 	{"rescue", ctl_rescue, "give root a new password at the next start"},
 	{"hba-check", ctl_hba_check, "show the host rule for a USER from an ADDRESS"},
 };
@@ -153,7 +154,7 @@ print_help(FILE *out)
 	fprintf(out, "Usage: clav_ctl COMMAND -D DIR [OPTION ...] "
 			"[-- SERVER SETTING ...]\n\nCommands:\n");
 	for (size_t i = 0; i < lengthof(commands); i++)
-		fprintf(out, "  %-8s %s\n", commands[i].name, commands[i].text);
+		fprintf(out, "  %-17s %s\n", commands[i].name, commands[i].text);
 	fprintf(out, "\nOptions:\n"
 			"  -D, --data-dir DIR   data directory (or CLAVIGER_DATA_DIR)\n"
 			"  -l, --log FILE       start: append the server's log to FILE\n"

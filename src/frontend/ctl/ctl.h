@@ -33,6 +33,7 @@ typedef struct CtlOptions
 
 extern int	ctl_init(const CtlOptions *options);
 extern int	ctl_start(const CtlOptions *options);
+extern int	ctl_force_new_cluster(const CtlOptions *options);
 extern int	ctl_stop(const CtlOptions *options);
 extern int	ctl_status(const CtlOptions *options);
 extern int	ctl_reload(const CtlOptions *options);

@@ -32,6 +32,7 @@
 #define POLL_MS 20
 #define WAITING_TEXT "it waits for other members, and serves when a majority runs"
 
+static int	start_with(const CtlOptions *options, const char *flag);
 static int	find_server(const CtlOptions *options, PidFile *pidfile);
 static int	signal_server(const CtlOptions *options, int signo,
 						  PidFile *pidfile);
@@ -54,7 +55,27 @@ static void sleep_ms(int ms);
 int
 ctl_start(const CtlOptions *options)
 {
-	char	  **args = ctl_server_args(options, NULL);
+	return start_with(options, NULL);
+}
+
+/* A flag for one start cannot be forgotten in a settings file. */
+int
+ctl_force_new_cluster(const CtlOptions *options)
+{
+	char		marker[PATH_MAX];
+
+	snprintf(marker, sizeof(marker), "%s/claviger.version", options->data_dir);
+	if (access(marker, F_OK) == 0)
+		return start_with(options, "--force-new-cluster");
+	fprintf(stderr, "clav_ctl: no data of a member in %s: %s\n",
+			options->data_dir, strerror(errno));
+	return CTL_FAILED;
+}
+
+static int
+start_with(const CtlOptions *options, const char *flag)
+{
+	char	  **args = ctl_server_args(options, flag);
 	PidFile		pidfile;
 	StartLog	log;
 	const char *log_outputs = "stderr";

@@ -84,6 +84,9 @@ typedef struct RaftFirstState
 extern void raft_restore_data_dir(const char *data_dir,
 								  const RaftFirstState *first);
 
+/* The next worker removes all other members.  FATAL with an explanation. */
+extern void raft_force_new_cluster(const char *data_dir);
+
 /*
  * True: the directory has data in this version's format.  False: it may be
  * initialised, because it holds only what a new volume has, settings, or the

@@ -414,7 +414,7 @@ follow(const NodeUpdate *update)
 	leases_follow(update);
 	take_state(update);
 	if (update->install != NULL)
-		transfer_fetch(update->leader_id, update->install->index);
+		transfer_fetch(update->install->from, update->install->index);
 	if (update->nentries > 0)
 	{
 		atomic_store(&status->last_index, update->last_index);

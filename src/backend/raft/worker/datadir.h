@@ -6,6 +6,7 @@
  *	<data>/claviger.lock       locked by the running server, holds its pid
  *	<data>/claviger.init       there while an initialisation runs
  *	<data>/claviger.restore    there while clav_restore fills it
+ *	<data>/claviger.force      there while the other members are removed
  *	<data>/tables/             Berkeley DB (storage/bdb)
  *	<data>/tables.*            a state from another member (swap.c)
  *	<data>/log/                raft log and vote (raft/log.c, raft/vote.c)
@@ -19,6 +20,7 @@
 #define LOCK_FILE "claviger.lock"
 #define PROGRESS_FILE "claviger.init"
 #define RESTORE_FILE "claviger.restore"
+#define FORCE_FILE "claviger.force"
 #define DATA_FORMAT 1
 
 /* path has PATH_MAX bytes; FATAL if they are too few */

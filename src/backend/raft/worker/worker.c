@@ -89,6 +89,7 @@ RaftWorkerMain(int slot)
 	load_tables(&meta);
 	options = log_options(&meta);
 	swap_fit_log(guc_data_dir, &options, &meta);
+	force_if_asked(&options, &meta);
 	node = node_create(meta.applied_index);
 	log = load_log(&meta, node);
 	start(&meta, log, node);

@@ -167,6 +167,11 @@ extern void applythread_stop(void); /* finishes what is queued */
 /* End at once, and let the postmaster start a new worker with new memory. */
 extern void worker_start_over(void) __attribute__((noreturn));
 
+/* ---- force.c ---- */
+
+/* Carry raft_force_new_cluster() out, after the tables were loaded. */
+extern void force_if_asked(const LogOptions *options, const PersistMeta *meta);
+
 /* ---- usage.c ---- */
 
 /* Starts the thread that publishes what the process uses of the machine. */
