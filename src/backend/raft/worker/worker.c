@@ -159,6 +159,7 @@ load_tables(PersistMeta *meta)
 	persist_open_and_load(&options, meta);
 	atomic_store(&status->cluster_id, meta->cluster_id);
 	atomic_store(&status->member_id, meta->member_id);
+	atomic_store(&status->commit_index, meta->applied_index);
 	atomic_store(&status->db_size_bytes, persist_size_bytes());
 }
 
@@ -201,6 +202,7 @@ load_log(const PersistMeta *meta, RaftNode *node)
 				   sizeof(error));
 	if (log == NULL)
 		elog_fatal("%s", error);
+	atomic_store(&store_raft_status()->last_index, log_last_index(log));
 	elog_info("tables stand at index %" PRIu64 ", log at index %" PRIu64,
 			  meta->applied_index, log_last_index(log));
 	return log;
