@@ -40,14 +40,19 @@ def start_fails(words, what, *lines):
     TAP.ok(run.returncode == 1 and words in run.stderr and 'secret' not in run.stderr, 'no start: ' + what, run.stderr)
 
 
+def processor_seconds(module):
+    with open('/proc/%d/stat' % module.process.pid) as file:
+        return sum(map(int, file.read().rsplit(')', 1)[1].split()[11:13])) / os.sysconf('SC_CLK_TCK')
+
+
 def seconds_of_refusal(module, user):
-    """The shortest of three."""
+    """The shortest of three, in processor time, which other work on the machine does not change."""
     seconds = []
     for _ in range(3):
-        begin = time.monotonic()
+        begin = processor_seconds(module)
         if module.login(user, 'wrong').result != 'refused':
             return 0
-        seconds.append(time.monotonic() - begin)
+        seconds.append(processor_seconds(module) - begin)
     return min(seconds)
 
 
