@@ -317,6 +317,21 @@ def test_token_ends():
     TAP.equal(server.stop(), 0, 'stops in order')
 
 
+def test_middle_leaves(server, c):
+    """The last of three contenders waits for the second, and then anew for the first."""
+    held = lock(c, b'middle', grant(c)).key
+    leases, calls = [grant(c), grant(c)], []
+    for lease in leases:
+        calls.append(Call(server, LO + 'Lock', L.LockRequest(name=b'middle', lease=lease), L.LockResponse))
+        gets_in_line(c, b'middle/', len(calls) + 1, 'a contender waits')
+    wait_until(lambda: watched_ranges(server) == 4)
+    revoke(c, leases[0])
+    wait_until(lambda: watched_ranges(server) <= 2)
+    unlock(c, held)
+    TAP.equal([isinstance(call.result(), tuple) for call in calls], [True, False],
+              'the second loses its lease, and the third gets the lock')
+
+
 def test_waits_first():
     """Who waits is no connection that has nothing to ask, though it has not got anything yet."""
     server = claviger.Server(args=['--first-request-timeout', '1s']).start()
@@ -356,6 +371,7 @@ def main():
     server = claviger.Server().start()
     c = claviger.Client(server)
     test_lock(server, c)
+    test_middle_leaves(server, c)
     test_election(server, c)
     test_auth(server, c)
     test_token_ends()

@@ -306,7 +306,8 @@ wait_for(Request *req, const StoreVersion *v, const KvVersion *blocker)
 	c->own.start_revision = c->blocker.start_revision = v->kv_revision + 1;
 	watch_start(&c->own, v);
 	watch_start(&c->blocker, v);
-	return request_park(req);
+	/* after go_on(), the request is still parked */
+	return req->is_parked ? REQ_PENDING : request_park(req);
 }
 
 /* One of the two watched keys was deleted: look again. */
