@@ -468,14 +468,14 @@ def _(c):
     c.run('move-leader', own_member(c))
 
 
-CLUSTER = 'a cluster has one member in this release'
-row('member add', works='no', remark=CLUSTER)
-row('member add --peer-urls', works='no')
-row('member add --learner', works='no')
-row('member remove', '!member remove 1234', works='part', remark='refusals only: ' + CLUSTER)
-row('member update', '!member update 1234 --peer-urls=http://127.0.0.1:1', works='part', remark='refusals only: ' + CLUSTER)
-row('member update --peer-urls', works='no')
-row('member promote', '!member promote 1234', works='part', remark='refusals only: ' + CLUSTER)
+CLUSTER = 'tried on a cluster by `regress/t/420_membership.t`'
+row('member add', '!member add m2', remark='a new voter gets its vote when it has caught up')
+row('member add --peer-urls', '!member add m2 --peer-urls=bad', remark=CLUSTER)
+row('member add --learner', '!member add m2 --learner --peer-urls=bad', remark=CLUSTER)
+row('member remove', '!member remove 1234', remark=CLUSTER)
+row('member update', '!member update 1234')
+row('member update --peer-urls', '!member update 1234 --peer-urls=http://127.0.0.1:1', remark=CLUSTER)
+row('member promote', '!member promote 1234', remark=CLUSTER)
 
 # ---- make-mirror, lock, elect ----
 
