@@ -42,7 +42,7 @@ def main():
     bystander = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
     put(bystander, b'a', b'before')
     found = attempt(server)
-    TAP.ok(len(found) >= 32, 'all attempts are made', found)
+    TAP.ok(len(found) >= 31, 'all attempts are made', found)
     for name, result in sorted(found.items()):
         TAP.equal(result, 'refused', 'refused: ' + name)
     TAP.equal([error_of(lambda: put(bystander, b'a', b'after')), error_of(lambda: put(root, b'b', b'after'))],

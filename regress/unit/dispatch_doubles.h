@@ -14,6 +14,7 @@
 #define DISPATCH_DOUBLES_H
 
 #include "auth/authstate.h"
+#include "auth/freshness.h"
 #include "auth/grant.h"
 #include "auth/hashcipher.h"
 #include "auth/password.h"
@@ -855,6 +856,18 @@ mailbox_ask(MailboxLane lane, Bytes question)
 		abort();
 	snprintf(world.password, sizeof(world.password), "%.*s",
 			 (int) world.inquiry.secret.len, world.inquiry.secret.data);
+}
+
+int64_t
+freshness_age_ms(void)
+{
+	return 0;
+}
+
+int64_t
+freshness_silence_ms(void)
+{
+	return 0;
 }
 
 bool

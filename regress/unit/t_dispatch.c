@@ -1514,13 +1514,15 @@ credentials_are_looked_up_again_when_they_count(void **state)
 	send_range("opaque", "alice/a", false);
 	world.version.auth_enabled = true;
 	double_complete(&(Completion) {0});
-	expect_error(ERR_INVALID_AUTH_TOKEN);
+	assert_int_equal(world.req->state, REQ_BARRIER);
+	double_verdict(&alice);
+	expect_done();
 
-	/* one that is good is good: authorize() looks at the user */
+	/* the login may have ended during the barrier */
 	send_range("alice", "alice/a", false);
 	double_complete(&(Completion) {0});
 	expect_done();
-	assert_int_equal(world.nresolved, 5);
+	assert_int_equal(world.nresolved, 7);
 }
 
 static void

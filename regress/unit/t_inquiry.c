@@ -41,7 +41,7 @@ test_inquiry(void **state)
 	{
 		text.data[0] = (uint8_t) kind;
 		assert_int_equal(inquiry_decode(buf_bytes(&text), &got),
-						 kind >= INQUIRY_LOGIN && kind <= INQUIRY_LIST_TOKENS);
+						 kind >= INQUIRY_LOGIN && kind <= INQUIRY_TOKEN_IF_KNOWN);
 	}
 	/* a place that does not exist */
 	text.data[0] = INQUIRY_TOKEN;

@@ -30,7 +30,7 @@ inquiry_decode(Bytes text, Inquiry *inquiry)
 	uint8_t		place;
 
 	if (!cursor_get_u8(&cur, &kind) ||
-		kind < INQUIRY_LOGIN || kind > INQUIRY_LIST_TOKENS ||
+		kind < INQUIRY_LOGIN || kind > INQUIRY_TOKEN_IF_KNOWN ||
 		!cursor_get_u8(&cur, &place) || place >= PROOF_TOKENS ||
 		!cursor_get_bytes(&cur, &inquiry->user) ||
 		!cursor_get_bytes(&cur, &inquiry->secret) || cursor_left(&cur) != 0)

@@ -37,7 +37,10 @@ pulse_work(void)
 		if (atomic_load(&status->reads_are_local))
 			note_current();
 		else if (atomic_load(&status->is_ready))
+		{
+			freshness_note_asking(now_ms);
 			is_asking = auxiliary_read_barrier(on_answer, NULL);
+		}
 	}
 	return is_asking ? -1 : due_ms - now_ms;
 }

@@ -69,7 +69,6 @@ on_message(Request *req, const void *message)
 	const Etcdserverpb__LeaseKeepAliveRequest *ask = message;
 	KeepAlive  *state = req->handler_state;
 
-	Assert(!state->is_busy);
 	state->id = ask->id;
 	state->tries = 0;
 	state->is_busy = true;

@@ -123,7 +123,11 @@ range_begin(Request *req)
 		state->op.revision < v->compacted_revision)
 		error = ERR_COMPACTED;
 	if (error != ERR_NONE)
+	{
+		/* the request may go on, with a second run of its handler */
+		store_release(&state->hold);
 		return request_fail(req, error);
+	}
 	counter_add(COUNTER_RANGES, 1);
 	req->header_revision = v->kv_revision;
 	req->on_writable = range_slice;

@@ -253,7 +253,8 @@ create(WatchStream *stream, const Etcdserverpb__WatchCreateRequest *ask)
 	reason = judge(stream, v, ask, &range);
 	if (reason != NULL)
 	{
-		refuse_watch(stream, v->kv_revision, reason);
+		if (req->error == ERR_NONE)
+			refuse_watch(stream, v->kv_revision, reason);
 		store_unpin();
 		return;
 	}
@@ -285,6 +286,9 @@ judge(WatchStream *stream, const StoreVersion *v,
 	access_init(&access, request_scratch(req));
 	access_add_range(&access, NEED_READ, range);
 	error = request_authorize(req, v, &access);
+	/* end the stream, so that the client resumes it at another member */
+	if (error == ERR_NO_LEADER)
+		(void) request_fail(req, error);
 	if (error != ERR_NONE)
 		return reason_of(stream, error);
 	if (ask->start_revision < 0)

@@ -39,6 +39,7 @@ static void on_finished(Request *req);
 static Request *make_request(Ask *ask, const RpcInfo *rpc, AskDoneFn done, void *arg);
 static ReqResult wait_for_version(Request *req);
 static ReqResult note_reader(Request *req);
+static ReqResult permit_anybody(Request *req);
 static ReqResult consult_service(Request *req);
 static ReqResult propose(Request *req);
 static ReqResult on_service(Request *req, const Verdict *verdict);
@@ -53,6 +54,13 @@ static const RpcInfo select_rpc = {
 	.method = "Select",
 	.kind = RPC_UNARY,
 	.flags = RPC_FLAG_NO_HEADER,
+};
+static const RpcInfo connect_rpc = {
+	.id = RPC_NONE,
+	.service = "claviger.Console",
+	.method = "Connect",
+	.kind = RPC_UNARY,
+	.flags = RPC_FLAG_NO_HEADER | RPC_FLAG_OPEN,
 };
 static const RpcInfo service_rpc = {
 	.id = RPC_NONE,
@@ -106,7 +114,26 @@ ask_reader(Ask *ask, const KeyRange *keys, AskDoneFn done, void *arg)
 
 	ask->keys = keys;
 	request_begin(req);
-	request_settle(req, request_identify(req, wait_for_version));
+	request_settle(req, request_run(req, wait_for_version));
+}
+
+void
+ask_observer(Ask *ask, AskDoneFn done, void *arg)
+{
+	Request    *req = make_request(ask, &select_rpc, done, arg);
+
+	ask->keys = NULL;
+	request_begin(req);
+	request_settle(req, request_run_confirmed(req, note_reader));
+}
+
+void
+ask_catch_up(Ask *ask, AskDoneFn done, void *arg)
+{
+	Request    *req = make_request(ask, &connect_rpc, done, arg);
+
+	request_begin(req);
+	request_settle(req, request_run_confirmed(req, permit_anybody));
 }
 
 void
@@ -206,6 +233,14 @@ note_reader(Request *req)
 	ask->identity_mcx = mcx_create(ask->mcx, "reader");
 	ask->identity = identity_copy(ask->identity_mcx, &req->identity);
 	return REQ_DONE;
+}
+
+static ReqResult
+permit_anybody(Request *req)
+{
+	ErrCode		error = authorize_for(req, NEED_NOBODY, NULL);
+
+	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);
 }
 
 static ReqResult

@@ -48,6 +48,10 @@ extern void ask_rpc(Ask *ask, RpcId rpc, ProtobufCMessage *message, AskDoneFn do
  * called.
  */
 extern void ask_reader(Ask *ask, const KeyRange *keys, AskDoneFn done, void *arg);
+/* The same for a statement that reads no keys.  A member that is cut off answers by itself. */
+extern void ask_observer(Ask *ask, AskDoneFn done, void *arg);
+/* Only wait until this member is up to date, or cut off. */
+extern void ask_catch_up(Ask *ask, AskDoneFn done, void *arg);
 
 /* Ask the steward or the authenticator, for administrators only.  The answer is the text of its verdict (auth/inquiry.h). */
 extern void ask_service(Ask *ask, const Inquiry *inquiry, AskDoneFn done, void *arg);

@@ -18,6 +18,8 @@
 #include "request/identify.h"
 
 static int64_t renewal_interval_ms(void);
+static bool catch_up(ConsoleSession *session);
+static void on_caught_up(void *arg, const AskResult *result);
 static ExecuteResult begin_login(ConsoleSession *session, const char *password);
 static void on_token(void *arg, const AskResult *result);
 static void on_login_reader(void *arg, const AskResult *result);
@@ -143,10 +145,13 @@ ExecuteResult
 execute_login(ConsoleSession *session, const char *user, const char *password,
 			  LoginDemand *demand, ConsoleError *error)
 {
+	bool		is_caught_up = catch_up(session);
 	bool		is_enabled = store_pin()->auth_enabled;
 	bool		is_proved = bytes_equal_cstr(session->credentials.common_name, user);
 
 	store_unpin();
+	if (!is_caught_up)
+		return EXECUTE_PENDING;
 	if (session->user == NULL)
 		session->user = mcx_strdup(session->mcx, user);
 	*demand = LOGIN_ACCEPTED;
@@ -177,13 +182,36 @@ execute_login(ConsoleSession *session, const char *user, const char *password,
 	return EXECUTE_FAILED;
 }
 
+/* Auth may have been turned on or off at another member.  False: the session will be resumed. */
+static bool
+catch_up(ConsoleSession *session)
+{
+	session->is_caught_up |= atomic_load(&store_raft_status()->reads_are_local);
+	if (session->is_caught_up)
+		return true;
+	session->is_calling = true;
+	ask_catch_up(session->ask, on_caught_up, session);
+	session->is_calling = false;
+	return session->is_caught_up;
+}
+
+/* An error does no harm here, because each statement asks again. */
+static void
+on_caught_up(void *arg, const AskResult *result)
+{
+	ConsoleSession *session = arg;
+
+	session->is_caught_up = true;
+	session_resume(session);
+}
+
 /* With a password, get a token; then find out what the user is. */
 static ExecuteResult
 begin_login(ConsoleSession *session, const char *password)
 {
 	session->is_calling = true;
 	if (password == NULL)
-		ask_reader(session->ask, NULL, on_login_reader, session);
+		ask_observer(session->ask, on_login_reader, session);
 	else
 	{
 		Etcdserverpb__AuthenticateRequest *m = mcx_alloc(session->mcx, sizeof(*m));
@@ -215,7 +243,7 @@ on_token(void *arg, const AskResult *result)
 	session->credentials.token = mcx_bytes_dup(session->mcx, bytes_from_cstr(response->token));
 	secret_wipe(response->token, strlen(response->token));
 	etcdserverpb__authenticate_response__free_unpacked(response, NULL);
-	ask_reader(session->ask, NULL, on_login_reader, session);
+	ask_observer(session->ask, on_login_reader, session);
 }
 
 static void

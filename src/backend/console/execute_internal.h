@@ -111,6 +111,7 @@ struct ConsoleSession
 	uint32_t	ncursors;
 
 	/* login */
+	bool		is_caught_up;
 	bool		is_login_answered;
 	ErrCode		login_error;
 	char		login_text[512];

@@ -263,7 +263,10 @@ ask_who(Portal *portal)
 	portal->state = PORTAL_ASKING;
 	ask_set_statement(session->ask, s->tag, audit_target(portal));
 	session->is_calling = true;
-	ask_reader(session->ask, s->kind == STATEMENT_GET ? &s->keys : NULL, on_reader, portal);
+	if (portal->prepared->query != NULL && engine_reads_keys(portal->prepared->query))
+		ask_reader(session->ask, s->kind == STATEMENT_GET ? &s->keys : NULL, on_reader, portal);
+	else
+		ask_observer(session->ask, on_reader, portal);
 	session->is_calling = false;
 	return portal->is_answered ? EXECUTE_DONE : EXECUTE_PENDING;
 }

@@ -34,6 +34,8 @@ static ReqResult decode_and_run(Request *req, Bytes wire);
 static ReqResult run_handler(Request *req, ErrCode decoded);
 static ReqResult take_message(Request *req, Bytes wire);
 static ReqResult give_message(Request *req);
+static ReqResult run(Request *req, ReqEventFn handler);
+static bool needs_confirmation(const Request *req);
 static ErrCode check_preconditions(const Request *req);
 static bool serves_on_learner(const Request *req);
 static ReqResult fail_unknown_method(Request *req);
@@ -111,7 +113,7 @@ run_handler(Request *req, ErrCode decoded)
 	/* anybody may open a bidi stream; its messages are identified one by one */
 	if (req->rpc->kind == RPC_BIDI)
 		return req->rpc->handler(req);
-	return request_identify(req, req->rpc->handler);
+	return run(req, req->rpc->handler);
 }
 
 /*
@@ -137,19 +139,51 @@ take_message(Request *req, Bytes wire)
 		elog_error("%s has nothing to take a message", req->rpc->method);
 		return request_fail(req, ERR_INTERNAL);
 	}
-	return request_identify(req, give_message);
+	return run(req, give_message);
 }
 
 /* The sender of the message is known: call on_message. */
 static ReqResult
 give_message(Request *req)
 {
-	const void *message = req->message;
+	Assert(req->message != NULL && req->on_message != NULL);
+	return req->on_message(req, req->message);
+}
 
-	Assert(message != NULL && req->on_message != NULL);
-	/* the message itself stays valid until the next one arrives */
-	req->message = NULL;
-	return req->on_message(req, message);
+static ReqResult
+run(Request *req, ReqEventFn handler)
+{
+	return needs_confirmation(req) ? request_run_confirmed(req, handler) :
+		request_run(req, handler);
+}
+
+/*
+ * These requests use a right without a log entry or a linearizable read.  Status
+ * and MemberList are not among them, because they must show a member that lags.
+ */
+static bool
+needs_confirmation(const Request *req)
+{
+	const Etcdserverpb__WatchRequest *watch = req->message;
+	const Etcdserverpb__AlarmRequest *alarm = req->message;
+
+	switch (req->rpc->id)
+	{
+		case RPC_WATCH_WATCH:
+			return watch->request_union_case ==
+				ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+		case RPC_MAINTENANCE_ALARM:
+			return alarm->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET;
+		case RPC_MAINTENANCE_DEFRAGMENT:
+		case RPC_MAINTENANCE_DOWNGRADE:
+		case RPC_MAINTENANCE_HASH:
+		case RPC_MAINTENANCE_HASH_KV:
+		case RPC_MAINTENANCE_MOVE_LEADER:
+		case RPC_MAINTENANCE_SNAPSHOT:
+			return true;
+		default:
+			return false;
+	}
 }
 
 /* The checks that all RPCs have in common, in etcd's order. */

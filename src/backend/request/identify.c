@@ -26,6 +26,7 @@
 #include "auth/proof.h"
 #include "auth/usage.h"
 #include "audit.h"
+#include "confirm.h"
 #include "consult.h"
 #include "request/handler.h"
 #include "request/identify.h"
@@ -83,10 +84,12 @@ request_identify(Request *req, ReqEventFn then)
 		return then(req);
 	}
 	inquiry.place = choose_place(inquiry.secret);
+	if (req->confirmation == CONFIRM_TENTATIVE)
+		inquiry.kind = INQUIRY_TOKEN_IF_KNOWN;
 	req->on_completion = NULL;
 	req->on_identified = then;
 	(void) consult(req, &inquiry, on_token);
-	if (req->state != REQ_IDENTIFYING)
+	if (request_is_permitted(req))
 		request_move(req, REQ_WAITING);
 	return REQ_PENDING;
 }
@@ -144,6 +147,9 @@ request_authorize(Request *req, const StoreVersion *v,
 	Assert(req->state != REQ_RECEIVED);
 	if (error == ERR_NONE)
 		error = authorize(v, &req->identity, access);
+	error = confirm_decision(req, v, access, error);
+	if (req->confirmation == CONFIRM_WANTED)
+		return error;
 	audit_decision(req, v, access, error);
 	if (error != ERR_NONE)
 	{
@@ -314,11 +320,8 @@ on_token(Request *req, const Inquiry *inquiry, const Verdict *verdict)
 {
 	bool		is_over;
 
-	Assert(inquiry->kind == INQUIRY_TOKEN);
-	/*
-	 * ERR_NOT_CHECKED: the authenticator has died, and says nothing about the
-	 * token
-	 */
+	Assert(inquiry->kind == INQUIRY_TOKEN || inquiry->kind == INQUIRY_TOKEN_IF_KNOWN);
+	/* ERR_NOT_CHECKED: the authenticator has died or this member lags; it says nothing about the token */
 	is_over = verdict->error != ERR_NOT_CHECKED && grant_keep(inquiry->secret, verdict);
 	if (req != NULL)
 	{

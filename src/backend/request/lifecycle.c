@@ -25,8 +25,10 @@
 
 /* this layer and below */
 #include "audit.h"
+#include "confirm.h"
 #include "consult.h"
 #include "request/handler.h"
+#include "request/identify.h"
 #include "request/lifecycle.h"
 #include "request/pending.h"
 #include "request/request_internal.h"
@@ -194,6 +196,11 @@ requests_expire(int64_t now_ms)
 		bool		is_clients = req->deadline_ms > 0 &&
 			req->deadline_ms <= now_ms;
 
+		if (req->confirmation == CONFIRM_WAITING)
+		{
+			request_settle(req, confirm_on_expiry(req, now_ms));
+			continue;
+		}
 		if (!is_clients && req->ring_id != 0 && req->ring_kind == SUBMIT_READ)
 			counter_add(COUNTER_READS_SLOW, 1);
 		pending_give_up(req);
@@ -320,6 +327,9 @@ continue_from_ring(Request *req, const Completion *done)
 		counter_add(COUNTER_READS_FAILED, 1);
 		return request_fail(req, done->error);
 	}
+	/* the login, or its end, may have arrived during the wait */
+	if (req->state == REQ_BARRIER)
+		return request_identify(req, req->on_read);
 	return req->on_read(req);
 }
 

@@ -127,6 +127,15 @@ pending_consultation(Request *req, struct Consultation *consultation,
 	enter(req, timeout_ms);
 }
 
+void
+pending_set_expiry(Request *req, int64_t at_ms)
+{
+	Assert(pending_has(req));
+	req->expires_ms = at_ms;
+	if (at_ms < earliest_ms)
+		earliest_ms = at_ms;
+}
+
 bool
 pending_has(const Request *req)
 {

@@ -18,6 +18,7 @@
 /* this layer and below */
 #include "alarm/alarm.h"
 #include "lease/renewal.h"
+#include "confirm.h"
 #include "consult.h"
 #include "limits.h"
 #include "request/handler.h"
@@ -83,7 +84,7 @@ request_permit(Request *req, const LogOp *op)
 	if (error == ERR_NONE)
 		error = limits_check_quota(v, op);
 	store_unpin();
-	return error;
+	return error == ERR_NONE ? ERR_NONE : confirm_refusal(req, error);
 }
 
 ReqResult
@@ -96,7 +97,7 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 		return refuse_no_space(req);
 	if (error != ERR_NONE)
 		return request_fail(req, error);
-	op->identity = req->identity;
+	op->identity = confirm_proposer(req);
 	req->on_read = NULL;
 	req->on_completion = on_completion != NULL ? on_completion : take_result;
 	return submit_entry(req, op);
@@ -105,7 +106,8 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 ReqResult
 request_read_barrier(Request *req, ReqReadFn on_read)
 {
-	if (atomic_load(&store_raft_status()->reads_are_local))
+	if (atomic_load(&store_raft_status()->reads_are_local) &&
+		req->confirmation == CONFIRM_SETTLED)
 		return on_read(req);
 	return request_ask_worker(req, on_read);
 }
@@ -118,7 +120,8 @@ request_ask_worker(Request *req, ReqReadFn on_read)
 	req->on_read = on_read;
 	pending_submit_ring(req, SUBMIT_READ, BYTES_EMPTY);
 	/* a request that is permitted already is checked again after the wait */
-	request_move(req, req->state == REQ_IDENTIFYING ? REQ_BARRIER : REQ_WAITING);
+	if (req->state != REQ_BARRIER)
+		request_move(req, request_is_permitted(req) ? REQ_WAITING : REQ_BARRIER);
 	return REQ_PENDING;
 }
 
@@ -204,7 +207,7 @@ submit_entry(Request *req, const LogOp *op)
 {
 	bool		fits;
 
-	Assert(op->identity.kind == req->identity.kind);
+	Assert(op->identity.kind == req->identity.kind || req->auth_was_off);
 	entry.len = 0;
 	logop_encode(op, &entry);
 	fits = entry.len <= (uint64_t) guc_max_request_bytes;

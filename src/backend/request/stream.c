@@ -73,7 +73,8 @@ void
 request_writable(Request *req)
 {
 	Assert(request_is_stream(req));
-	if (req->on_writable != NULL && !pending_has(req))
+	/* the watches of a stream go on while its next message waits */
+	if (req->on_writable != NULL && (!pending_has(req) || req->rpc->kind == RPC_BIDI))
 		request_settle(req, req->on_writable(req));
 }
 

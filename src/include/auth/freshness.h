@@ -25,4 +25,10 @@ extern void freshness_note(int64_t time_ms);
 /* The time since then; INT64_MAX if nothing was noted since the start. */
 extern int64_t freshness_age_ms(void);
 
+/* The member serves clients, and asks the leader from now on. */
+extern void freshness_note_asking(int64_t time_ms);
+
+/* As freshness_age_ms(), but it counts from the first question at the earliest. */
+extern int64_t freshness_silence_ms(void);
+
 #endif							/* AUTH_FRESHNESS_H */

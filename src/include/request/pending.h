@@ -36,6 +36,9 @@ extern size_t pending_unsent_bytes(void);
 extern void pending_consultation(Request *req, struct Consultation *consultation,
 								 int64_t timeout_ms);
 
+/* Change the time when a request in the table expires. */
+extern void pending_set_expiry(Request *req, int64_t at_ms);
+
 extern bool pending_has(const Request *req);
 
 /* Remove the request from the table.  Has no effect if it is not in the table. */

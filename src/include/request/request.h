@@ -19,7 +19,8 @@
  * error: finish() checks this, logs a violation and answers ERR_INTERNAL.
  *
  * A handler never waits.  It returns DONE (the answer is complete), PENDING (a
- * continuation will be called) or FAILED (it has called request_fail()).
+ * continuation will be called) or FAILED (it has called request_fail()).  In a cluster, a
+ * handler whose rights were refused runs a second time (request/confirm.c).
  *
  * Streams.  A request of kind RPC_BIDI or RPC_SERVER_STREAM sends any number of
  * messages with request_send(), and ends with DONE or FAILED like any other.
@@ -58,6 +59,16 @@ typedef enum ReqState
 	REQ_WAITING,
 	REQ_ANSWERED
 } ReqState;
+
+/* on a member that may lag; request/confirm.c has the diagram */
+typedef enum Confirmation
+{
+	CONFIRM_SETTLED,			/* decisions are final */
+	CONFIRM_TENTATIVE,
+	CONFIRM_WANTED,
+	CONFIRM_WAITING,
+	CONFIRM_CUT_OFF
+} Confirmation;
 
 typedef enum ReqResult
 {
@@ -190,6 +201,11 @@ struct Request
 	ErrCode		identity_error; /* request_authorize() returns it */
 	bool		auth_was_off;	/* when the identity was looked up */
 	ReqEventFn	on_identified;	/* called when the authenticator has answered */
+
+	/* request/confirm.c */
+	Confirmation confirmation;
+	ReqEventFn	on_confirmed;	/* the handler */
+	int64_t		confirm_until_ms;
 
 	/* the handler's own; allocated in mcx */
 	void	   *handler_state;

@@ -2,7 +2,7 @@
  * tables_access.c
  *	  Who was let in, and who was refused: tokens, denials.
  *
- * Backends cannot read the token cache.  So the list comes from the authenticator before the query begins
+ * Backends do not know the idle time of tokens.  So the list comes from the authenticator before the query begins
  * (portal.c), and for administrators only.
  */
 #include "server.h"

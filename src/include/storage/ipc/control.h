@@ -3,7 +3,7 @@
  *	  The control area: shared memory for processes to work together.
  *
  * It has the process slots, the counters, and the memory of the modules in
- * subsystemlist.h, such as rings and token cache.  All sizes are fixed at
+ * subsystemlist.h, such as rings and mailboxes.  All sizes are fixed at
  * start.  A process writes its own slot, its own rings, and what the rules of
  * a module allow.  When a backend dies, the postmaster cleans up behind it
  * with control_reap_slot().

@@ -1,0 +1,211 @@
+/*
+ * confirm.c
+ *	  Keeps a member that lags from deciding by old users and rights.
+ *
+ * Writes are judged again by apply, and linearizable reads after their barrier.
+ * Other decisions need a barrier of their own, a confirmation:
+ *
+ *	request_run --> TENTATIVE --permitted--------------------------> SETTLED
+ *	                    |                                              ^  ^
+ *	                    v refused, or rights too old        barrier    |  |
+ *	                 WANTED ---------------> WAITING ------------------'  |
+ *	request_run_confirmed -------------------^  `--no leader--> CUT_OFF --'
+ *
+ * The handler runs in TENTATIVE, and again after WAITING.  So a handler must
+ * change nothing before its rights are checked, and must fail if they are
+ * refused.  A permitted write pays for no barrier, and a stranger causes one.
+ *
+ * A member that is cut off serves what its own state permits, but keys only
+ * within auth_max_staleness.  It cannot know that a refusal is right, so it
+ * answers "no leader" instead, and the client tries another member.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "auth/authstate.h"
+#include "auth/freshness.h"
+#include "confirm.h"
+#include "request/handler.h"
+#include "request/identify.h"
+#include "request/pending.h"
+#include "request/request_internal.h"
+
+/* between two looks of a waiting request whether the member is cut off */
+#define LOOK_MS 100
+/* as a value of auth_max_staleness */
+#define STALENESS_UNLIMITED (-1)
+
+static ReqResult run_unconfirmed(Request *req);
+static ReqResult begin_wait(Request *req);
+static ReqResult on_barrier(Request *req, const Completion *done);
+static ReqResult run_cut_off(Request *req);
+static bool is_doubtful(Request *req, const StoreVersion *v, const AccessList *access);
+static bool reads_keys(const AccessList *access);
+static bool may_lag(void);
+static bool is_cut_off(void);
+
+ReqResult
+request_run(Request *req, ReqEventFn handler)
+{
+	if (!may_lag())
+		return request_identify(req, handler);
+	req->on_confirmed = handler;
+	req->confirmation = CONFIRM_TENTATIVE;
+	return request_identify(req, run_unconfirmed);
+}
+
+ReqResult
+request_run_confirmed(Request *req, ReqEventFn handler)
+{
+	if (!may_lag())
+		return request_identify(req, handler);
+	if (req->state == REQ_RECEIVED)
+		request_move(req, REQ_IDENTIFYING);
+	req->on_confirmed = handler;
+	return begin_wait(req);
+}
+
+ErrCode
+confirm_refusal(Request *req, ErrCode error)
+{
+	Assert(error != ERR_NONE);
+	if (req->confirmation == CONFIRM_SETTLED)
+		return error;
+	if (req->confirmation == CONFIRM_TENTATIVE)
+		req->confirmation = CONFIRM_WANTED;
+	return ERR_NO_LEADER;
+}
+
+ErrCode
+confirm_decision(Request *req, const StoreVersion *v, const AccessList *access,
+				 ErrCode error)
+{
+	if (req->confirmation == CONFIRM_SETTLED ||
+		(error == ERR_NONE && !is_doubtful(req, v, access)))
+		return error;
+	return confirm_refusal(req, ERR_NO_LEADER);
+}
+
+/*
+ * Authentication may be on by the time of the entry.  So the entry names the
+ * user of the certificate even if this member needs none; that costs no barrier.
+ */
+Identity
+confirm_proposer(Request *req)
+{
+	const Credentials *credentials = &req->credentials;
+
+	if (!req->auth_was_off || !may_lag() || credentials->has_token ||
+		credentials->common_name.len == 0 ||
+		credentials->common_name.len > AUTH_MAX_NAME_BYTES ||
+		credentials_to_check(credentials, request_scratch(req)).len > 0)
+		return req->identity;
+	return (Identity) {.kind = IDENTITY_CN,.user = credentials->common_name};
+}
+
+ReqResult
+confirm_on_expiry(Request *req, int64_t now_ms)
+{
+	Assert(req->confirmation == CONFIRM_WAITING);
+	if (is_cut_off())
+	{
+		pending_give_up(req);
+		return run_cut_off(req);
+	}
+	if (now_ms >= req->confirm_until_ms)
+		return request_fail(req, req->confirm_until_ms == req->deadline_ms ?
+							ERR_DEADLINE_EXCEEDED : ERR_TIMEOUT);
+	pending_set_expiry(req, clock_earlier(now_ms + LOOK_MS, req->confirm_until_ms));
+	return REQ_PENDING;
+}
+
+/* Run the handler on the state that this member has. */
+static ReqResult
+run_unconfirmed(Request *req)
+{
+	ReqResult	result = req->on_confirmed(req);
+
+	if (req->confirmation != CONFIRM_WANTED)
+	{
+		req->confirmation = CONFIRM_SETTLED;
+		return result;
+	}
+	Assert(result == REQ_FAILED && req->body.len == 0);
+	req->error = ERR_NONE;
+	return begin_wait(req);
+}
+
+static ReqResult
+begin_wait(Request *req)
+{
+	if (is_cut_off())
+		return run_cut_off(req);
+	req->confirmation = CONFIRM_WAITING;
+	req->on_read = NULL;
+	req->on_completion = on_barrier;
+	pending_submit_ring(req, SUBMIT_READ, BYTES_EMPTY);
+	req->confirm_until_ms = req->expires_ms;
+	pending_set_expiry(req, clock_earlier(clock_coarse_ms() + LOOK_MS, req->expires_ms));
+	return REQ_PENDING;
+}
+
+static ReqResult
+on_barrier(Request *req, const Completion *done)
+{
+	if (done->error != ERR_NONE)
+		return is_cut_off() ? run_cut_off(req) : request_fail(req, done->error);
+	req->confirmation = CONFIRM_SETTLED;
+	return request_identify(req, req->on_confirmed);
+}
+
+static ReqResult
+run_cut_off(Request *req)
+{
+	if (guc_auth_max_staleness == 0)
+		return request_fail(req, ERR_NO_LEADER);
+	req->confirmation = CONFIRM_CUT_OFF;
+	return request_identify(req, run_unconfirmed);
+}
+
+/* This member permits the request.  Must the leader be asked all the same? */
+static bool
+is_doubtful(Request *req, const StoreVersion *v, const AccessList *access)
+{
+	/* the entry would lack its user, if auth has been enabled elsewhere */
+	if (access->op != NULL)
+		return req->auth_was_off &&
+			credentials_to_check(&req->credentials, request_scratch(req)).len > 0;
+	if (!reads_keys(access) || guc_auth_max_staleness == STALENESS_UNLIMITED)
+		return false;
+	return guc_auth_max_staleness == 0 ||
+		(v->auth_enabled && freshness_age_ms() > guc_auth_max_staleness * 1000);
+}
+
+static bool
+reads_keys(const AccessList *access)
+{
+	for (uint32_t i = 0; i < access->n; i++)
+	{
+		if (access->ops[i].need == NEED_READ)
+			return true;
+	}
+	return false;
+}
+
+static bool
+may_lag(void)
+{
+	return !atomic_load(&store_raft_status()->reads_are_local);
+}
+
+/* Is the leader missing for longer than an election takes? */
+static bool
+is_cut_off(void)
+{
+	return atomic_load(&store_raft_status()->leader_id) == 0 &&
+		freshness_silence_ms() > FRESHNESS_INTERVAL_MS + 3 * guc_election_timeout;
+}

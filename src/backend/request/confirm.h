@@ -1,0 +1,27 @@
+/*
+ * confirm.h
+ *	  Decisions on a member that may lag behind: for the files of request/.
+ */
+#ifndef REQUEST_CONFIRM_H
+#define REQUEST_CONFIRM_H
+
+#include "request/request.h"
+
+/*
+ * This member's state refuses the request with `error`.  Returns the error for
+ * the handler.  If req->confirmation is CONFIRM_WANTED afterwards, the handler
+ * will run again, and the refusal must leave no trace.
+ */
+extern ErrCode confirm_refusal(Request *req, ErrCode error);
+
+/* The same for the result of authorize(), which may be a permission. */
+extern ErrCode confirm_decision(Request *req, const StoreVersion *v,
+								const AccessList *access, ErrCode error);
+
+/* The identity for the log entry of a request; borrows from the request. */
+extern Identity confirm_proposer(Request *req);
+
+/* A request in CONFIRM_WAITING has reached its expires_ms. */
+extern ReqResult confirm_on_expiry(Request *req, int64_t now_ms);
+
+#endif							/* REQUEST_CONFIRM_H */
