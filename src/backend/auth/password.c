@@ -147,12 +147,16 @@ password_phc_is_sound(Bytes phc)
 bool
 password_is_outdated(Bytes phc, const PasswordCost *cost)
 {
+	uint64_t	wanted = (uint64_t) memory_for(cost) * cost->iterations;
+	uint64_t	has;
 	Phc			parsed;
 
 	if (!parse_phc(phc, &parsed))
 		return is_bcrypt(phc);
-	return parsed.cost.memory_kib < memory_for(cost) ||
-		parsed.cost.iterations < cost->iterations;
+	/* one order of all costs, so that members with different settings agree */
+	has = (uint64_t) parsed.cost.memory_kib * parsed.cost.iterations;
+	return has < wanted ||
+		(has == wanted && parsed.cost.memory_kib < memory_for(cost));
 }
 
 uint64_t

@@ -67,8 +67,8 @@ extern PasswordResult password_check(Bytes password, Bytes phc);
 extern bool password_phc_is_sound(Bytes phc);
 
 /*
- * Should the password get a new hash?  True for bcrypt, and for argon2id with
- * less memory or fewer iterations than in cost.
+ * Should the password get a new hash?  True for bcrypt, and for argon2id whose memory times
+ * iterations is less than in cost, or the same with less memory.
  */
 extern bool password_is_outdated(Bytes phc, const PasswordCost *cost);
 
