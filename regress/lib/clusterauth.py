@@ -1,0 +1,113 @@
+"""For tests of logins and rights in a cluster: members with a console, a clock of their own, and apply on hold."""
+import concurrent.futures
+import contextlib
+import hashlib
+import os
+import struct
+
+import claviger
+import cluster
+import console
+import faults
+import grpc
+import watching
+
+BAD_TOKEN = 'invalid auth token'
+BAD_LOGIN = 'authentication failed, invalid user ID or password'
+DENIED = 'permission denied'
+NO_USER = 'user name is empty'
+NO_LEADER = 'no leader'
+HOLD = ('apply-before-batch', 'hold')
+
+
+class Member(cluster.Member):
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.console_path = os.path.join(self.dir, '.s.PGSQL.5432')
+        self.args += ['--listen-console=unix://' + self.console_path]
+        self.points = faults.Points([HOLD])
+        self.env.update(self.points.env())
+
+    def set_clock(self, seconds):
+        """The first call comes before the start."""
+        path = os.path.join(self.dir, 'clock')
+        with open(path, 'r+b' if os.path.exists(path) else 'wb') as file:
+            file.write(struct.pack('=q', seconds))
+        self.env.update(LD_PRELOAD=os.path.join(claviger.BUILDDIR, 'fault', 'clockjump.so'), CLOCKJUMP_CONTROL=path)
+
+    def console(self, user='root', password=cluster.ROOT_PASSWORD):
+        return console.Client(self, user, password, self.console_path)
+
+    def add_user(self, name, role='root'):
+        """The name is also the password.  Returns a token."""
+        self.call('Auth/UserAdd', name=name, password=name)
+        self.call('Auth/UserGrantRole', user=name, role=role)
+        return self.login(name, name)
+
+    def revoke(self, token):
+        self.console().ask("REVOKE TOKEN '%s'" % fingerprint(token))
+
+    def watch(self, token):
+        stream = watching.Stream(claviger.Client(self, token=token or None))
+        stream.send(create_request=cluster.pb.WatchCreateRequest(key=b'k'))
+        claviger.wait_until(lambda: stream.is_over.is_set() or not stream.answers.empty(), 60)
+        if stream.error:
+            raise stream.error
+        reason = stream.get().cancel_reason
+        if reason:
+            stream.close()
+            raise Refusal(reason)
+        return stream
+
+    def snapshot(self, token):
+        stub = claviger.Client(self).channel.unary_stream('/etcdserverpb.Maintenance/Snapshot')
+        return b''.join(stub(b'', metadata=[('token', token)] if token else []))
+
+    def keep_alive(self, token, lease):
+        stub = claviger.Client(self).channel.stream_stream('/etcdserverpb.Lease/LeaseKeepAlive')
+        answer, = stub(iter([cluster.pb.LeaseKeepAliveRequest(ID=lease).SerializeToString()]),
+                       metadata=[('token', token)] if token else [])
+        if cluster.pb.LeaseKeepAliveResponse.FromString(answer).TTL <= 0:
+            raise Refusal('no such lease')
+
+    @contextlib.contextmanager
+    def lagging(self):
+        """The member applies nothing until the block calls ask(requests), which returns their outcomes by name."""
+        self.get('k')
+        held = self.points.arm(*HOLD)
+
+        def ask(requests):
+            with concurrent.futures.ThreadPoolExecutor(len(requests)) as pool:
+                futures = {name: pool.submit(outcome, request) for name, request in requests.items()}
+                # Time for wrong answers.  The right ones do not depend on it.
+                concurrent.futures.wait(futures.values(), 0.5)
+                self.points.disarm(held)
+            return {name: future.result() for name, future in futures.items()}
+        try:
+            yield ask
+        finally:
+            self.points.disarm(held)
+
+
+class Refusal(Exception):
+    pass
+
+
+def fingerprint(token):
+    return hashlib.sha256(token.split('.')[0].encode()).hexdigest()
+
+
+def outcome(request):
+    """None, or the text of the error without its prefixes."""
+    try:
+        request()
+        return None
+    except grpc.RpcError as error:
+        text = error.details()
+    except (console.Refused, Refusal) as error:
+        text = str(error).splitlines()[0]
+    return text.rsplit(': ', 1)[-1].strip()
+
+
+def reads(members, token, **more):
+    return [outcome(lambda: member.get('k', token=token, **more)) for member in members]
