@@ -405,7 +405,8 @@ log_root_in(void)
 		.authenticate.is_stored = true,
 		.authenticate.max_logins = 100,
 		.authenticate.max_per_user = 100,
-		.authenticate = {.user = BYTES_LITERAL("root"),.ttl_sec = 1000},
+		.authenticate.user = BYTES_LITERAL("root"),
+		.authenticate.ttl_sec = 1000,
 	};
 	bool		failed = false;
 
