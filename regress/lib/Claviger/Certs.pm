@@ -46,7 +46,7 @@ sub file { my ($self, $name) = @_; return "$self->{dir}/$name" }
 sub ca   { $_[0]->file('ca.crt') }
 
 # Issue NAME.crt and NAME.key.  Options: cn (default NAME; '' for an empty
-# subject CN), san, expired => 1.
+# subject CN), san, usage (extended key usage), expired => 1.
 sub issue
 {
 	my ($self, $name, %options) = @_;
@@ -56,7 +56,8 @@ sub issue
 	my $san = $options{san} || 'DNS:localhost,IP:127.0.0.1';
 	$self->openssl('req', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes',
 		'-keyout', "$d/$name.key", '-out', "$d/$name.csr", '-subj', $subject,
-		'-addext', "subjectAltName=$san", '-config', $self->req_config);
+		'-addext', "subjectAltName=$san", '-config', $self->req_config,
+		$options{usage} ? ('-addext', "extendedKeyUsage=$options{usage}") : ());
 	my @dates = $options{expired}
 	  ? ('-startdate', '20200101000000Z', '-enddate', '20200201000000Z')
 	  : ('-days', '30');

@@ -271,10 +271,19 @@ put_alarm_errors(Buf *out, const StoreVersion *v)
 static void
 put_peer_errors(Buf *out, const RaftStatus *status)
 {
+	uint64_t	other_id = atomic_load(&status->peers.other_cluster_id);
+	char		text[160];
+
+	/* also a member that dials no other one, because its list lacks them */
+	if (other_id != 0)
+	{
+		snprintf(text, sizeof(text), "claviger: cluster ID mismatch with a peer of cluster %"
+				 PRIx64 "; compare --initial-cluster and --initial-cluster-token", other_id);
+		pbwire_put_bytes(out, STATUS_ERRORS, bytes_from_cstr(text));
+	}
 	for (size_t i = 0; i < lengthof(status->members); i++)
 	{
 		uint64_t	id = atomic_load(&status->members[i].id);
-		char		text[96];
 
 		if (id == 0 || !atomic_load(&status->members[i].is_other_cluster))
 			continue;

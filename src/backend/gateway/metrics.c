@@ -175,6 +175,7 @@ metrics_write(Buf *out)
 	put_module_counters(out);
 	put_rpcs(out);
 	metrics_write_certificates(out);
+	metrics_write_peers(out);
 	put_versions(out);
 	metrics_write_times(out);
 	metrics_write_process(out);

@@ -30,6 +30,9 @@ extern void metrics_write_process(Buf *out);
 /* until when certificates and revocation lists are valid */
 extern void metrics_write_certificates(Buf *out);
 
+/* the connections between members */
+extern void metrics_write_peers(Buf *out);
+
 /* vars.c: the JSON object of /debug/vars */
 extern void vars_write(Buf *out);
 

@@ -21,6 +21,7 @@
 #include "acceptor.h"
 #include "admit.h"
 #include "credentials.h"
+#include "storage/cow/store.h"
 #include "task.h"
 #include "trouble.h"
 
@@ -46,6 +47,7 @@ static struct
 } me;
 
 static void run(void *arg);
+static void publish_rules(void);
 static bool serve_events(void);
 static void accept_one(const Listener *listener);
 static Place *make_place(void);
@@ -58,6 +60,7 @@ acceptor_start(const Listener *listeners, int nlisteners)
 	Assert(nlisteners > 0 && nlisteners <= ACCEPTOR_MAX_LISTENERS);
 	me.listeners = listeners;
 	me.nlisteners = nlisteners;
+	publish_rules();
 	return task_start(run, NULL);
 }
 
@@ -79,6 +82,7 @@ run(void *arg)
 				dismiss(place, "it sent no hello in time");
 		}
 		credentials_refresh();
+		publish_rules();
 		trouble_expire();
 	}
 	for (Place *place = me.places; place < me.places + MAX_VISITORS; place++)
@@ -86,6 +90,17 @@ run(void *arg)
 		if (place->visitor != NULL)
 			dismiss(place, NULL);
 	}
+}
+
+static void
+publish_rules(void)
+{
+	PeerStatus *status = &store_raft_status()->peers;
+	PeerRules	rules = credentials_rules();
+
+	status->has_tls = rules.has_tls;
+	status->has_ca = rules.has_ca;
+	status->valid_until_s = rules.valid_until_s;
 }
 
 /* Wait for LOOK_MS at most.  False if the server stops. */

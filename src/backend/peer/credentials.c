@@ -72,6 +72,7 @@ static bool load(const PeerSettings *from, char *error, size_t error_size);
 static const char *find_contradiction(const PeerSettings *from);
 static bool make_contexts(const PeerSettings *from, Credentials *fresh, char *error,
 						  size_t error_size);
+static void note_expiry(PeerRules *rules, const Validity *validity);
 static void replace(Credentials fresh);
 static TlsContext *context_for(TlsRole role);
 static bool is_set(const char *setting);
@@ -185,6 +186,17 @@ credentials_forget(void)
 	pthread_mutex_unlock(&load_lock);
 }
 
+/* The listeners were judged by the old rules, and stay open. */
+bool
+credentials_may_follow(PeerRules old, PeerRules new, char *error, size_t error_size)
+{
+	if ((new.has_tls || !old.has_tls) && (new.has_ca || !old.has_ca))
+		return true;
+	snprintf(error, error_size,
+			 "peer_cert_file and peer_trusted_ca_file can be removed only by a restart");
+	return false;
+}
+
 PeerRules
 credentials_rules(void)
 {
@@ -271,10 +283,8 @@ load(const PeerSettings *from, char *error, size_t error_size)
 		.rules.allows_unauthenticated = from->allows_unauthenticated,
 	};
 
-	/* the listeners were judged by these two at the start */
-	if ((in_force.rules.has_tls && !fresh.rules.has_tls) ||
-		(in_force.rules.has_ca && !fresh.rules.has_ca))
-		problem = "peer_cert_file and peer_trusted_ca_file can be removed only by a restart";
+	if (!credentials_may_follow(in_force.rules, fresh.rules, error, error_size))
+		return false;
 	if (problem != NULL)
 	{
 		snprintf(error, error_size, "%s", problem);
@@ -334,8 +344,24 @@ make_contexts(const PeerSettings *from, Credentials *fresh, char *error,
 	}
 	fresh->dialling = tls_context_create(&options, error, error_size);
 	if (fresh->dialling == NULL)
+	{
 		tls_context_destroy(fresh->accepting);
-	return fresh->dialling != NULL;
+		return false;
+	}
+	note_expiry(&fresh->rules, tls_context_validity(fresh->accepting));
+	note_expiry(&fresh->rules, tls_context_validity(fresh->dialling));
+	return true;
+}
+
+static void
+note_expiry(PeerRules *rules, const Validity *validity)
+{
+	for (const ValidityDate *date = validity->dates; date < validity->dates + validity->n; date++)
+	{
+		if (!date->is_list &&
+			(rules->valid_until_s == 0 || date->until_s < rules->valid_until_s))
+			rules->valid_until_s = date->until_s;
+	}
 }
 
 /* Needs load_lock.  Connections keep what they need of the old contexts. */

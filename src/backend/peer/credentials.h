@@ -11,7 +11,7 @@
 
 #include "comm/tls.h"
 
-/* what the settings in force demand of other members */
+/* what follows from the settings and files in force */
 typedef struct PeerRules
 {
 	bool		has_tls;		/* this member has a certificate */
@@ -19,6 +19,7 @@ typedef struct PeerRules
 	bool		admits_clients; /* the clients' CA is trusted, with any name */
 	bool		checks_address; /* of a member that dials */
 	bool		allows_unauthenticated;
+	int64_t		valid_until_s;	/* of all loaded certificates; 0: none */
 } PeerRules;
 
 /* Copy the settings for the next load.  Only this function reads them. */
@@ -33,6 +34,10 @@ extern void credentials_refresh(void);
 extern void credentials_warn(void);
 /* Destroy the contexts. */
 extern void credentials_forget(void);
+
+/* May a reload change the rules so?  False with a line in error. */
+extern bool credentials_may_follow(PeerRules old, PeerRules new, char *error,
+								   size_t error_size);
 
 extern PeerRules credentials_rules(void);
 /* Grows with each successful load. */

@@ -107,6 +107,17 @@ peer_check(bool has_peers, char *error, size_t error_size)
 	return is_good;
 }
 
+bool
+peer_check_reload(char *error, size_t error_size)
+{
+	const PeerStatus *status = &store_raft_status()->peers;
+	PeerRules	in_force = {.has_tls = status->has_tls, .has_ca = status->has_ca};
+
+	credentials_take_settings();
+	return credentials_load(error, error_size) &&
+		credentials_may_follow(in_force, credentials_rules(), error, error_size);
+}
+
 static bool
 start_listening(bool has_peers, char *error, size_t error_size)
 {

@@ -62,11 +62,8 @@ peerstream_open(PeerStream *stream, Channel *channel)
 	stream->events = 0;
 	stream->silent_ticks = 0;
 	if (stream->is_outgoing)
-	{
-		stream->traffic->is_active = true;
 		elog_info("connected to member %" PRIx64 " at %s", stream->member_id,
 				  conn_peer_name(channel->conn));
-	}
 	else
 		channel->max_frame_bytes = WIRE_MAX_FRAME_BYTES;
 	watch(stream);
@@ -84,10 +81,7 @@ peerstream_close(PeerStream *stream, const char *reason)
 				   "lost the stream %s member %" PRIx64 ": %s",
 				   stream->is_outgoing ? "to" : "from", stream->member_id, reason);
 	if (stream->is_outgoing)
-	{
-		stream->traffic->is_active = false;
 		add_to(&stream->traffic->disconnects, 1);
-	}
 	channel_destroy(stream->channel);
 	stream->channel = NULL;
 	stream->has_unread = false;

@@ -68,8 +68,10 @@
 #include "backend.h"
 #include "certwatch.h"
 #include "children.h"
+#include "errand.h"
 #include "heapholes.h"
 #include "memlimit.h"
+#include "peer/peer.h"
 #include "postmaster/pidfile.h"
 #include "postmaster/postmaster.h"
 #include "postmaster/subsystems.h"
@@ -226,6 +228,7 @@ static void copy_last_lines(void);
 static void restart_if_due(void);
 static void reload(void);
 static bool take_files(char *error, size_t error_size);
+static bool check_peer_files(const void *arg, char *error, size_t error_size);
 static void tell_children_to_reload(void);
 static void ask_clients_again(void);
 static void publish_settings(void);
@@ -1348,9 +1351,19 @@ reload(void)
 static bool
 take_files(char *error, size_t error_size)
 {
+	if (atomic_load(&store_raft_status()->peers.has_peers) &&
+		!errand_run(check_peer_files, NULL, error, error_size))
+		return false;
 	return rulesfile_check(error, error_size) &&
 		certwatch_reload(error, error_size) &&
 		rulesfile_take(error, error_size);
+}
+
+/* Runs in a child of the postmaster, because it reads the private key. */
+static bool
+check_peer_files(const void *arg, char *error, size_t error_size)
+{
+	return peer_check_reload(error, error_size);
 }
 
 static void

@@ -24,6 +24,7 @@
 #include "comm/listen.h"
 #include "comm/validity.h"
 #include "memlimit.h"
+#include "peer/peer.h"
 #include "postmaster/postmaster.h"
 #include "raft/worker.h"
 #include "rulesfile.h"
@@ -31,6 +32,8 @@
 
 static bool check_addresses(void);
 static bool check_certificates(void);
+static bool check_peers(void);
+static bool names_other_members(void);
 static bool check_log_files(void);
 static bool check_tokens(void);
 static bool check_rules(void);
@@ -50,6 +53,7 @@ PostmasterCheck(void)
 	/* check all of these, so that one run reports all errors */
 	has_addresses = check_addresses();
 	has_certificates = check_certificates();
+	has_certificates &= check_peers();
 	has_log_files = check_log_files();
 	has_tokens = check_tokens();
 	memlimit_check_quota();
@@ -125,6 +129,38 @@ check_certificates(void)
 	validity_warn(tls_context_validity(tls), time(NULL));
 	tls_context_destroy(tls);
 	return true;
+}
+
+/*
+ * The tables stay closed, so the settings tell whether there are other members.  A
+ * member that is alone starts in spite of wrong peer settings.
+ */
+static bool
+check_peers(void)
+{
+	bool		has_peers = names_other_members();
+	char		error[1024];
+
+	if ((!has_peers && guc_listen_peer_urls[0] == '\0' && guc_peer_cert_file[0] == '\0') ||
+		peer_check(has_peers, error, sizeof(error)))
+		return true;
+	if (has_peers)
+		elog_error("%s", error);
+	else
+		elog_warning("this member can start only if it is alone: %s", error);
+	return !has_peers;
+}
+
+static bool
+names_other_members(void)
+{
+	for (const char *pair = guc_initial_cluster; *pair != '\0'; pair += *pair == ',')
+	{
+		if (!bytes_equal_cstr(bytes_make(pair, strcspn(pair, "=")), guc_name))
+			return true;
+		pair = strchrnul(pair, ',');
+	}
+	return false;
 }
 
 /* Can all log files be written?  Logs each one that cannot. */

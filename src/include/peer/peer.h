@@ -118,6 +118,8 @@ extern const char *peer_told_urls(uint64_t id);
 
 /* Would peer_start() accept addresses and files?  Leaves the ports alone. */
 extern bool peer_check(bool has_peers, char *error, size_t error_size);
+/* Would the running raft worker accept the settings and files in a reload? */
+extern bool peer_check_reload(char *error, size_t error_size);
 
 /* ---- calls.  Any thread, also without peer_init(). ---- */
 

@@ -143,7 +143,6 @@ typedef struct MemberStatus
 typedef struct PeerTraffic
 {
 	_Atomic uint64_t id;		/* 0: the place is free */
-	_Atomic bool is_active;		/* there is a stream to the member */
 	_Atomic uint64_t sent_bytes;
 	_Atomic uint64_t received_bytes;
 	_Atomic uint64_t sent_failures; /* frames that found no stream */
@@ -155,10 +154,13 @@ typedef struct PeerTraffic
 typedef struct PeerStatus
 {
 	_Atomic bool has_peers;		/* so the peer settings must be right */
+	_Atomic bool has_tls;		/* a reload may not take these two away */
+	_Atomic bool has_ca;
 	_Atomic uint64_t failed_handshakes; /* in both directions */
 	_Atomic uint64_t refused_hellos;	/* in both directions */
 	/* a cluster that has lately dialled this member or answered it; 0: none */
 	_Atomic uint64_t other_cluster_id;
+	_Atomic int64_t valid_until_s;	/* of its certificates and CAs; 0: none */
 	PeerTraffic traffic[STATUS_MAX_MEMBERS];
 } PeerStatus;
 

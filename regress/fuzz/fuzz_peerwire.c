@@ -1,0 +1,61 @@
+/*
+ * fuzz_peerwire.c
+ *	  Frames between members, with hellos and their answers.
+ *
+ * A frame without its last byte is incomplete.  A hello or an answer that is
+ * taken can be written and read again, and then gives the same bytes.
+ */
+/* needs: peer/wire */
+#include "server.h"
+
+/* this layer and below */
+#include "../../src/backend/peer/wire.h"
+
+extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void
+write_again(const WireFrame *frame, Buf *out)
+{
+	WireHello	hello;
+	WireAnswer	answer;
+
+	buf_init(out, NULL);
+	if (wire_get_hello(frame, &hello))
+	{
+		if (strchr(hello.urls, '\n') != NULL)
+			abort();
+		wire_put_hello(out, &hello);
+	}
+	else if (wire_get_answer(frame, &answer))
+		wire_put_answer(out, &answer);
+	else
+		wire_put_frame(out, frame->kind, frame->body);
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	Cursor		in = cursor_make(bytes_make(data, size));
+	WireFrame	frame;
+
+	while (wire_get_frame(&in, WIRE_MAX_HELLO_BYTES, &frame) == WIRE_COMPLETE)
+	{
+		Buf			first;
+		Buf			second;
+		Cursor		again;
+
+		write_again(&frame, &first);
+		again = cursor_make(bytes_make(first.data, first.len - 1));
+		if (wire_get_frame(&again, WIRE_MAX_HELLO_BYTES, &frame) != WIRE_INCOMPLETE)
+			abort();
+		again.end++;
+		if (wire_get_frame(&again, WIRE_MAX_HELLO_BYTES, &frame) != WIRE_COMPLETE)
+			abort();
+		write_again(&frame, &second);
+		if (!bytes_equal(buf_bytes(&first), buf_bytes(&second)))
+			abort();
+		buf_free(&first);
+		buf_free(&second);
+	}
+	return 0;
+}

@@ -1,0 +1,23 @@
+"""The hello of the protocol between members (src/backend/peer/wire.c)."""
+import socket
+import ssl
+import struct
+
+import claviger
+
+VERDICTS = ['accepted', 'other version', 'other cluster', 'wrong member', 'removed', 'alone', 'wrong address', 'busy']
+
+
+def connect(member, source='127.0.0.1'):
+    return socket.create_connection(('127.0.0.1', member.peer_port), 60 * claviger.SLOW, (source, 0))
+
+
+def greet(sock, versions=(1, 1), more=b''):
+    """Begin a call, as a member that joins does.  Returns the verdict, or None if the connection ends."""
+    body = b'CLVP' + struct.pack('<HHBQQQB', *versions, 1, 0, 0, 0, 0) + more
+    try:
+        sock.sendall(struct.pack('<IB', len(body), 128) + body)
+        answer = sock.recv(100)
+    except (ssl.SSLError, ConnectionError):
+        return None
+    return VERDICTS[answer[9]] if answer[5:9] == b'CLVP' else None
