@@ -26,6 +26,7 @@ static const CtlCommand commands[] = {
 	{"status", ctl_status, "say whether it runs, and where it listens"},
 	{"reload", ctl_reload, "read settings and certificates again"},
 	{"force-new-cluster", ctl_force_new_cluster, "start it as the only member, after the quorum is lost"},
+	{"renew", ctl_cluster_renew, "make new certificates for a cluster of init --cluster"},
 	{"rescue", ctl_rescue, "give root a new password at the next start"},
 	{"hba-check", ctl_hba_check, "show the host rule for a USER from an ADDRESS"},
 };
@@ -43,6 +44,8 @@ main(int argc, char **argv)
 		{"timeout", required_argument, NULL, 't'},
 		{"tls", no_argument, NULL, 'T'},
 		{"hosts", required_argument, NULL, 'H'},
+		{"cluster", required_argument, NULL, 'C'},
+		{"add", required_argument, NULL, 'A'},
 		{"help", no_argument, NULL, 'h'},
 		{"version", no_argument, NULL, 'V'},
 		{NULL, 0, NULL, 0}
@@ -102,6 +105,12 @@ main(int argc, char **argv)
 				break;
 			case 'H':
 				options.hosts = optarg;
+				break;
+			case 'C':
+				options.cluster = optarg;
+				break;
+			case 'A':
+				options.new_member = optarg;
 				break;
 			case 'h':
 				print_help(stdout);
@@ -164,5 +173,8 @@ print_help(FILE *out)
 			"      --tls            init: make a CA and certificates as well\n"
 			"      --hosts LIST     init --tls: names and addresses of the\n"
 			"                       server (localhost,127.0.0.1)\n"
+			"      --cluster LIST   init: a directory in DIR for each member, with\n"
+			"                       TLS: NAME=HOST[:CLIENT_PORT[:PEER_PORT]],...\n"
+			"      --add MEMBER     init: one more member for the cluster in DIR\n"
 			"\nExit status: 0 done, 1 failed, 2 wrong use, 3 not running.\n");
 }

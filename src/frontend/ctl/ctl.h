@@ -15,6 +15,8 @@ typedef struct CtlOptions
 	const char *log_file;		/* start: where the server's lines go */
 	const char *mode;			/* stop: smart, fast, immediate */
 	const char *hosts;			/* init --tls: names for the certificate */
+	const char *cluster;		/* init: the members of a new cluster */
+	const char *new_member;		/* init: one more member for it */
 	int			timeout_sec;
 	bool		with_tls;
 	int			nserver_args;	/* behind "--" */
@@ -32,6 +34,9 @@ typedef struct CtlOptions
 #define CTL_NOT_RUNNING 3
 
 extern int	ctl_init(const CtlOptions *options);
+extern int	ctl_cluster_init(const CtlOptions *options);
+extern int	ctl_cluster_add(const CtlOptions *options);
+extern int	ctl_cluster_renew(const CtlOptions *options);
 extern int	ctl_start(const CtlOptions *options);
 extern int	ctl_force_new_cluster(const CtlOptions *options);
 extern int	ctl_stop(const CtlOptions *options);
@@ -74,6 +79,38 @@ extern void startlog_begin(StartLog *log);
 /* read what has been written meanwhile */
 extern void startlog_follow(StartLog *log);
 extern void startlog_print(StartLog *log, FILE *out);
+
+/* ---- ctl_members.c: the members of a cluster ---- */
+
+#define CTL_MAX_MEMBERS 32
+/* stands beside the directories of the members */
+#define CTL_ADMIN_DIR "admin"
+
+typedef struct CtlMember
+{
+	char		name[64];
+	char		host[200];
+	char		url_host[202];	/* an IPv6 address in brackets */
+	bool		is_loopback;
+	int			client_port;
+	int			peer_port;
+} CtlMember;
+
+typedef struct CtlMembers
+{
+	int			n;
+	CtlMember	all[CTL_MAX_MEMBERS];
+} CtlMembers;
+
+/* Add the members of a list, or of a file.  False after a message. */
+extern bool ctl_members_add(CtlMembers *members, const char *list);
+extern bool ctl_members_read(CtlMembers *members, const char *path);
+extern void ctl_members_print(const CtlMembers *members, FILE *out);
+
+/* ---- certificates ---- */
+
+#define CTL_CA_DAYS 3650
+#define CTL_LEAF_DAYS 365
 
 /* CA, server and root-user certificates in dir; false after a message */
 extern bool ctl_make_certificates(const char *dir, const char *hosts);

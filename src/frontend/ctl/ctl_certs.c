@@ -21,9 +21,6 @@
 /* this program */
 #include "ctl.h"
 
-#define CA_DAYS 3650
-#define LEAF_DAYS 365
-
 static bool issue(const char *dir, const char *name, const CertRequest *request,
 				  X509 *ca, EVP_PKEY *ca_key, X509 **cert, EVP_PKEY **key);
 
@@ -41,12 +38,12 @@ ctl_make_certificates(const char *dir, const char *hosts)
 		return false;
 	}
 	errno = 0;
-	ok = issue(dir, "ca", &(CertRequest) {"Claviger CA", NULL, NULL, CA_DAYS},
+	ok = issue(dir, "ca", &(CertRequest) {"Claviger CA", NULL, NULL, CTL_CA_DAYS},
 			   NULL, NULL, &certs[0], &keys[0]) &&
 		issue(dir, "server", &(CertRequest) {"claviger", names,
-											 "serverAuth,clientAuth", LEAF_DAYS},
+											 "serverAuth,clientAuth", CTL_LEAF_DAYS},
 			  certs[0], keys[0], &certs[1], &keys[1]) &&
-		issue(dir, "root", &(CertRequest) {"root", NULL, "clientAuth", LEAF_DAYS},
+		issue(dir, "root", &(CertRequest) {"root", NULL, "clientAuth", CTL_LEAF_DAYS},
 			  certs[0], keys[0], &certs[2], &keys[2]);
 	if (!ok && errno == EEXIST)
 		fprintf(stderr, "clav_ctl: %s has certificates already; move them away "

@@ -28,6 +28,7 @@ typedef struct TlsSetup
 	const char *listen;			/* the URL to listen on */
 } TlsSetup;
 
+static int	init_members(const CtlOptions *options);
 static bool run_server_init(const CtlOptions *options);
 static bool prepare_tls(const CtlOptions *options, const char *data_dir,
 						TlsSetup *tls);
@@ -45,6 +46,8 @@ ctl_init(const CtlOptions *options)
 	char		data_dir[PATH_MAX];
 	TlsSetup	tls;
 
+	if (options->cluster != NULL || options->new_member != NULL)
+		return init_members(options);
 	if (!run_server_init(options))
 		return CTL_FAILED;
 	/*
@@ -65,6 +68,19 @@ ctl_init(const CtlOptions *options)
 		   data_dir, data_dir);
 	print_first_steps(data_dir, options->with_tls ? &tls : NULL);
 	return CTL_OK;
+}
+
+static int
+init_members(const CtlOptions *options)
+{
+	if (options->nserver_args > 0 ||
+		(options->cluster != NULL && options->new_member != NULL))
+	{
+		fprintf(stderr, "clav_ctl: use either --cluster or --add, and no settings "
+				"behind \"--\"\n");
+		return CTL_USAGE;
+	}
+	return options->cluster != NULL ? ctl_cluster_init(options) : ctl_cluster_add(options);
 }
 
 /* Run the server with --init-only.  Returns true if it succeeded. */

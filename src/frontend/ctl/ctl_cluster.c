@@ -1,0 +1,362 @@
+/*
+ * ctl_cluster.c
+ *	  Prepares the data directories of a cluster, and renews their certificates.
+ *
+ *	DIR/admin/members           the members, one on each line
+ *	DIR/admin/ca.*              the CA of clients and client ports
+ *	DIR/admin/peer-ca.*         the CA of members
+ *	DIR/admin/root.*            client certificate with CN=root
+ *	DIR/NAME/claviger.conf      a member's settings
+ *	DIR/NAME/tls/               its certificates and keys; no key of a CA
+ *
+ * There are two CAs, so that no client's certificate is good for a member.  The
+ * server creates tables and log at its first start, on its own host.
+ */
+#include "server.h"
+
+/* system */
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* libraries */
+#include <openssl/err.h>
+#include <openssl/pem.h>
+
+/* lib and utils */
+#include "utils/guc.h"
+#include "utils/mmgr.h"
+
+/* server's */
+#include "comm/certmake.h"
+
+/* this program */
+#include "ctl.h"
+
+typedef struct Pair
+{
+	X509	   *cert;
+	EVP_PKEY   *key;
+} Pair;
+
+/* lives until the program ends */
+static struct
+{
+	MemContext *mcx;
+	char		dir[PATH_MAX];	/* absolute, for the settings */
+	const char *admin;
+	CtlMembers	members;
+	Pair		ca;
+	Pair		peer_ca;
+} cluster;
+
+static void find_directory(const CtlOptions *options);
+static void open_cluster(const CtlOptions *options);
+static void prepare_member(const CtlMember *member, uint64_t token);
+static void print_settings(FILE *out, const CtlMember *member, uint64_t token);
+static void write_members(void);
+static void print_etcdctl(int nmembers);
+static void print_start(const CtlMember *member);
+static void certify_root(void);
+static void certify_member(const CtlMember *member);
+static void issue(const char *stem, const CertRequest *request, const Pair *ca);
+static Pair read_pair(const char *stem);
+static void replace_pem(const char *path, X509 *cert, EVP_PKEY *key);
+static const char *path_of(const char *dir, const char *name);
+static void must(bool is_done, const char *verb, const char *path);
+
+int
+ctl_cluster_init(const CtlOptions *options)
+{
+	uint64_t	token;
+
+	if (!ctl_members_add(&cluster.members, options->cluster))
+		return CTL_USAGE;
+	must(mkdir(options->data_dir, 0700) == 0 || errno == EEXIST, "create", options->data_dir);
+	find_directory(options);
+	must(mkdir(cluster.admin, 0700) == 0, "create", cluster.admin);
+	must(getrandom(&token, sizeof(token), 0) == (ssize_t) sizeof(token), "make", "a token");
+	issue(path_of(cluster.admin, "ca"),
+		  &(CertRequest) {"Claviger CA", NULL, NULL, CTL_CA_DAYS}, &(Pair) {0});
+	issue(path_of(cluster.admin, "peer-ca"),
+		  &(CertRequest) {"Claviger peer CA", NULL, NULL, CTL_CA_DAYS}, &(Pair) {0});
+	cluster.ca = read_pair(path_of(cluster.admin, "ca"));
+	cluster.peer_ca = read_pair(path_of(cluster.admin, "peer-ca"));
+	certify_root();
+	for (int i = 0; i < cluster.members.n; i++)
+		prepare_member(&cluster.members.all[i], token | 1);
+	write_members();
+
+	printf("start the members; they serve as soon as most of them run:\n");
+	for (int i = 0; i < cluster.members.n; i++)
+		print_start(&cluster.members.all[i]);
+	printf("connect as the user root:\n");
+	print_etcdctl(cluster.members.n);
+	printf(" endpoint health\n"
+		   "keep %s secret: its keys can make certificates for every user and member\n"
+		   "the certificates last %d days; \"clav_ctl renew -D %s\" makes new ones\n",
+		   cluster.admin, CTL_LEAF_DAYS, cluster.dir);
+	return CTL_OK;
+}
+
+int
+ctl_cluster_add(const CtlOptions *options)
+{
+	const CtlMember *member;
+	int			nold;
+
+	open_cluster(options);
+	nold = cluster.members.n;
+	if (!ctl_members_add(&cluster.members, options->new_member))
+		return CTL_USAGE;
+	if (cluster.members.n != nold + 1)
+	{
+		fprintf(stderr, "clav_ctl: add one member at a time\n");
+		return CTL_USAGE;
+	}
+	member = &cluster.members.all[nold];
+	prepare_member(member, 0);
+	write_members();
+
+	printf("announce the member, then start it:\n");
+	print_etcdctl(nold);
+	printf(" member add %s --peer-urls=https://%s:%d\n", member->name, member->url_host,
+		   member->peer_port);
+	print_start(member);
+	printf("when you remove a member, delete its line from %s/members\n", cluster.admin);
+	return CTL_OK;
+}
+
+int
+ctl_cluster_renew(const CtlOptions *options)
+{
+	open_cluster(options);
+	certify_root();
+	for (int i = 0; i < cluster.members.n; i++)
+	{
+		const CtlMember *member = &cluster.members.all[i];
+		const char *dir = path_of(cluster.dir, member->name);
+
+		must(mkdir(dir, 0700) == 0 || errno == EEXIST, "create", dir);
+		certify_member(member);
+		if (!member->is_loopback)
+			printf("copy %s/tls to %s\n", dir, member->host);
+	}
+	printf("the new certificates last %d days; running members take them by themselves\n",
+		   CTL_LEAF_DAYS);
+	return CTL_OK;
+}
+
+static void
+find_directory(const CtlOptions *options)
+{
+	struct stat st;
+
+	umask(077);
+	must(realpath(options->data_dir, cluster.dir) != NULL && stat(cluster.dir, &st) == 0,
+		 "find", options->data_dir);
+	/* a member could not read keys that another user has written */
+	if (st.st_uid != geteuid() || strpbrk(cluster.dir, "\"\\") != NULL)
+	{
+		fprintf(stderr, "clav_ctl: %s %s\n", cluster.dir, st.st_uid != geteuid() ?
+				"belongs to another user" : "has a quote or a backslash in its name");
+		exit(CTL_FAILED);
+	}
+	cluster.mcx = mcx_create(NULL, "cluster");
+	cluster.admin = path_of(cluster.dir, CTL_ADMIN_DIR);
+}
+
+static void
+open_cluster(const CtlOptions *options)
+{
+	find_directory(options);
+	if (!ctl_members_read(&cluster.members, path_of(cluster.admin, "members")))
+		exit(CTL_FAILED);
+	cluster.ca = read_pair(path_of(cluster.admin, "ca"));
+	cluster.peer_ca = read_pair(path_of(cluster.admin, "peer-ca"));
+}
+
+/* ---- settings ---- */
+
+/* token: of a new cluster; 0 if the member joins.  Its directory must be new. */
+static void
+prepare_member(const CtlMember *member, uint64_t token)
+{
+	const char *dir = path_of(cluster.dir, member->name);
+	const char *path = path_of(dir, "claviger.conf");
+	FILE	   *file;
+
+	must(mkdir(dir, 0700) == 0, "create", dir);
+	certify_member(member);
+	file = fopen(path, "wxe");
+	must(file != NULL, "create", path);
+	guc_init_defaults();
+	guc_print_sample(file);
+	print_settings(file, member, token);
+	must(fclose(file) == 0, "write", path);
+	if (member->is_loopback)
+		printf("data directory %s is ready\n", dir);
+	else
+		printf("data directory %s is ready; copy it to the same path on %s\n", dir,
+			   member->host);
+}
+
+static void
+print_settings(FILE *out, const CtlMember *member, uint64_t token)
+{
+	static const char *const files[][2] = {
+		{"cert_file", "server.crt"},
+		{"key_file", "server.key"},
+		{"trusted_ca_file", "ca.crt"},
+		{"peer_cert_file", "peer.crt"},
+		{"peer_key_file", "peer.key"},
+		{"peer_trusted_ca_file", "peer-ca.crt"},
+	};
+	const char *host = member->url_host;
+	const char *listen = member->is_loopback ? host : host[0] == '[' ? "[::]" : "0.0.0.0";
+
+	fprintf(out, "\n/* added by clav_ctl init */\nname = \"%s\";\n", member->name);
+	fprintf(out, "listen_client_urls = \"https://%s:%d\";\n", listen, member->client_port);
+	fprintf(out, "advertise_client_urls = \"https://%s:%d\";\n", host, member->client_port);
+	fprintf(out, "listen_peer_urls = \"https://%s:%d\";\n", listen, member->peer_port);
+	fprintf(out, "initial_advertise_peer_urls = \"https://%s:%d\";\n", host, member->peer_port);
+	fprintf(out, "initial_cluster = \"");
+	for (int i = 0; i < cluster.members.n; i++)
+	{
+		const CtlMember *m = &cluster.members.all[i];
+
+		fprintf(out, "%s%s=https://%s:%d", i > 0 ? "," : "", m->name, m->url_host, m->peer_port);
+	}
+	fprintf(out, "\";\n");
+	if (token != 0)
+		fprintf(out, "initial_cluster_token = \"%016" PRIx64 "\";\n", token);
+	else
+		fprintf(out, "initial_cluster_state = \"existing\";\n");
+	for (size_t i = 0; i < lengthof(files); i++)
+		fprintf(out, "%s = \"%s/%s/tls/%s\";\n", files[i][0], cluster.dir, member->name,
+				files[i][1]);
+	fprintf(out, "client_cert_auth = true;\npeer_client_cert_auth = true;\n");
+}
+
+static void
+write_members(void)
+{
+	const char *path = path_of(cluster.admin, "members");
+	const char *temporary = path_of(cluster.admin, "members.new");
+	FILE	   *file = fopen(temporary, "we");
+
+	must(file != NULL, "create", temporary);
+	ctl_members_print(&cluster.members, file);
+	must(fclose(file) == 0 && rename(temporary, path) == 0, "write", path);
+}
+
+/* ---- commands, to be copied from the terminal ---- */
+
+/* With the endpoints of the first members; the caller ends the line. */
+static void
+print_etcdctl(int nmembers)
+{
+	printf("  etcdctl --endpoints=");
+	for (int i = 0; i < nmembers; i++)
+		printf("%shttps://%s:%d", i > 0 ? "," : "", cluster.members.all[i].url_host,
+			   cluster.members.all[i].client_port);
+	printf(" --cacert=%s/ca.crt --cert=%s/root.crt --key=%s/root.key", cluster.admin,
+		   cluster.admin, cluster.admin);
+}
+
+static void
+print_start(const CtlMember *member)
+{
+	const char *dir = path_of(cluster.dir, member->name);
+
+	printf("  clav_ctl start -D %s -l %s.log\n", dir, dir);
+}
+
+/* ---- certificates ---- */
+
+static void
+certify_root(void)
+{
+	issue(path_of(cluster.admin, "root"),
+		  &(CertRequest) {"root", NULL, "clientAuth", CTL_LEAF_DAYS}, &cluster.ca);
+}
+
+/* A connection within one host may come from 127.0.0.1, whatever it has dialled. */
+static void
+certify_member(const CtlMember *member)
+{
+	const char *dir = path_of(path_of(cluster.dir, member->name), "tls");
+	const char *hosts = mcx_printf(cluster.mcx, "%s,localhost,127.0.0.1", member->host);
+	char		names[512];
+
+	must(certmake_alternative_names(hosts, names, sizeof(names)), "certify", hosts);
+	must(mkdir(dir, 0700) == 0 || errno == EEXIST, "create", dir);
+	replace_pem(path_of(dir, "ca.crt"), cluster.ca.cert, NULL);
+	replace_pem(path_of(dir, "peer-ca.crt"), cluster.peer_ca.cert, NULL);
+	issue(path_of(dir, "server"),
+		  &(CertRequest) {member->name, names, "serverAuth", CTL_LEAF_DAYS}, &cluster.ca);
+	issue(path_of(dir, "peer"),
+		  &(CertRequest) {member->name, names, "serverAuth,clientAuth", CTL_LEAF_DAYS},
+		  &cluster.peer_ca);
+}
+
+/* Write STEM.key and STEM.crt.  With an empty ca the certificate signs itself. */
+static void
+issue(const char *stem, const CertRequest *request, const Pair *ca)
+{
+	Pair		new;
+
+	must(certmake_issue(request, ca->cert, ca->key, &new.cert, &new.key), "issue", stem);
+	replace_pem(mcx_printf(cluster.mcx, "%s.key", stem), NULL, new.key);
+	replace_pem(mcx_printf(cluster.mcx, "%s.crt", stem), new.cert, NULL);
+	X509_free(new.cert);
+	EVP_PKEY_free(new.key);
+}
+
+static Pair
+read_pair(const char *stem)
+{
+	const char *path = mcx_printf(cluster.mcx, "%s.crt", stem);
+	FILE	   *file = fopen(path, "re");
+	Pair		pair = {0};
+
+	must(file != NULL && PEM_read_X509(file, &pair.cert, NULL, NULL) != NULL, "read", path);
+	fclose(file);
+	path = mcx_printf(cluster.mcx, "%s.key", stem);
+	file = fopen(path, "re");
+	must(file != NULL && PEM_read_PrivateKey(file, &pair.key, NULL, NULL) != NULL &&
+		 X509_check_private_key(pair.cert, pair.key) == 1, "read", path);
+	fclose(file);
+	return pair;
+}
+
+/* A running member sees the old file or the new one. */
+static void
+replace_pem(const char *path, X509 *cert, EVP_PKEY *key)
+{
+	const char *temporary = mcx_printf(cluster.mcx, "%s.new", path);
+
+	(void) unlink(temporary);
+	must(certmake_write(temporary, cert, key) && rename(temporary, path) == 0, "write", path);
+}
+
+static const char *
+path_of(const char *dir, const char *name)
+{
+	return mcx_printf(cluster.mcx, "%s/%s", dir, name);
+}
+
+/* Ends the program unless the step is done, with the reason of OpenSSL or errno. */
+static void
+must(bool is_done, const char *verb, const char *path)
+{
+	int			error = errno;
+	const char *reason;
+
+	if (is_done)
+		return;
+	reason = ERR_reason_error_string(ERR_peek_last_error());
+	fprintf(stderr, "clav_ctl: could not %s %s: %s\n", verb, path,
+			reason != NULL ? reason : strerror(error));
+	exit(CTL_FAILED);
+}
