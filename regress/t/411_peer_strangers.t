@@ -87,13 +87,18 @@ def partial_list():
     return lone
 
 
-def unauthenticated():
+def wrong_settings():
     member = Cluster(2)[0]
     member.listen_peer_url = member.peer_url.replace('127.0.0.1', '0.0.0.0')
     for flags in ['--check'], []:
         done = subprocess.run(member.command() + flags, capture_output=True, text=True, timeout=60 * claviger.SLOW)
         TAP.ok(done.returncode == 1 and 'peer_allow_unauthenticated' in done.stderr,
                '%s refuses http for other hosts' % (flags or ['the start'])[0], done.stderr)
+    member = Cluster(1)[0]
+    member.listen_peer_url = member.peer_url.replace('http:', 'https:')
+    logs(member.start(), 'needs peer_cert_file', 'a member that is alone starts with wrong peer settings')
+    error = claviger.error_of(lambda: member.call('Cluster/MemberAdd', peerURLs=['http://127.0.0.1:1']))
+    TAP.ok('cannot listen for other members' in str(error), 'and adds no member, with which it could not start again', str(error))
 
 
 def main():
@@ -106,7 +111,7 @@ def main():
     metrics(m1, m2)
     garbage(m1)
     silent = silence(cluster, m1, m2)
-    unauthenticated()
+    wrong_settings()
     TAP.ok(all(map(ends, silent)), 'all silent connections end in time')
     TAP.ok(wait_until(lambda: not lone.status().errors, 60, 0.2), 'the error of the status ends with the other cluster')
     with peerwire.connect(m1), peerwire.connect(m1) as call:
