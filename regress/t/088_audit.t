@@ -85,6 +85,10 @@ def check_events(server):
     TAP.equal([(e['rpc'], e['class']) for e in last(3, count(13))],
               [('Lease/LeaseGrant', 'writes'), ('Maintenance/HashKV', 'reads'), ('KV/Range', 'reads')],
               'a lease is a write, a hash is a read, and /health is neither')
+    update = E.MemberUpdateRequest(ID=0xab, peerURLs=['http://a:1'])
+    text_of(lambda: root.call('etcdserverpb.Cluster/MemberUpdate', update, E.MemberUpdateResponse))
+    event = last(1, count(14))[0]
+    TAP.equal((event.get('target_member'), event.get('peer_urls')), ('ab', 'http://a:1'), 'a change of a member')
     watch = Stream(alice)
     watch.create(key=b'a')
     TAP.equal(last(1, lambda: events()[-1]['rpc'] == 'Watch/Watch')[0].get('keys'),
