@@ -8,6 +8,7 @@ import os
 import subprocess
 import sys
 import time
+import types
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'fault'))
 import faults
@@ -17,11 +18,13 @@ from watching import Stream
 
 TAP = claviger.Tap()
 LIMIT_SECONDS = 10
+SOCKET = os.path.join(claviger._tmp, 'socket')
 RULES = '''host root    all password
 host +barred all reject
-host trusted all trust
 host /^user  all password
 host all     all naughty
+local +barred    reject
+local trusted    trust
 '''
 
 
@@ -67,9 +70,10 @@ def check_stored_users(server, root):
         add_user(root, name)
         check_end(what, claviger.Client(server, token=token_of(server, name, name)), lambda: change(name))
     add_user(root, 'trusted')
-    check_end('a host rule refuses the new role of a user without a token', claviger.Client(server),
+    local = claviger.Client(types.SimpleNamespace(endpoint='unix:' + SOCKET))
+    check_end('a host rule refuses the new role of a user without a token', local,
               lambda: auth(root, 'UserGrantRole', user='trusted', role='barred'))
-    TAP.ok(not bystander.is_over.is_set() and bystander.answers.empty(), 'the watch of another user goes on')
+    TAP.ok(not bystander.is_over.is_set() and bystander.answers.empty(), 'the watch of another user goes on', bystander.error)
 
 
 def check_grants(server):
@@ -90,7 +94,9 @@ def main():
     limits = os.path.join(claviger._tmp, 'limits')
     write(limits, 'deny read prefix a for role limited\n')
     # naughty counts its questions in a variable
-    server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules', 'abac file=' + limits, '--module-processes=1']).start()
+    server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules', 'abac file=' + limits, '--module-processes=1'])
+    server.url += ',unix://' + SOCKET
+    server.start()
     faults.set_up_auth(server)
     write(os.path.join(server.data, 'claviger_hba.conf'), RULES)
     reload(server)

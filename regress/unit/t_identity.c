@@ -8,7 +8,7 @@
 #include "server.h"
 
 /* system */
-#include <unistd.h>
+#include <time.h>
 
 /* this layer and below */
 #include "auth/grant.h"
@@ -16,6 +16,16 @@
 
 /* what the tests share */
 #include "unit_auth.h"
+
+static int64_t test_now_ms = 1000000;
+
+/* Replaces the system's clock, so that time passes only when a test says so. */
+int
+clock_gettime(clockid_t clock, struct timespec *now)
+{
+	*now = (struct timespec) {test_now_ms / 1000, test_now_ms % 1000 * 1000000};
+	return 0;
+}
 
 #define LOGIN_INDEX 31
 
@@ -177,7 +187,7 @@ test_many_tokens(void **state)
 		snprintf(token, sizeof(token), "t%d", i);
 		grant(token, i % 2 == 0 ? "alice" : "bob");
 		assert_error(resolve(true, B("t0"), BYTES_EMPTY, &identity), ERR_NONE);
-		usleep(5000);
+		test_now_ms += 5;
 	}
 	for (int i = 0; i < 100; i++)
 	{
@@ -207,21 +217,21 @@ test_time_of_a_token(void **state)
 	assert_false(found.is_due);
 	for (int i = 0; i < 10; i++)
 	{
-		usleep(20000);
+		test_now_ms += 20;
 		assert_true(grant_find(B("t"), &found));
 		ndue += found.is_due;
 	}
 	assert_int_equal(ndue, 1);
-	usleep(300000);
+	test_now_ms += 300;
 	assert_false(grant_find(B("t"), &found));
 	/* a JWT is due after half of its time */
 	verdict.login_index = 0;
 	verdict.good_ms = 2000;
 	grant_keep(B("t"), &verdict);
-	usleep(500000);
+	test_now_ms += 500;
 	assert_true(grant_find(B("t"), &found));
 	assert_false(found.is_due);
-	usleep(600000);
+	test_now_ms += 600;
 	assert_true(grant_find(B("t"), &found));
 	assert_true(found.is_due);
 }
