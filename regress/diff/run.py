@@ -38,6 +38,8 @@ class Run:
         self.reason = None          # a known difference that ends the history
         self.last_behind = 0        # when a watch was created that had to catch up
         self.slowest = 0            # of what begins the time of a lease
+        self.began = time.time()
+        self.ahead = {}             # lease that only etcd has renewed: by how many seconds at most
         self.counts = {}            # (method, code): how often
         self.requests_of = {}       # (stream, id): the create request
         self.compacted_of = {}      # (stream, id): the compacted revision at its creation
@@ -75,12 +77,15 @@ class Run:
         took = time.time() - began
         if step.method in ('LeaseGrant', 'LeaseKeepAlive'):
             self.slowest = max(self.slowest, took)
+        if step.method == 'LeaseKeepAlive' and etcd.ok and not claviger.ok:
+            self.ahead[step.message.ID] = time.time() - self.began
+        ahead = self.ahead.get(step.message.ID, 0) if step.method == 'LeaseTimeToLive' else 0
         self.count(step.method, etcd.code)
         learned = etcd
         for answer in (etcd, claviger):
             if answer.message is not None:
                 compare.smooth(step, answer.message)
-        if compare.equal(step, etcd, claviger, self.slowest + took):
+        if compare.equal(step, etcd, claviger, self.slowest + took + ahead):
             if etcd.ok and step.method in ('AuthEnable', 'AuthDisable'):
                 self.auth = step.method == 'AuthEnable'
             if etcd.ok and step.method == 'Compact':
