@@ -26,6 +26,12 @@
 #define SMALLEST_BYTES 24
 #define STEP_BYTES 16
 
+/*
+ * Filling and releasing fragments the heap, by about 2 kB for each reload.  A
+ * heap with more free space than this is left alone, which ends that growth.
+ */
+#define MAX_FREE_BYTES (4 * 1024 * 1024)
+
 typedef struct Filler
 {
 	SLIST_ENTRY(Filler) link;
@@ -47,13 +53,15 @@ heapholes_fill(void)
 		return;
 	is_filled = true;
 	heap = mallinfo2();
+	if (heap.fordblks > MAX_FREE_BYTES)
+		return;
 	end = (uintptr_t) sbrk(0);
 	/* keepcost is the free space at the end of the heap, which is no hole */
 	for (size_t n = LARGEST_BYTES; n >= SMALLEST_BYTES; n -= STEP_BYTES)
 		fill_range(end - heap.arena, end - heap.keepcost, n);
 }
 
-/* The new data can use the holes, so that reloads do not grow the heap. */
+/* Free the holes, so that the data of a reload can use them. */
 void
 heapholes_release(void)
 {
