@@ -20,6 +20,8 @@
 #include "auth/authstate.h"
 #include "lease/lease.h"
 #include "mvcc/mvcc.h"
+#include "snapshot/check.h"
+#include "snapshot/statelist.h"
 #include "snapshot/walk.h"
 
 #define B(s) BYTES_LITERAL(s)
@@ -306,6 +308,46 @@ test_hash_sees_rights(void **state)
 	assert_int_not_equal(hash_of_role(PERM_READ), hash_of_role(PERM_READWRITE));
 }
 
+/* it is in the order of revisions, and outlasts its version and the removal */
+static void
+test_state_list(void **state)
+{
+	StateList  *list;
+	Buf			records = {.mcx = scratch};
+	Buf			text = {.mcx = scratch};
+	SnapRecord	record;
+	KvRecord	kv;
+
+	put("z", "replaced");		/* 2 */
+	put("z", "kept");			/* 3 */
+	put("d", "deleted");		/* 4 */
+	del("d");					/* 5 */
+	put("a", "kept");			/* 6 */
+	put("m", "deleted");		/* 7 */
+	del("m");					/* 8 */
+	put("z", "newest");			/* 9 */
+	compact(8);
+	list = statelist_create(store_pin());
+	store_unpin();
+	del("a");
+	remove_all();
+
+	for (uint64_t i = 0; i < statelist_head(list)->nrecords; i++)
+		statelist_put_record(list, i, &records);
+	statelist_destroy(list);
+	for (Cursor cur = cursor_make(buf_bytes(&records));
+		 statewire_get_record(&cur, &record);)
+	{
+		assert_null(snapshot_check_record(&record, &(SnapMeta) {.revision = 9}));
+		if (record.table != SNAP_KEYS)
+			continue;
+		assert_null(kvrecord_read(record.key, record.value, 9, &kv));
+		buf_printf(&text, "%c@%" PRId64 " ", kv.key.data[0], kv.mod_revision);
+	}
+	buf_put_u8(&text, 0);
+	assert_string_equal(text.data, "z@3 a@6 m@8 z@9 ");
+}
+
 int
 main(void)
 {
@@ -315,6 +357,7 @@ main(void)
 		TEST(test_hash_differs),
 		TEST(test_hash_sees_rights),
 		TEST(test_all_tables),
+		TEST(test_state_list),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
