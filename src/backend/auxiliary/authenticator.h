@@ -44,10 +44,14 @@ extern void answer_error(const Asker *asker, ErrCode error);
 /* NULL unless the setting auth_token is jwt */
 extern JwtProvider *own_jwt(void);
 
-/* The module at this place of the setting `modules`; NULL: there are no more. */
+/*
+ * The module at this place of the setting `modules`; NULL: there are no more.
+ */
 extern ModuleUse *hook_module(uint32_t i);
 
-/* Grows with each change of the host rules.  Pointers to older rules are void. */
+/*
+ * Grows with each change of the host rules.  Pointers to older rules are void.
+ */
 extern uint64_t rules_serial(void);
 
 /*
@@ -74,7 +78,9 @@ extern int64_t logins_work(void);
 extern void hashtime_measure(void);
 /* The user will have this hash, besides the present one. */
 extern void hashtime_measure_change(Bytes user, const char *phc);
-/* Each finished job.  Frees those that were submitted here; they have no owner. */
+/*
+ * Each finished job.  Frees those that were submitted here; they have no owner.
+ */
 extern void hashtime_note(HashJob *job);
 /*
  * When may a login be refused whose hash was begun then?  CLOCK_MONOTONIC; -1:
@@ -96,7 +102,10 @@ extern int64_t idletime_work(void);
 
 /* ---- pulse.c ---- */
 
-/* The applied index when this process first found the member up to date; UINT64_MAX before. */
+/*
+ * The applied index when this process first found the member up to date;
+ * UINT64_MAX before.
+ */
 extern uint64_t pulse_first_index(void);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t pulse_work(void);
@@ -144,7 +153,10 @@ extern int64_t livegrants_work(void);
 
 /* ---- tokens.c ---- */
 
-/* Ask the modules about the token again; livegrants_rechecked() gets the answer. */
+/*
+ * Ask the modules about the token again; livegrants_rechecked() gets the
+ * answer.
+ */
 extern void tokens_recheck(const LiveGrant *grant, LiveGrantEntry *entry);
 
 #endif							/* AUXILIARY_AUTHENTICATOR_H */

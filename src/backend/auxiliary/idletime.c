@@ -178,7 +178,9 @@ is_full(const Buf *list)
 	return list->len >= size_min(TURN_LOGINS * LOGIN_USE_BYTES, (size_t) guc_max_request_bytes / 2);
 }
 
-/* Empties the list.  If the log does not take it, a later turn makes it again. */
+/*
+ * Empties the list.  If the log does not take it, a later turn makes it again.
+ */
 static void
 propose(LogOpKind kind, Buf *list)
 {

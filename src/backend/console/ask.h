@@ -26,8 +26,8 @@ typedef struct AskResult
 } AskResult;
 
 /*
- * Called once, unless ask_free() comes first; may be called before ask_rpc() returns.  The texts are good until the
- * function returns.
+ * Called once, unless ask_free() comes first; may be called before ask_rpc()
+ * returns.  The texts are good until the function returns.
  */
 typedef void (*AskDoneFn) (void *arg, const AskResult *result);
 
@@ -35,25 +35,38 @@ typedef void (*AskDoneFn) (void *arg, const AskResult *result);
 extern Ask *ask_create(MemContext *mcx, const Credentials *credentials);
 extern void ask_free(Ask *ask);
 
-/* For the audit: the following requests belong to this statement.  The target is no secret, and may be empty. */
+/*
+ * For the audit: the following requests belong to this statement.  The target
+ * is no secret, and may be empty.
+ */
 extern void ask_set_statement(Ask *ask, const char *tag, Bytes target);
 
-/* The message is of the type that the RPC takes, and lives until `done` is called. */
+/*
+ * The message is of the type that the RPC takes, and lives until `done` is
+ * called.
+ */
 extern void ask_rpc(Ask *ask, RpcId rpc, ProtobufCMessage *message, AskDoneFn done,
 					void *arg);
 
 /*
- * Who am I, and is the published version recent enough for a linearizable read?  An error for clients without a user
- * while authentication is on.  keys: NULL, or a range that the user must be permitted to read; it lives until `done` is
+ * Who am I, and is the published version recent enough for a linearizable read?
+ * An error for clients without a user while authentication is on.  keys: NULL,
+ * or a range that the user must be permitted to read; it lives until `done` is
  * called.
  */
 extern void ask_reader(Ask *ask, const KeyRange *keys, AskDoneFn done, void *arg);
-/* The same for a statement that reads no keys.  A member that is cut off answers by itself. */
+/*
+ * The same for a statement that reads no keys.  A member that is cut off
+ * answers by itself.
+ */
 extern void ask_observer(Ask *ask, AskDoneFn done, void *arg);
 /* Only wait until this member is up to date, or cut off. */
 extern void ask_catch_up(Ask *ask, AskDoneFn done, void *arg);
 
-/* Ask the steward or the authenticator, for administrators only.  The answer is the text of its verdict (auth/inquiry.h). */
+/*
+ * Ask the steward or the authenticator, for administrators only.  The answer is
+ * the text of its verdict (auth/inquiry.h).
+ */
 extern void ask_service(Ask *ask, const Inquiry *inquiry, AskDoneFn done, void *arg);
 
 /* Propose an operation for the log, which lives until `done` is called. */

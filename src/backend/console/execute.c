@@ -126,7 +126,10 @@ execute_on_timer(ConsoleSession *session, int64_t now_ms)
 	session->renewal_ms = now_ms + renewal_interval_ms();
 }
 
-/* A token ends if it is not used for some time, but a person may look at his terminal for longer. */
+/*
+ * A token ends if it is not used for some time, but a person may look at his
+ * terminal for longer.
+ */
 static int64_t
 renewal_interval_ms(void)
 {
@@ -182,7 +185,10 @@ execute_login(ConsoleSession *session, const char *user, const char *password,
 	return EXECUTE_FAILED;
 }
 
-/* Auth may have been turned on or off at another member.  False: the session will be resumed. */
+/*
+ * Auth may have been turned on or off at another member.  False: the session
+ * will be resumed.
+ */
 static bool
 catch_up(ConsoleSession *session)
 {
@@ -313,7 +319,10 @@ execute_prepare(ConsoleSession *session, Bytes text, const PgType *types, uint32
 	return prepared;
 }
 
-/* SQLite does not tell where in the statement a name stands that it does not know. */
+/*
+ * SQLite does not tell where in the statement a name stands that it does not
+ * know.
+ */
 static void
 point_at_name(Bytes text, ConsoleError *error)
 {

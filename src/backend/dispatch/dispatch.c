@@ -158,8 +158,9 @@ run(Request *req, ReqEventFn handler)
 }
 
 /*
- * These requests use a right without a log entry or a linearizable read.  Status
- * and MemberList are not among them, because they must show a member that lags.
+ * These requests use a right without a log entry or a linearizable read.
+ * Status and MemberList are not among them, because they must show a member
+ * that lags.
  */
 static bool
 needs_confirmation(const Request *req)

@@ -92,7 +92,8 @@ confirm_decision(Request *req, const StoreVersion *v, const AccessList *access,
 
 /*
  * Authentication may be on by the time of the entry.  So the entry names the
- * user of the certificate even if this member needs none; that costs no barrier.
+ * user of the certificate even if this member needs none; that costs no
+ * barrier.
  */
 Identity
 confirm_proposer(Request *req)

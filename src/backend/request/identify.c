@@ -69,7 +69,9 @@ request_identify(Request *req, ReqEventFn then)
 		return then(req);
 	if (!credentials->has_token && credentials->common_name.len == 0)
 	{
-		/* a client without a user, or a request that the server has made itself */
+		/*
+		 * a client without a user, or a request that the server has made itself
+		 */
 		show_user(req->identity.user);
 		return then(req);
 	}
@@ -173,7 +175,9 @@ request_recheck(Request *req, const StoreVersion *v, const AccessList *access)
 	Assert(request_is_permitted(req));
 	if (login_is_revoked(v, req->identity.login_index))
 		return ERR_TOKEN_REVOKED;
-	/* authorize() checks that the user still exists and has the same password */
+	/*
+	 * authorize() checks that the user still exists and has the same password
+	 */
 	if (req->identity.kind == IDENTITY_NONE)
 		error = identity_error(req, v);
 	return error != ERR_NONE ? error : authorize(v, &req->identity, access);
@@ -321,7 +325,10 @@ on_token(Request *req, const Inquiry *inquiry, const Verdict *verdict)
 	bool		is_over;
 
 	Assert(inquiry->kind == INQUIRY_TOKEN || inquiry->kind == INQUIRY_TOKEN_IF_KNOWN);
-	/* ERR_NOT_CHECKED: the authenticator has died or this member lags; it says nothing about the token */
+	/*
+	 * ERR_NOT_CHECKED: the authenticator has died or this member lags; it says
+	 * nothing about the token
+	 */
 	is_over = verdict->error != ERR_NOT_CHECKED && grant_keep(inquiry->secret, verdict);
 	if (req != NULL)
 	{

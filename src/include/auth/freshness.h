@@ -28,7 +28,9 @@ extern int64_t freshness_age_ms(void);
 /* The member serves clients, and asks the leader from now on. */
 extern void freshness_note_asking(int64_t time_ms);
 
-/* As freshness_age_ms(), but it counts from the first question at the earliest. */
+/*
+ * As freshness_age_ms(), but it counts from the first question at the earliest.
+ */
 extern int64_t freshness_silence_ms(void);
 
 #endif							/* AUTH_FRESHNESS_H */

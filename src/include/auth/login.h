@@ -103,7 +103,9 @@ extern bool login_walk_next(LoginWalk *walk, const StoreVersion *v, Bytes *key, 
 extern bool login_owns_row(Bytes key);
 /* Thread: loader.  Returns NULL, or why the record is not sound. */
 extern const char *login_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms);
-/* The same answer without a store, for a state at applied_index.  Any thread. */
+/*
+ * The same answer without a store, for a state at applied_index.  Any thread.
+ */
 extern const char *login_check_row(Bytes key, Bytes record, uint64_t applied_index);
 
 #endif							/* AUTH_LOGIN_H */

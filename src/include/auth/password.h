@@ -29,7 +29,9 @@ typedef struct PasswordCost
 #define PASSWORD_MAX_MEMORY_KIB (4 * 1024 * 1024)
 #define PASSWORD_MAX_ITERATIONS 1000
 #define PASSWORD_MAX_PARALLELISM 64
-/* of bcrypt; each step doubles the time: 10 takes about 50 ms, 15 about 1.6 s */
+/*
+ * of bcrypt; each step doubles the time: 10 takes about 50 ms, 15 about 1.6 s
+ */
 #define PASSWORD_MIN_BCRYPT_COST 4
 #define PASSWORD_MAX_BCRYPT_COST 15
 
@@ -67,8 +69,8 @@ extern PasswordResult password_check(Bytes password, Bytes phc);
 extern bool password_phc_is_sound(Bytes phc);
 
 /*
- * Should the password get a new hash?  True for bcrypt, and for argon2id whose memory times
- * iterations is less than in cost, or the same with less memory.
+ * Should the password get a new hash?  True for bcrypt, and for argon2id whose
+ * memory times iterations is less than in cost, or the same with less memory.
  */
 extern bool password_is_outdated(Bytes phc, const PasswordCost *cost);
 

@@ -19,18 +19,22 @@
 extern ReqResult request_identify(Request *req, ReqEventFn then);
 
 /*
- * The same for a member that may lag.  If request_authorize() or request_permit() refuses
- * before the handler returns, the handler runs again after a read barrier.
+ * The same for a member that may lag.  If request_authorize() or
+ * request_permit() refuses before the handler returns, the handler runs again
+ * after a read barrier.
  */
 extern ReqResult request_run(Request *req, ReqEventFn handler);
 
 /*
- * For a request that neither the log nor a barrier of its own will judge: pass a barrier
- * first, unless this member is cut off.
+ * For a request that neither the log nor a barrier of its own will judge: pass
+ * a barrier first, unless this member is cut off.
  */
 extern ReqResult request_run_confirmed(Request *req, ReqEventFn handler);
 
-/* Use the token without a request, so that it lives on.  Does nothing for a client without a token. */
+/*
+ * Use the token without a request, so that it lives on.  Does nothing for a
+ * client without a token.
+ */
 extern void credentials_renew(const Credentials *credentials);
 
 #endif							/* REQUEST_IDENTIFY_H */
