@@ -148,7 +148,11 @@ client_operation(void)
 	}
 	else if (dice < 30)
 	{
-		op.kind = LOGOP_AUTHENTICATE;
+		op.kind = LOGOP_LOGIN;
+		op.identity = (Identity) {.kind = IDENTITY_INTERNAL};
+		op.authenticate.is_stored = dice < 20;
+		op.authenticate.max_logins = 4;
+		op.authenticate.max_per_user = 2;
 		op.authenticate.user = random_name('u', NUSERS);
 		op.authenticate.cred_rev = between(1, 60);
 		op.authenticate.ttl_sec = 300;
