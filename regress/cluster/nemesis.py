@@ -8,13 +8,17 @@ import contextlib
 import itertools
 import os
 import signal
+import subprocess
 import threading
 
 import claviger
 import grpc
 import hosts
+from cluster import ROOT_PASSWORD
 
 FAULTS = {}
+# During any other single fault a majority of the members must go on writing.
+MAY_STOP_ALL = ('cut_links',)
 BALLAST_BYTES = 32768
 BALLAST_WRITES = 150
 
@@ -187,6 +191,24 @@ def clock_jump(trial, victim, rng):
 
 
 # ---- the cluster ----
+
+@fault
+def flood(trial, victim, rng):
+    """So many requests that the queues between the members fill."""
+    load = rng.choice(('-o mixed -r 30 -s 64', '-o put -v 4000 -s 32', '-o put -v 300000 -s 2', '-o keepalive -s 16'))
+    bench = subprocess.Popen([os.path.join(claviger.BINDIR, 'clav_bench'), '-e', victim.url,
+                              '-u', 'root:' + ROOT_PASSWORD, '-c', '3', '-k', '20', '-t', '1.5', *load.split()],
+                             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    yield
+    bench.kill()
+    bench.wait()
+
+
+@fault
+def defragment(trial, victim, rng):
+    with _repeating(lambda: victim.call('Maintenance/Defragment', 1), 0.5):
+        yield
+
 
 @fault
 def move_leader(trial, victim, rng):

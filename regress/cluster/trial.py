@@ -20,7 +20,7 @@ import hosts
 import judge
 import model
 import mutate
-from nemesis import FAULTS
+from nemesis import FAULTS, MAY_STOP_ALL
 from workload import ACTIVE_CELLS, Workload
 
 TIMING = ['--heartbeat-interval=50', '--election-timeout=500']
@@ -32,9 +32,10 @@ REQUEST_SECONDS = 15
 FAULT_SECONDS = (0.2, 0.6, 1, 1, 2, 2, 3, 8)
 NEW_CELLS_PER_ROUND = 2
 
-ALARMING_LINE = re.compile(r'PANIC|FATAL|TRAP|[Aa]ssert|signal (?!9\b)\d+|CORRUPT|differs')
+# SIGKILL is ours, and the postmaster ends backends with SIGQUIT.
+ALARMING_LINE = re.compile(r'PANIC|FATAL|TRAP|[Aa]ssert|signal (?![39]\b)\d+|CORRUPT|differs')
 FULL_DISK_LINE = re.compile(r'No space left')
-SNAPSHOT_LINE = re.compile(r'fetched')
+SNAPSHOT_LINE = re.compile(r'fetched the state')
 # errors after which clients try another member
 PASSING_ERROR = re.compile(r'UNAVAILABLE|DEADLINE_EXCEEDED')
 
@@ -86,9 +87,10 @@ class Trial:
         for number, names in enumerate(rounds):
             rng = random.Random('%s round %d' % (self.options.seed, number))
             # Otherwise the faults hit a cluster that still recovers from the last ones.
-            if number == 0 or 'replace' in names or rng.random() < 0.7:
+            is_healthy = number == 0 or 'replace' in names or rng.random() < 0.7
+            if is_healthy:
                 self._recover()
-            self._round(names, rng)
+            self._round(names, rng, must_go_on=is_healthy and len(names) == 1 and names[0] not in MAY_STOP_ALL)
             self.workload.first_active += NEW_CELLS_PER_ROUND
         self._recover()
         self.workload.finish()
@@ -102,7 +104,7 @@ class Trial:
         return [[next(turns)] + rng.sample(companions, min(len(companions), rng.randrange(self.options.together)))
                 for _ in range(self.options.rounds or len(names))]
 
-    def _round(self, names, rng):
+    def _round(self, names, rng, must_go_on):
         with contextlib.ExitStack() as faults:
             for name in names:
                 leader = self.likely_leader()
@@ -111,18 +113,26 @@ class Trial:
                 faults.enter_context(FAULTS[name](self, victim, random.Random(rng.random())))
                 time.sleep(rng.choice((0, 0.05, 0.2, 0.7)))
             time.sleep(min(rng.choice(FAULT_SECONDS), self.options.longest))
+            if must_go_on:
+                writers = self._writers_from_now()
+                self.cluster.wait(lambda: len(writers()) > len(self.cluster) // 2, 'writes during the fault', 30)
         self.revive()
         self.say('healed')
+
+    def _writers_from_now(self):
+        """A function that returns the names of the members that have acknowledged a new write."""
+        begin, first = self.workload.now(), len(self.workload.operations)
+        return lambda: {op.member for op in self.workload.operations[first:]
+                        if op.begin > begin and op.kind in model.WRITES and op.outcome == model.OK}
 
     def _recover(self):
         """Wait until the clients have written through every member, and have done some more work."""
         begin, first = self.workload.now(), len(self.workload.operations)
+        writers = self._writers_from_now()
 
         def has_recovered():
             self.revive()
-            return {member.name for member in self.cluster} <= {
-                op.member for op in self.workload.operations[first:]
-                if op.begin > begin and op.kind in model.WRITES and op.outcome == model.OK}
+            return {member.name for member in self.cluster} <= writers()
         self.cluster.wait(has_recovered, 'a write through each member')
         self.say('recovered')
         self.slowest_recovery = max(self.slowest_recovery, self.workload.now() - begin)
@@ -148,8 +158,11 @@ class Trial:
                 not (member in self.had_full_disk and FULL_DISK_LINE.search(line))]
 
     def differences(self):
-        hashes = self.cluster.hashes()
-        return [] if len(hashes) == 1 else ['revisions and hashes: %s' % hashes]
+        """Hash covers users and roles, too.  It cannot be asked for an index, and leases may still end."""
+        def hashes():
+            return self.cluster.hashes(), {member.call('Maintenance/Hash').hash for member in self.cluster}
+        are_equal = claviger.wait_until(lambda: all(len(kind) == 1 for kind in hashes()), 10, step=0.2)
+        return [] if are_equal else ['HashKV %s, Hash %s' % hashes()]
 
     def complaints(self):
         """Yields (what should hold, complaints)."""
@@ -176,7 +189,8 @@ class Trial:
                      max(map(self.waited_seconds, operations), default=0), self.slowest_recovery))
 
     def keep(self, directory):
-        os.makedirs(directory, exist_ok=True)
+        shutil.rmtree(directory, ignore_errors=True)
+        os.makedirs(directory)
         for member in self.cluster.all_members:
             if os.path.exists(member.log):
                 shutil.copy(member.log, os.path.join(directory, member.name + '.log'))

@@ -124,10 +124,8 @@ class Workload:
         self._is_over.set()
         for client in self._clients:
             client.join()
-        for member, cell in itertools.product(self.cluster, self.cells):
-            self.as_root(member, cell, 'read')
-        revision = self.as_root(self.cluster[0], self.cells[0], 'put').revision
-        self.cluster.wait(lambda: self.watched_revision() >= revision, 'the watch')
+        values = {self.as_root(member, cell, 'read').saw[0] for member in self.cluster for cell in self.cells}
+        self.cluster.wait(lambda: values <= {'', *(change.value for change in self.changes)}, 'the watch')
 
     def watched_revision(self):
         return self.changes[-1].revision if self.changes else 0
