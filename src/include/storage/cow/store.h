@@ -196,6 +196,7 @@ typedef struct RaftStatus
 	_Atomic bool is_removed;	/* from the cluster: the server has to stop */
 	MemberStatus members[STATUS_MAX_MEMBERS];
 	ProcessUsage usage;
+	struct SharedFindings *_Atomic findings;	/* compare/findings.c */
 	PeerStatus	peers;
 
 	/* for the postmaster, which detects a worker that makes no progress */
