@@ -759,6 +759,7 @@ test_cve_2026_33413_nothing_without_authentication(void **state)
 			continue;
 		assert_error(nobody, kinds[i] == LOGOP_MEMBER_PUBLISH ||
 					 kinds[i] == LOGOP_USER_REHASH ||
+					 kinds[i] == LOGOP_COMPARE ||
 					 (kinds[i] >= LOGOP_LOGIN && kinds[i] <= LOGOP_LOGINS_EXPIRED) ||
 					 kinds[i] == LOGOP_LEASE_CHECKPOINT ?
 					 ERR_PERMISSION_DENIED : ERR_USER_EMPTY);

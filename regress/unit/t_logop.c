@@ -110,6 +110,7 @@ make_ops(void)
 	op->checkpoint.n = lengthof(checkpoints);
 	op->checkpoint.leases = checkpoints;
 	add_op(LOGOP_AUTH_ENABLE);
+	add_op(LOGOP_COMPARE);
 	op = add_op(LOGOP_AUTH_DISABLE);
 	op->identity = (Identity) {.kind = IDENTITY_NONE};
 	op = add_op(LOGOP_USER_ADD);
@@ -334,6 +335,7 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 			break;
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
+		case LOGOP_COMPARE:
 			break;
 		case LOGOP_USER_ADD:
 		case LOGOP_USER_DELETE:

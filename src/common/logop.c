@@ -314,6 +314,7 @@ put_operation(Buf *out, const LogOp *op)
 			break;
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
+		case LOGOP_COMPARE:
 			break;
 		case LOGOP_USER_ADD:
 			buf_put_bytes(out, op->user.name);
@@ -573,6 +574,7 @@ get_operation(Decoder *d, LogOp *op)
 			return get_checkpoint(d, op);
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
+		case LOGOP_COMPARE:
 			return true;
 		case LOGOP_USER_ADD:
 			if (!get_bytes(d, &op->user.name) || !get_bytes(d, &op->user.phc) ||

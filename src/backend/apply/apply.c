@@ -261,6 +261,10 @@ entry_execute(ApplyState *apply, Entry *entry)
 		error = alarm_check(apply->draft, &entry->op);
 	if (error != ERR_NONE)
 		return error;
+	/* tests make a member differ from the others */
+	if (entry->op.identity.kind != IDENTITY_INTERNAL &&
+		INJECTION_POINT("apply-skip-entry") != 0)
+		return ERR_INTERNAL;
 	return entry_dispatch(apply, entry);
 }
 
@@ -337,6 +341,9 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 			return ERR_NONE;
 		case LOGOP_QUOTA_REACHED:
 			raise_alarm(apply, entry->op.alarm.member_id, ALARM_NO_SPACE);
+			return ERR_NONE;
+		case LOGOP_COMPARE:
+			entry->result->is_compared = true;
 			return ERR_NONE;
 	}
 	/* logop_decode() accepts no other kind */

@@ -130,6 +130,7 @@ access_add_logop(AccessList *list, const LogOp *op)
 		case LOGOP_LOGINS_EXPIRED:
 		case LOGOP_USER_REHASH:
 		case LOGOP_MEMBER_PUBLISH:
+		case LOGOP_COMPARE:
 			access_add(list, NEED_INTERNAL);
 			return;
 	}

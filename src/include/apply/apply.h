@@ -30,6 +30,7 @@ typedef struct ApplyResult
 	 */
 	void	   *body;
 	size_t		body_len;
+	bool		is_compared;	/* the caller ends the batch and hashes it */
 } ApplyResult;
 
 /*

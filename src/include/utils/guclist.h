@@ -82,6 +82,8 @@ GUC_INT(worker_restart_pause, 5000, 0, 60000, "ms", GUC_RELOAD, "Longest pause b
 GUC_INT(worker_stall_timeout, 60000, 0, 86400000, "ms", GUC_RELOAD, "Time after which a raft worker or an auxiliary process that has been stopped is replaced, 10 s at least; 0 means never.")
 GUC_INT(persist_queue_bytes, 67108864, 1048576, INT64_MAX, "bytes", GUC_START, "Bytes that may wait to be written to the tables.")
 GUC_INT(snapshot_send_rate, 536870912, 65536, INT64_MAX, "bytes", GUC_RELOAD, "Bytes a second at which the state is sent to a member that lags or joins.")
+GUC_INT(corrupt_check_time, 300000, 0, INT32_MAX, "ms", GUC_RELOAD, "Time between comparisons of the members of a cluster; 0 means that this member asks for none, not even after its start.")
+GUC_ALIAS(experimental_corrupt_check_time, corrupt_check_time)
 GUC_INT(snapshot_catchup_entries, 5000, 0, 100000000, "", GUC_START, "Log entries kept behind a checkpoint for slow members.")
 
 GUC_GROUP("TLS of the client port")
@@ -235,12 +237,10 @@ GUC_IGNORED(experimental_distributed_tracing_instance_id, "Traces are not sent."
 GUC_IGNORED(experimental_distributed_tracing_sampling_rate, "Traces are not sent.")
 
 /* ---- ignored: features and unsafe ---- */
-GUC_IGNORED(corrupt_check_time, "This release has no peers to compare with.")
-GUC_IGNORED(compact_hash_check_time, "This release has no peers to compare with.")
-GUC_IGNORED(experimental_corrupt_check_time, "This release has no peers to compare with.")
-GUC_IGNORED(experimental_compact_hash_check_time, "This release has no peers to compare with.")
-GUC_IGNORED_BOOL(experimental_initial_corrupt_check, "This release has no peers to compare with.")
-GUC_IGNORED_BOOL(experimental_compact_hash_check_enabled, "This release has no peers to compare with.")
+GUC_IGNORED(compact_hash_check_time, "Members are compared after each start and every corrupt_check_time.")
+GUC_IGNORED(experimental_compact_hash_check_time, "Members are compared after each start and every corrupt_check_time.")
+GUC_IGNORED_BOOL(experimental_initial_corrupt_check, "Members are compared after each start and every corrupt_check_time.")
+GUC_IGNORED_BOOL(experimental_compact_hash_check_enabled, "Members are compared after each start and every corrupt_check_time.")
 GUC_IGNORED(compaction_batch_limit, "Compaction removes keys between batches.")
 GUC_IGNORED(compaction_sleep_interval, "Compaction removes keys between batches.")
 GUC_IGNORED(experimental_compaction_batch_limit, "Compaction removes keys between batches.")

@@ -35,6 +35,9 @@ TABLE(denials)
 TABLE(watches)
 TABLE(log)
 
+/* tables_compare.c */
+TABLE(comparisons)
+
 /* tables_cluster.c */
 TABLE(members)
 TABLE(alarms)

@@ -27,6 +27,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "comparison.h"
 #include "mvcc/mvcc.h"
 #include "storage/bdb/persist.h"
 #include "storage/cow/store.h"
@@ -237,6 +238,7 @@ applythread_stop(void)
 	pthread_cond_signal(&has_work);
 	pthread_mutex_unlock(&lock);
 	pthread_join(thread, NULL);
+	hashthread_stop();
 	buf_free(&configuration);
 }
 
@@ -340,15 +342,17 @@ apply_batch(RaftEntry *first)
 		uint32_t	n = 0;
 		int64_t		until_ms = clock_coarse_ms() + BATCH_MS;
 		int64_t		begun_us;
+		bool		is_compared = false;
 
 		(void) INJECTION_POINT("apply-before-batch");
 		begun_us = clock_monotonic_us();
 		apply_batch_begin(apply_state);
-		while (first != NULL && n < BATCH_ENTRIES &&
+		while (first != NULL && n < BATCH_ENTRIES && !is_compared &&
 			   (n == 0 || clock_coarse_ms() < until_ms))
 		{
 			applied[n].entry = first;
 			apply_one(first, &applied[n].result);
+			is_compared = applied[n].result.is_compared;
 			(void) INJECTION_POINT("apply-entry-done");
 			bytes += raft_entry_bytes(first);
 			steps += first->steps;
@@ -360,6 +364,8 @@ apply_batch(RaftEntry *first)
 		histogram_observe(HISTOGRAM_APPLY_BATCH,
 						  clock_monotonic_us() - begun_us);
 		(void) INJECTION_POINT("apply-after-publish");
+		if (is_compared)
+			hashthread_submit();
 		atomic_store(&applied_index, applied[n - 1].entry->log.index);
 
 		for (uint32_t i = 0; i < n; i++)

@@ -35,6 +35,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "comparison.h"
 #include "peer/peer.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
@@ -138,7 +139,10 @@ consensus_run(void)
 		if (now_ms() >= node_deadline_ms(state.node) && !roster_is_disputed())
 			consensus_step(&(NodeEvent) {.kind = NODE_TIMER});
 		roster_turn();
-		if (me.arrival != ARRIVAL_SERVING)
+		comparison_turn();
+		if (repair_is_marked() && !state.is_stopping)
+			begin_stop();
+		if (me.arrival != ARRIVAL_SERVING && !repair_is_marked())
 			arrive();
 		end_turn();
 		if (transfer_is_over() && !state.is_stopping)

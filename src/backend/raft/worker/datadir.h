@@ -8,6 +8,7 @@
  *	<data>/claviger.restore    there while clav_restore fills it
  *	<data>/claviger.force      there while the other members are removed
  *	<data>/tables/             Berkeley DB (storage/bdb)
+ *	<data>/tables/differs      these tables must not be served (repair.c)
  *	<data>/tables.*            a state from another member (swap.c)
  *	<data>/log/                raft log and vote (raft/log.c, raft/vote.c)
  */
@@ -21,6 +22,7 @@
 #define PROGRESS_FILE "claviger.init"
 #define RESTORE_FILE "claviger.restore"
 #define FORCE_FILE "claviger.force"
+#define DIFFERS_FILE "differs"
 #define DATA_FORMAT 1
 
 /* path has PATH_MAX bytes; FATAL if they are too few */

@@ -21,6 +21,7 @@
 
 /* this layer and below */
 #include "common/logop.h"
+#include "comparison.h"
 #include "peer/peer.h"
 #include "transfer.h"
 #include "worker_internal.h"
@@ -148,6 +149,8 @@ on_frame(uint64_t from, PeerFrameKind kind, Bytes frame)
 			return take_message(from, frame);
 		case PEER_FRAME_PROGRESS:
 			return roster_take_progress(from, frame);
+		case PEER_FRAME_HASH:
+			return comparison_on_frame(from, frame);
 		default:
 			/* a later release may have more to say */
 			return true;
@@ -158,6 +161,7 @@ static void
 on_connected(uint64_t id)
 {
 	consensus_step(&(NodeEvent) {.kind = NODE_CONNECTED,.connected_to = id});
+	comparison_on_connected();
 }
 
 static bool

@@ -426,7 +426,8 @@ move_leader(const Submission *s, const RaftWaiter *who)
 static ErrCode
 check_logop(const RaftWaiter *who)
 {
-	if (!me.op_is_sound || me.op.kind == LOGOP_MEMBER_PUBLISH)
+	if (!me.op_is_sound || me.op.kind == LOGOP_MEMBER_PUBLISH ||
+		me.op.kind == LOGOP_COMPARE)
 		return ERR_INTERNAL;
 	if (me.op.kind == LOGOP_AUTHENTICATE || me.op.kind == LOGOP_AUTHENTICATE_GRANT)
 		return control_is_internal((int) who->slot) &&

@@ -8,6 +8,7 @@
  *	tables.part/		is being written; a start removes it
  *	tables.new/			is whole and durable; from here on there is no way back
  *	tables.old/			was tables/, and is removed once tables.new has that name
+ *	tables.differed/	is kept of tables.old if it had differed from the majority
  *	tables/fit-log		vote and log have not been compared with these tables
  *	tables/drop-log		they have, and the log has to begin anew
  *
@@ -32,6 +33,7 @@
 #define PART_DIR "tables.part"
 #define NEW_DIR "tables.new"
 #define OLD_DIR "tables.old"
+#define DIFFERED_DIR "tables.differed"
 #define FIT_FILE "fit-log"
 #define DROP_FILE "drop-log"
 
@@ -87,7 +89,14 @@ swap_tables(const char *data_dir)
 			step(datadir_rename(data_dir, "tables", OLD_DIR), data_dir);
 		step(datadir_rename(data_dir, NEW_DIR, "tables"), data_dir);
 	}
-	if (datadir_has(data_dir, OLD_DIR))
+	if (datadir_has(data_dir, OLD_DIR "/" DIFFERS_FILE))
+	{
+		step(remove_dir(data_dir, DIFFERED_DIR), data_dir);
+		step(datadir_rename(data_dir, OLD_DIR, DIFFERED_DIR), data_dir);
+		elog_info("the tables that differed are kept in \"%s/%s\"", data_dir,
+				  DIFFERED_DIR);
+	}
+	else if (datadir_has(data_dir, OLD_DIR))
 		step(remove_dir(data_dir, OLD_DIR), data_dir);
 }
 

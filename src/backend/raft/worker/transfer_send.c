@@ -26,6 +26,7 @@
 #include "utils/injection.h"
 
 /* this layer and below */
+#include "comparison.h"
 #include "member/member.h"
 #include "raft/engine.h"
 #include "snapshot/statelist.h"
@@ -387,6 +388,8 @@ send_from_offer(Sender *s, void (*fill) (Sender *, Offer *))
 {
 	Offer	   *offer;
 
+	if (repair_is_marked())
+		return decline(s, STATE_REFUSED, "the sender differs from the majority");
 	pthread_mutex_lock(&lock);
 	offer = find_open(s);
 	if (offer != NULL)

@@ -27,6 +27,8 @@
 /* this layer and below */
 #include "apply/apply.h"
 #include "common/logop.h"
+#include "compare/findings.h"
+#include "comparison.h"
 #include "member/member.h"
 #include "raft/worker.h"
 #include "storage/bdb/persist.h"
@@ -90,10 +92,14 @@ RaftWorkerMain(int slot)
 	options = log_options(&meta);
 	swap_fit_log(guc_data_dir, &options, &meta);
 	force_if_asked(&options, &meta);
+	repair_if_marked();
+	findings_init();
 	node = node_create(meta.applied_index);
 	log = load_log(&meta, node);
 	start(&meta, log, node);
 	consensus_run();
+	if (repair_is_marked())
+		worker_start_over();
 
 	logthread_stop();
 	node_destroy(node);

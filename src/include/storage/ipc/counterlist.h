@@ -28,6 +28,8 @@ COUNTER(COUNTER_SLOW, "etcd_server_slow_apply_total", "Applied operations and ra
 COUNTER(COUNTER_READS_SLOW, "etcd_server_slow_read_indexes_total", "Linearizable reads that the raft worker did not answer in time.")
 COUNTER(COUNTER_READS_FAILED, "etcd_server_read_indexes_failed_total", "Linearizable reads that failed for want of a leader.")
 COUNTER(COUNTER_CHECKPOINTS, "claviger_checkpoints_total", "Checkpoints of the tables.")
+COUNTER(COUNTER_COMPARISONS, "claviger_comparisons_total", "Comparisons of the members that came to a result.")
+COUNTER(COUNTER_DIFFERENCES, "claviger_comparisons_different_total", "Comparisons that found a difference between members.")
 COUNTER(COUNTER_HEALTH_SUCCESS, "etcd_server_health_success", "Answers of /health that were good.")
 COUNTER(COUNTER_HEALTH_FAILURES, "etcd_server_health_failures", "Answers of /health that were bad.")
 COUNTER(COUNTER_LEASES_GRANTED, "etcd_debugging_lease_granted_total", "Leases granted.")
