@@ -49,8 +49,9 @@ static const int priorities[] = {
 	[LOG_LEVEL_PANIC] = LOG_CRIT,
 };
 
-static LogLevel min_level = LOG_LEVEL_INFO;
-static LogFormat format = LOG_FORMAT_CONSOLE;
+/* a reload sets these two while other threads log */
+static _Atomic LogLevel min_level = LOG_LEVEL_INFO;
+static _Atomic LogFormat format = LOG_FORMAT_CONSOLE;
 static const char *process_name = "claviger";
 static LogOutput outputs[MAX_OUTPUTS] = {{.fd = STDERR_FILENO}};
 static int	noutputs = 1;
