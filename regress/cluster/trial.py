@@ -35,6 +35,7 @@ NEW_CELLS_PER_ROUND = 2
 # SIGKILL is ours, and the postmaster ends backends with SIGQUIT.
 ALARMING_LINE = re.compile(r'PANIC|FATAL|TRAP|[Aa]ssert|signal (?![39]\b)\d+|CORRUPT|differs')
 FULL_DISK_LINE = re.compile(r'No space left')
+LEADER_LINE = re.compile(r'member (?P<id>\w+) .*leads term (?P<term>\d+)')
 SNAPSHOT_LINE = re.compile(r'fetched the state')
 # errors after which clients try another member
 PASSING_ERROR = re.compile(r'UNAVAILABLE|DEADLINE_EXCEEDED')
@@ -157,6 +158,12 @@ class Trial:
         return ['%s: %s' % (member, line) for member, line in self.log_lines() if ALARMING_LINE.search(line) and
                 not (member in self.had_full_disk and FULL_DISK_LINE.search(line))]
 
+    def disputed_terms(self):
+        leaders = collections.defaultdict(set)
+        for found in filter(None, (LEADER_LINE.search(line) for _, line in self.log_lines())):
+            leaders[found['term']].add(found['id'])
+        return ['term %s: %s' % (term, ids) for term, ids in leaders.items() if len(ids) > 1]
+
     def differences(self):
         """Hash covers users and roles, too.  It cannot be asked for an index, and leases may still end."""
         def hashes():
@@ -174,6 +181,7 @@ class Trial:
             op for op in operations if self.waited_seconds(op) > REQUEST_SECONDS * claviger.SLOW]
         yield 'other errors tell the client to try again', [
             op for op in operations if op.error and not PASSING_ERROR.match(op.error)]
+        yield 'the logs name one leader for each term', self.disputed_terms()
         yield 'the members have equal hashes', self.differences()
 
     def summarize(self):

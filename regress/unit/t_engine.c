@@ -1323,9 +1323,40 @@ scene_g13(void)
 	return well;
 }
 
+/* G14: another member is the first to notice that the leader is silent */
+static bool
+scene_g14(void)
+{
+	EngineMessage vote = {.kind = MESSAGE_VOTE,.from = OTHER,.term = 3};
+	RaftEngine *engine;
+	bool		well;
+
+	disk_init(3);
+	engine = start_engine();
+	assert_true(receive(engine, append(2, 1, 1, NULL, 0, 1)));
+	vote.vote.last_index = vote.vote.last_term = 1;
+	vote.vote.is_pre_vote = vote.vote.is_voter = true;
+	now += 990;
+	assert_true(receive(engine, vote));
+	assert_false(sent(MESSAGE_VOTE_RESULT, OTHER)->vote_result.is_granted);
+	now += 10;
+	assert_true(receive(engine, vote));
+	well = sent(MESSAGE_VOTE_RESULT, OTHER)->vote_result.is_granted;
+
+	/* the leader is back, and hands over: it does not lead the next term */
+	assert_true(receive(engine, append(2, 1, 1, NULL, 0, 1)));
+	assert_int_equal(update.leader_id, PEER);
+	vote.vote.is_pre_vote = false;
+	vote.vote.disrupt_leader = true;
+	assert_true(receive(engine, vote));
+	well = well && update.term == 3 && update.leader_id == 0;
+	engine_destroy(engine);
+	return well;
+}
+
 static bool (*const scenes[]) (void) = {NULL, scene_g1, scene_g2, scene_g3,
 	scene_g4, scene_g5, scene_g6, scene_g7, scene_g8, scene_g9, scene_g10,
-	scene_g11, scene_g12, scene_g13};
+	scene_g11, scene_g12, scene_g13, scene_g14};
 
 static void
 test_guards(void **state)

@@ -348,6 +348,24 @@ guard13_may_take_over(const RaftEngine *engine, uint64_t id)
 }
 
 /*
+ * G14: does this follower still name a leader that it should forget?
+ *
+ * A follower that has a leader refuses its vote.  That should hold for the
+ * shortest election timeout after the leader's last message (Raft thesis, section
+ * 4.2.3).  The library holds on until the follower stands for election itself.
+ * So an election waits for the slowest timer of a majority, and for ever if it
+ * needs a member that has missed its promotion (G5).  The library also names the
+ * old leader for a new term in which the follower has only voted.
+ */
+bool
+guard14_leader_is_gone(const RaftEngine *engine, uint64_t now_ms)
+{
+	return guard_is_on(14) && engine->raft.state == RAFT_FOLLOWER &&
+		(engine->leader_term != raft_current_term(&engine->raft) ||
+		 now_ms - engine->leader_heard_ms >= engine->raft.election_timeout);
+}
+
+/*
  * Not a guard: the simulator leaves read rounds out, to see that it notices
  * stale reads.
  */

@@ -52,6 +52,10 @@ struct RaftEngine
 
 	uint64_t	persisted;
 
+	/* term and time of the last message of a leader (G14) */
+	uint64_t	leader_term;
+	uint64_t	leader_heard_ms;
+
 	/* the one in force at base_index, and those applied since; ascending */
 	AppliedConfiguration *configurations;
 	uint32_t	nconfigurations;
@@ -158,6 +162,7 @@ extern bool guard11_is_old(const RaftEngine *engine, const EngineMessage *m);
 extern uint64_t guard12_contacts_since(const RaftEngine *engine,
 									   uint64_t now_ms);
 extern bool guard13_may_take_over(const RaftEngine *engine, uint64_t id);
+extern bool guard14_leader_is_gone(const RaftEngine *engine, uint64_t now_ms);
 extern bool guard0_needs_round(void);
 
 #endif							/* ENGINE_INTERNAL_H */

@@ -8,7 +8,7 @@
  *
  *	events, and who owns their memory						this file
  *	messages from and to other members						engine_receive.c
- *	what the library needs around it, G1 to G13				engine_guards.c
+ *	what the library needs around it, G1 to G14				engine_guards.c
  *	who is a member											engine_configuration.c
  *	index and term of the log								engine_log.c
  *	messages as bytes										engine_message.c

@@ -46,6 +46,7 @@ static void receive_append_result(RaftEngine *engine, uint64_t now_ms,
 static void receive_commit(RaftEngine *engine, const EngineMessage *m);
 static void receive_vote(RaftEngine *engine, uint64_t now_ms,
 						 const EngineMessage *m);
+static void forget_gone_leader(RaftEngine *engine, uint64_t now_ms);
 static void receive_vote_result(RaftEngine *engine, uint64_t now_ms,
 								const EngineMessage *m);
 static void receive_snapshot(RaftEngine *engine, uint64_t now_ms,
@@ -70,6 +71,14 @@ engine_receive(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m,
 	engine_update_begin(engine);
 	if (sane)
 		receive(engine, now_ms, m);
+	if (sane && m->term == raft_current_term(&engine->raft) &&
+		(m->kind == MESSAGE_APPEND || m->kind == MESSAGE_SNAPSHOT))
+	{
+		engine->leader_term = m->term;
+		engine->leader_heard_ms = now_ms;
+	}
+	else if (engine->leader_term != raft_current_term(&engine->raft))
+		forget_gone_leader(engine, now_ms);
 	engine_update_end(engine, update);
 	return sane;
 }
@@ -389,11 +398,23 @@ receive_vote(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 		},
 	};
 
+	forget_gone_leader(engine, now_ms);
 	if (is_lent)
 		engine->raft.configuration = voting;
 	step_message(engine, now_ms, &message);
 	if (is_lent)
 		engine->raft.configuration = own;
+}
+
+/* G14: the follower is then as one that has just started. */
+static void
+forget_gone_leader(RaftEngine *engine, uint64_t now_ms)
+{
+	if (!guard14_leader_is_gone(engine, now_ms))
+		return;
+	raft_free(engine->raft.follower_state.current_leader.address);
+	engine->raft.follower_state.current_leader.address = NULL;
+	engine->raft.follower_state.current_leader.id = 0;
 }
 
 static void
