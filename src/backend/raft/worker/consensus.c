@@ -146,7 +146,10 @@ consensus_run(void)
 			arrive();
 		end_turn();
 		if (transfer_is_over() && !state.is_stopping)
+		{
+			transfer_stop();
 			worker_start_over();
+		}
 	}
 	transfer_stop();
 	peer_stop();
