@@ -21,7 +21,7 @@ REQUESTS = 'claviger_requests_total'
 def later(client, method, request, response):
     call = client.channel.unary_unary('/' + KV + method, request_serializer=lambda m: m.SerializeToString(),
                                       response_deserializer=response.FromString)
-    return call.future(request, timeout=120 * claviger.SLOW)
+    return call.future(request, timeout=120 * claviger.SLOW, metadata=[('token', client.token)] if client.token else [])
 
 
 def put_later(client, key):
@@ -43,10 +43,41 @@ def revision(call):
     return call.result().header.revision
 
 
+def users_take_turns(server, points):
+    """alice has many connections, and root has one."""
+    faults.set_up_auth(server)
+    root = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
+    faults.auth(root, 'RoleGrantPermission', name='r', perm=faults.A.Permission(permType=0, key=b'k', range_end=b'l'))
+    token = faults.token_of(server, 'alice', 'alice')
+    alices = [claviger.Client(server, token=token) for _ in range(DEAR)]
+    for client in alices:
+        get(client, b'a')
+
+    def behind_alice(hers, n_put_off, roots, counter):
+        """How many of her operations are applied before one of root, which is sent last."""
+        hold = points.arm('apply-before-batch', 'hold')
+        put_off = metric(server, PUT_OFF)
+        requests = metric(server, REQUESTS)
+        calls = hers()
+        wait_until(lambda: metric(server, REQUESTS) >= requests + len(calls))
+        TAP.ok(wait_until(lambda: metric(server, PUT_OFF) >= put_off + n_put_off), 'operations of alice wait')
+        seen = metric(server, counter)
+        last = roots(root, b'turn')
+        wait_until(lambda: metric(server, counter) > seen)
+        os.unlink(hold)
+        return sum(revision(call) < revision(last) for call in calls)
+
+    n = behind_alice(lambda: [dear_later(client, b'a') for client in alices], DEAR - 1, dear_later, PUT_OFF)
+    TAP.ok(n <= 2, 'more connections give a user no more turns', str(n))
+    large = E.PutRequest(key=b'a', value=b'v' * 1400000)
+    n = behind_alice(lambda: [later(client, 'Put', large, E.PutResponse) for client in alices * 2], 5, put_later, PROPOSED)
+    TAP.ok(n == 14, 'plain puts count by their size, over all connections: another user waits for 19 MB', str(n))
+
+
 def main():
     points = faults.Points([('apply-before-batch', 'hold')])
     # requests wait for longer than any machine needs here
-    server = claviger.Server(args=['--election-timeout=50000'], env=points.env()).start()
+    server = claviger.Server(args=['--election-timeout=50000'] + claviger.CHEAP_LOGINS, env=points.env()).start()
     greedy, other, honest = (claviger.Client(server) for _ in range(3))
     for client in (greedy, other, honest):
         get(client, b'k')
@@ -71,17 +102,15 @@ def main():
     for call in calls:
         call.cancel()
     TAP.ok(reaches(WITHDRAWN, DEAR), 'what the client has cancelled is dropped')
-    own = put_later(greedy, b'cheap2')
-    TAP.ok(reaches(PROPOSED, proposed + 3), 'and no longer stands before what the client asks next')
     requests = metric(server, REQUESTS)
     waiting = [dear_later(greedy, b'mine') for _ in range(DEAR)]
     TAP.ok(reaches(REQUESTS, requests + DEAR), 'dear ones wait again')
     turn = dear_later(other, b'turn')
     TAP.ok(reaches(REQUESTS, requests + DEAR + 1), 'one of another client, too')
-    TAP.equal(metric(server, PROPOSED), proposed + 3, 'and nothing else was logged')
+    TAP.equal(metric(server, PROPOSED), proposed + 2, 'and nothing else was logged')
     os.unlink(hold)
 
-    TAP.equal([error_of(call.result) for call in [first, put, own, turn] + waiting], [None] * (4 + DEAR),
+    TAP.equal([error_of(call.result) for call in [first, put, turn] + waiting], [None] * (3 + DEAR),
               'all are answered when apply goes on')
     TAP.equal(version(honest, b'hit'), 1, 'nothing that was cancelled was carried out')
     TAP.ok(revision(turn) <= sorted(map(revision, waiting))[1], 'the other client did not wait for all of them')
@@ -116,6 +145,7 @@ def main():
               'what had not reached the log is not carried out')
     for client in (greedy, other, honest):
         client.close()
+    users_take_turns(server, points)
     TAP.equal(server.stop(), 0, 'stops in order')
     TAP.done()
 

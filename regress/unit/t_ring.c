@@ -544,7 +544,7 @@ static uint64_t put_off_from;
 
 /* Puts off what has this number or a greater one; takes the others singly. */
 static RingGateAnswer
-gate_by_number(const Submission *sub)
+gate_by_number(uint32_t slot, const Submission *sub)
 {
 	ngate_questions++;
 	nseen_before += sub->was_put_off;
@@ -583,12 +583,14 @@ assert_no_submission(void)
 	assert_true(ring_arm_submissions());
 }
 
-/* A slot that was put off is not asked again and again, and takes turns. */
+/* A slot that was put off is not asked again and again. */
 static void
 test_gate_puts_off(void **state)
 {
 	Backend		a = start_backend(run_submit_three);
 	Backend		b = start_backend(run_submit_three);
+	uint64_t	generation;
+	Submission	sub;
 
 	wait_paused(&a);
 	wait_paused(&b);
@@ -601,20 +603,15 @@ test_gate_puts_off(void **state)
 	assert_no_submission();
 	assert_int_equal(ngate_questions, 4);
 	assert_int_equal(nseen_before, 0);
-	/* room for one: the next one is the other's */
-	ring_submission_resume();
-	put_off_from = 3;
-	assert_next_submission(&a, 2);
+	assert_false(ring_submission_resume(b.slot, &generation, &sub));
 	assert_int_equal(nseen_before, 1);
-	put_off_from = 2;
-	assert_no_submission();
-	/* that of b again, and the next one of a for the first time */
-	assert_int_equal(nseen_before, 2);
-	ring_submission_resume();
 	put_off_from = 4;
-	assert_next_submission(&b, 2);
-	assert_next_submission(&a, 3);
+	assert_true(ring_submission_resume(b.slot, &generation, &sub));
+	assert_int_equal(sub.request_id, 2);
 	assert_next_submission(&b, 3);
+	assert_no_submission();
+	assert_true(ring_submission_resume(a.slot, &generation, &sub));
+	assert_next_submission(&a, 3);
 	assert_no_submission();
 	ring_set_submission_gate(NULL);
 	let_on(&a);

@@ -31,6 +31,8 @@ typedef struct RaftWaiter
 	uint32_t	slot;
 	uint64_t	generation;
 	uint64_t	request_id;
+	struct Account *account;	/* raft/worker/admission.c; NULL: none */
+	uint64_t	charge;
 } RaftWaiter;
 
 typedef struct RaftEntry

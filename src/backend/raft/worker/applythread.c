@@ -27,6 +27,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "admission.h"
 #include "comparison.h"
 #include "mvcc/mvcc.h"
 #include "storage/bdb/persist.h"
@@ -421,6 +422,7 @@ answer(const Applied *a)
 
 	if (!a->entry->has_waiter)
 		return;
+	admission_refund(&a->entry->waiter);
 	ring_complete(a->entry->waiter.slot, a->entry->waiter.generation,
 				  &(Completion) {
 		.request_id = a->entry->waiter.request_id,

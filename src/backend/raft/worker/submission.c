@@ -8,12 +8,11 @@
  * reading from their clients.
  *
  * Time: each operation is decoded and estimated (mvcc_estimate_steps()) before
- * it leaves its ring.  An operation is expensive if apply needs more than
- * CHEAP_STEPS for it.  When apply has about 100 ms of expensive operations
- * ahead, further ones wait in their rings, each with all that its backend has
- * submitted behind it; the slot that was put off first has the first turn
- * afterwards.  Cheap operations of other backends pass, so a writer waits for
- * 100 ms and one expensive operation, and not for all of them.
+ * it leaves its ring.  It stays there, with all that its backend has submitted
+ * behind it, while its user's budget is spent (admission.c).  An operation is
+ * expensive if apply needs more than CHEAP_STEPS for it.  The expensive ones of
+ * all users also share one budget, because without authentication each
+ * connection is a user.  Cheap operations of other users pass.
  *
  * What a backend submits is input from outside.  An entry that cannot be
  * decoded would be a PANIC in apply, on every member and after every restart,
@@ -31,6 +30,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "admission.h"
 #include "auth/authorize.h"
 #include "auth/authstate.h"
 #include "auth/proof.h"
@@ -51,10 +51,14 @@
 /* proposed and not yet applied; above, the rings have to wait */
 #define MAX_PENDING_ENTRIES 10000
 #define MAX_PENDING_BYTES ((uint64_t) 64 * 1024 * 1024)
-/* the same for the estimated steps of expensive operations: about 100 ms */
-#define MAX_PENDING_STEPS 600000
 /* an operation with more steps is expensive */
 #define CHEAP_STEPS 256
+/*
+ * What a user is charged for the entry itself.  With these figures one user has
+ * less than half of MAX_PENDING_ENTRIES and of MAX_PENDING_BYTES.
+ */
+#define ENTRY_STEPS 128
+#define ENTRY_BYTES_PER_STEP 32
 /* what other requests may have added since the refusal */
 #define QUOTA_SLACK_BYTES MAX_PENDING_BYTES
 /* of a lease, up to which its renewal is authorized here too: about 0.2 ms */
@@ -66,7 +70,7 @@ typedef struct Intake
 	MemContext *scratch;		/* what op needs besides the payload */
 	LogOp		op;
 	bool		op_is_sound;
-	uint64_t	op_steps;		/* 0: cheap */
+	uint64_t	op_steps;
 
 	/* not yet proposed */
 	uint64_t	batch_bytes;
@@ -80,14 +84,15 @@ typedef struct Intake
 	uint64_t	largest_before;
 	uint64_t	largest_after;
 
-	bool		has_put_off;	/* expensive ones wait in the rings */
+	bool		serves_queues;	/* each batch begins with those that waited */
 	bool		is_throttled;	/* all wait in the rings */
 } Intake;
 
 static Intake me;
 
-static RingGateAnswer may_leave_ring(const Submission *s);
-static RingGateAnswer put_off(void);
+static bool next_submission(RaftWaiter *who, Submission *s);
+static RingGateAnswer may_leave_ring(uint32_t slot, const Submission *s);
+static RingGateAnswer put_off(uint32_t slot, bool is_expensive);
 static uint64_t estimate(const Submission *s);
 static void forget_largest(void);
 static bool may_take_expensive(void);
@@ -115,6 +120,7 @@ void
 submission_init(void)
 {
 	me.scratch = mcx_create(NULL, "submission");
+	admission_init(control_sizes()->nslots);
 	ring_set_submission_gate(may_leave_ring);
 }
 
@@ -128,12 +134,13 @@ submission_may_sleep(void)
 bool
 submission_awaits_apply(void)
 {
-	return me.is_throttled || me.has_put_off;
+	return me.is_throttled || admission_has_queues();
 }
 
 void
 submission_answer(const RaftWaiter *who, ErrCode error)
 {
+	admission_refund(who);
 	ring_complete(who->slot, who->generation, &(Completion) {
 		.request_id = who->request_id,
 		.error = error,
@@ -151,21 +158,15 @@ submission_take(bool *has_more)
 	uint32_t	n = 0;
 	uint32_t	taken = 0;
 	Submission	s;
-	RaftWaiter	who;
+	RaftWaiter	who = {0};
 
 	*has_more = false;
 	me.batch_bytes = 0;
 	me.batch_steps = 0;
 	forget_largest();
-	if (me.has_put_off && may_take_expensive())
+	me.serves_queues = true;
+	while (!log_is_busy() && may_take() && next_submission(&who, &s))
 	{
-		me.has_put_off = false;
-		ring_submission_resume();
-	}
-	while (!log_is_busy() && may_take())
-	{
-		if (!ring_submission_next(&who.slot, &who.generation, &s))
-			break;
 		who.request_id = s.request_id;
 		if (take_one(&s, &who, batch, &n))
 		{
@@ -185,53 +186,72 @@ submission_take(bool *has_more)
 	if (n > 0)
 		propose(batch, n);
 	me.batch_steps = 0;
-	if (me.has_put_off)
+	if (admission_has_queues())
 	{
 		/* from now on apply wakes us; what it did before is seen here */
 		applythread_want_wakeups(true);
-		if (may_take_expensive())
+		if (!log_is_busy() && may_take() &&
+			admission_next_turn(may_take_expensive()) >= 0)
 			*has_more = true;
 	}
 }
 
+/* From the slot whose turn it is; when there is none, from any slot. */
+static bool
+next_submission(RaftWaiter *who, Submission *s)
+{
+	int			slot;
+
+	while (me.serves_queues &&
+		   (slot = admission_next_turn(may_take_expensive())) >= 0)
+	{
+		who->slot = (uint32_t) slot;
+		admission_dequeue(who->slot);
+		if (ring_submission_resume(who->slot, &who->generation, s))
+			return true;
+	}
+	me.serves_queues = false;
+	return ring_submission_next(&who->slot, &who->generation, s);
+}
+
 /*
- * The gate of the rings: an expensive operation waits while too much is
- * proposed and not yet applied.  The function decodes the operation for
- * take_one(), which follows at once unless the operation is put off.
+ * The gate of the rings.  It decodes the operation for take_one(), which follows
+ * at once unless the operation is put off.
  *
- * An operation that waits is estimated again only when there is room for it:
- * each estimate may take 2 ms, and a thousand backends may have one waiting.
+ * An operation that waits is estimated again only when it has its turn: each
+ * estimate may take 2 ms, and a thousand backends may have one waiting.
  */
 static RingGateAnswer
-may_leave_ring(const Submission *s)
+may_leave_ring(uint32_t slot, const Submission *s)
 {
+	if (s->kind == SUBMIT_LOGOP && s->was_put_off && !me.serves_queues)
+		return RING_GATE_PUT_OFF;
+	/* the operation that waited may be withdrawn, or its backend gone */
+	admission_dequeue(slot);
 	if (s->kind != SUBMIT_LOGOP)
 		return RING_GATE_TAKE;
-	if (s->was_put_off && !may_take_expensive())
-		return put_off();
 	mcx_reset(me.scratch);
 	me.op_steps = 0;
 	me.op_is_sound = s->payload.len > 0 &&
 		logop_decode(s->payload, &me.op, me.scratch);
-	if (!me.op_is_sound || mvcc_is_small(&me.op))
+	if (!me.op_is_sound)
 		return RING_GATE_TAKE;
-	me.op_steps = estimate(s);
+	if (!admission_begin(slot, &me.op.identity))
+		return put_off(slot, !mvcc_is_small(&me.op));
+	if (!mvcc_is_small(&me.op))
+		me.op_steps = estimate(s);
 	if (me.op_steps <= CHEAP_STEPS)
-	{
-		me.op_steps = 0;
 		return RING_GATE_TAKE;
-	}
-	if (may_take_expensive())
+	if (may_take_expensive() && (me.serves_queues || !admission_has_queues()))
 		return RING_GATE_TAKE_ONE;
-	return put_off();
+	return put_off(slot, true);
 }
 
-/* An expensive operation stays in its ring until apply has caught up. */
 static RingGateAnswer
-put_off(void)
+put_off(uint32_t slot, bool is_expensive)
 {
 	counter_add(COUNTER_PROPOSALS_PUT_OFF, 1);
-	me.has_put_off = true;
+	admission_enqueue(slot, is_expensive);
 	return RING_GATE_PUT_OFF;
 }
 
@@ -270,7 +290,7 @@ static bool
 may_take_expensive(void)
 {
 	return consensus->is_stopping ||
-		unapplied_load().steps + me.batch_steps < MAX_PENDING_STEPS;
+		unapplied_load().steps + me.batch_steps < ADMISSION_BUDGET_STEPS;
 }
 
 /*
@@ -355,8 +375,10 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 		entry->has_waiter = true;
 		entry->waiter = *who;
 		entry->is_leader_only = leases_is_lessors(&me.op);
-		entry->steps = me.op_steps;
-		me.batch_steps += me.op_steps;
+		entry->steps = me.op_steps > CHEAP_STEPS ? me.op_steps : 0;
+		me.batch_steps += entry->steps;
+		admission_charge(&entry->waiter, me.op_steps + ENTRY_STEPS +
+						 s->payload.len / ENTRY_BYTES_PER_STEP);
 		batch[(*n)++] = entry;
 		return true;
 	}

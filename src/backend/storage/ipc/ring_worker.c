@@ -79,8 +79,6 @@ static int	turn_slot = -1;
 static uint32_t turn_left;
 static uint32_t next_slot;
 static RingGate submission_gate;
-static uint64_t *put_off;		/* a bit per slot */
-static int	first_put_off = -1;
 static uint8_t *payload;
 static size_t payload_cap;
 
@@ -94,7 +92,6 @@ static bool follow_generation(uint32_t slot, uint64_t generation);
 static bool skip_wrap(uint32_t slot, uint64_t head);
 static bool record_is_sound(const RingRecord *record, uint64_t waiting);
 static bool copy_was_of(uint32_t slot, uint64_t generation);
-static void put_slot_off(uint32_t slot);
 static void move_tail(uint32_t slot, uint64_t tail);
 static bool is_answerable(uint32_t slot, uint64_t generation);
 static void reject(uint32_t slot, uint64_t generation, const char *what);
@@ -117,7 +114,6 @@ ring_attach_worker(void)
 	worker_slots = xcalloc(ring_places.nslots, sizeof(*worker_slots));
 	unannounced = xcalloc(nwords, sizeof(*unannounced));
 	with_bodies = xcalloc(nwords, sizeof(*with_bodies));
-	put_off = xcalloc(nwords, sizeof(*put_off));
 	for (uint32_t i = 0; i < ring_places.nslots; i++)
 		pthread_mutex_init(&worker_slots[i].lock, NULL);
 }
@@ -133,13 +129,10 @@ ring_detach_worker(void)
 	free(worker_slots);
 	free((void *) unannounced);
 	free((void *) with_bodies);
-	free(put_off);
 	free(payload);
 	worker_slots = NULL;
 	unannounced = NULL;
 	with_bodies = NULL;
-	put_off = NULL;
-	first_put_off = -1;
 	submission_gate = NULL;
 	payload = NULL;
 	payload_cap = 0;
@@ -220,26 +213,17 @@ ring_set_submission_gate(RingGate gate)
 	submission_gate = gate;
 }
 
-/*
- * Look again at the slots that the gate deferred, first at the first of them.
- */
-void
-ring_submission_resume(void)
+bool
+ring_submission_resume(uint32_t slot, uint64_t *generation,
+					   Submission *submission)
 {
-	if (first_put_off < 0)
-		return;
-	if (turn_slot >= 0)
-	{
-		set_bit(ring_places.shared->pending, (uint32_t) turn_slot);
-		end_turn();
-	}
-	for (uint32_t i = 0; i < ring_places.npending_words; i++)
-	{
-		atomic_fetch_or(&ring_places.shared->pending[i], put_off[i]);
-		put_off[i] = 0;
-	}
-	next_slot = (uint32_t) first_put_off;
-	first_put_off = -1;
+	Assert(slot < ring_places.nslots);
+	if (take_record(slot, submission) != TAKE_GOT)
+		return false;
+	/* the slot may have more records */
+	set_bit(ring_places.shared->pending, slot);
+	*generation = worker_slots[slot].generation;
+	return true;
 }
 
 /* ---- answers; Thread: consensus and apply ---- */
@@ -441,10 +425,10 @@ take_record(uint32_t slot, Submission *submission)
 	submission->payload = bytes_make(payload, record.payload_bytes);
 	submission->was_put_off = ws->is_put_off;
 	answer = submission_gate == NULL ? RING_GATE_TAKE :
-		submission_gate(submission);
+		submission_gate(slot, submission);
 	if (answer == RING_GATE_PUT_OFF)
 	{
-		put_slot_off(slot);
+		ws->is_put_off = true;
 		return TAKE_EMPTY;
 	}
 	if (answer == RING_GATE_TAKE_ONE)
@@ -506,16 +490,6 @@ copy_was_of(uint32_t slot, uint64_t generation)
 	atomic_thread_fence(memory_order_acquire);
 #endif
 	return control_generation((int) slot) == generation;
-}
-
-/* The record at the slot's tail stays there until ring_submission_resume(). */
-static void
-put_slot_off(uint32_t slot)
-{
-	worker_slots[slot].is_put_off = true;
-	put_off[slot / 64] |= UINT64_C(1) << slot % 64;
-	if (first_put_off < 0)
-		first_put_off = (int) slot;
 }
 
 static void

@@ -155,13 +155,14 @@ typedef enum RingGateAnswer
 /*
  * The worker calls the gate for each record before it takes the record out of
  * its ring; NULL: no gate.  After RING_GATE_PUT_OFF the worker skips the slot
- * until ring_submission_resume().  Then the slot that was put off first comes
- * first.  If the backend submits or withdraws a record, the gate is called
- * again earlier.
+ * until ring_submission_resume().  If the backend submits or withdraws a record,
+ * the gate is called again earlier.
  */
-typedef RingGateAnswer (*RingGate) (const Submission *submission);
+typedef RingGateAnswer (*RingGate) (uint32_t slot, const Submission *submission);
 extern void ring_set_submission_gate(RingGate gate);
-extern void ring_submission_resume(void);
+/* As ring_submission_next(), but from this slot, which the gate has put off. */
+extern bool ring_submission_resume(uint32_t slot, uint64_t *generation,
+								   Submission *submission);
 
 /*
  * Answer a request.  The body is store memory from store_alloc(body_len), and
