@@ -83,10 +83,11 @@ extern void hashtime_measure_change(Bytes user, const char *phc);
  */
 extern void hashtime_note(HashJob *job);
 /*
- * When may a login be refused whose hash was begun then?  CLOCK_MONOTONIC; -1:
+ * When may a login be refused whose hash was begun then, and which might have
+ * waited for max_rounds hashes from queued_ms on?  CLOCK_MONOTONIC; -1:
  * a measurement must end first, which wakes the authenticator.
  */
-extern int64_t hashtime_refusal_ms(int64_t begun_ms);
+extern int64_t hashtime_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t max_rounds);
 
 /* ---- tokens.c ---- */
 extern void tokens_begin(void);

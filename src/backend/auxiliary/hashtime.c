@@ -26,6 +26,8 @@
 
 /* the slowest hash counts for once or twice this time */
 #define WINDOW_MS (10 * 60 * 1000)
+/* well below the time for which a backend waits (request/consult.c) */
+#define MAX_TURN_MS 30000
 
 /* since window_ms, and in the time before */
 static int64_t slowest_ms;
@@ -92,12 +94,16 @@ hashtime_note(HashJob *job)
 }
 
 int64_t
-hashtime_refusal_ms(int64_t begun_ms)
+hashtime_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t max_rounds)
 {
 	int64_t		slowest = slowest_ms > slowest_before_ms ? slowest_ms : slowest_before_ms;
-
 	/* a little more, because no two hashes take the same time */
-	return nmeasurements > 0 ? -1 : begun_ms + slowest + slowest / 4 + 1;
+	int64_t		round_ms = slowest + slowest / 4 + 1;
+	int64_t		turn_ms = queued_ms + clock_earlier(max_rounds * round_ms, MAX_TURN_MS);
+
+	if (nmeasurements > 0)
+		return -1;
+	return (begun_ms > turn_ms ? begun_ms : turn_ms) + round_ms;
 }
 
 /*

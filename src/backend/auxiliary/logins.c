@@ -22,6 +22,11 @@
  * slowest hash would be done (hashtime.c).  Without that, its time would tell
  * which users exist.
  *
+ * Passwords wait for a hashing thread in auth/loginqueue.c, which prefers known
+ * users.  So a refusal also waits until the login's latest possible turn.  That
+ * time follows from the number of unanswered logins at its arrival alone.  It
+ * also slows down a flood that waits for its answers.
+ *
  * If the hash was made by etcd (bcrypt), or with a lower cost than hashes have
  * now, the user gets a new hash of the same password.
  */
@@ -40,6 +45,7 @@
 /* this layer and below */
 #include "auth/authstate.h"
 #include "auth/hashpool.h"
+#include "auth/loginqueue.h"
 #include "auth/passwordpair.h"
 #include "auth/proof.h"
 #include "auth/rules.h"
@@ -47,6 +53,7 @@
 #include "authenticator.h"
 #include "auxiliary/auxiliary.h"
 #include "storage/cow/store.h"
+#include "storage/ipc/control.h"
 
 /* the second part of a simple token: a point, and the log index in decimal */
 #define TOKEN_INDEX_CHARS 22
@@ -74,14 +81,22 @@ typedef struct PasswordWork
 	char		random[TOKEN_RANDOM_CHARS + 1]; /* first part of the new token */
 	Buf			user;			/* whose token it will be */
 
-	/* a refusal that waits */
-	STAILQ_ENTRY(PasswordWork) link;
+	/* from begin_hash() on */
+	LoginTicket ticket;
+	int64_t		queued_ms;		/* 0: not in the list `unanswered` */
+	int64_t		max_rounds;		/* hashes of each thread that may come first */
+	bool		is_held_back;	/* the password is wrong, and the refusal waits */
+	LIST_ENTRY(PasswordWork) link;
 } PasswordWork;
 
-/* refusals that wait until their time is the same for all users */
-static STAILQ_HEAD(, PasswordWork) held_back = STAILQ_HEAD_INITIALIZER(held_back);
+/* all work between begin_hash() and its answer */
+static LIST_HEAD(, PasswordWork) unanswered;
+static int64_t nunanswered;
+static int64_t nthreads;
 
 static void set_cost(void);
+static int64_t answer_due(void);
+static void drop_work(PasswordWork *work);
 static void take_passwords(void);
 static ErrCode begin(PasswordWork *work, const Inquiry *inquiry);
 static ErrCode check_possible(void);
@@ -95,6 +110,7 @@ static bool may_name(const PasswordWork *work, const Identity *identity);
 static int64_t end_of_login(const ModuleReport *grant);
 static void begin_hash(PasswordWork *work);
 static void look_up_user(PasswordWork *work);
+static void feed_threads(void);
 static void finish_hashes(void);
 static void finish_hash(PasswordWork *work);
 static void renew_hash(const PasswordWork *work);
@@ -111,7 +127,8 @@ void
 logins_begin(void)
 {
 	set_cost();
-	hashpool_start((uint32_t) guc_effective_hash_slots());
+	nthreads = guc_effective_hash_slots();
+	hashpool_start((uint32_t) nthreads);
 	hashtime_measure();
 	mailbox_serve(MAILBOX_PASSWORDS);
 }
@@ -140,30 +157,69 @@ set_cost(void)
 int64_t
 logins_work(void)
 {
-	int64_t		now_ms;
-	int64_t		next_ms = -1;
-	PasswordWork *work;
-	STAILQ_HEAD(, PasswordWork) all = STAILQ_HEAD_INITIALIZER(all);
+	int64_t		next_ms;
 
-	take_passwords();
 	finish_hashes();
-	now_ms = clock_monotonic_ms();
-	STAILQ_CONCAT(&all, &held_back);
-	while ((work = STAILQ_FIRST(&all)) != NULL)
-	{
-		int64_t		due_ms = hashtime_refusal_ms(work->job.begun_ms);
+	next_ms = answer_due();
+	/* after the answers, which free mailboxes for their next questions */
+	take_passwords();
+	feed_threads();
+	return next_ms;
+}
 
-		STAILQ_REMOVE_HEAD(&all, link);
-		if (due_ms >= 0 && due_ms <= now_ms)
-		{
-			refuse_password(work, ERR_AUTH_FAILED);
-			continue;
-		}
-		STAILQ_INSERT_TAIL(&held_back, work, link);
-		if (due_ms >= 0)
+/*
+ * Send the refusals that are due, and drop the work of closed connections.
+ * Returns the time until the next refusal, or -1.
+ */
+static int64_t
+answer_due(void)
+{
+	int64_t		now_ms = clock_monotonic_ms();
+	int64_t		next_ms = -1;
+	PasswordWork *next;
+
+	for (PasswordWork *work = LIST_FIRST(&unanswered); work != NULL; work = next)
+	{
+		int64_t		due_ms = !work->is_held_back ? -1 :
+			hashtime_refusal_ms(work->job.begun_ms, work->queued_ms, work->max_rounds);
+
+		next = LIST_NEXT(work, link);
+		if ((work->is_held_back || work->ticket.group != NULL) &&
+			control_generation(work->asker.slot) != work->asker.generation)
+			drop_work(work);
+		else if (due_ms > now_ms)
 			next_ms = clock_earlier(next_ms, due_ms - now_ms);
+		else if (due_ms >= 0)
+		{
+			answer_error(&work->asker, ERR_AUTH_FAILED);
+			end_work(work);
+		}
 	}
 	return next_ms;
+}
+
+/*
+ * The client has gone.  The slot's next client can ask only when this question
+ * is answered.  No backend is left to log a wrong password.
+ */
+static void
+drop_work(PasswordWork *work)
+{
+	char		address[ADDRESS_TEXT_BYTES];
+
+	if (work->is_held_back)
+	{
+		(void) address_text(&work->origin, address);
+		counter_add(COUNTER_LOGINS_FAILED, 1);
+		elog_warning("a login from %s failed, and its client has gone", address);
+	}
+	else
+	{
+		loginqueue_remove(&work->ticket);
+		tell_outcome(work, CLAV_UNAVAILABLE);
+	}
+	answer_error(&work->asker, ERR_NOT_CHECKED);
+	end_work(work);
 }
 
 /* Begin the work for each login and each new password in the mailboxes. */
@@ -181,6 +237,7 @@ take_passwords(void)
 		work->asker = (Asker) {
 			.lane = MAILBOX_PASSWORDS,
 			.slot = question.slot,
+			.generation = question.generation,
 			.id = question.id,
 		};
 		if (inquiry_decode(question.text, &inquiry) &&
@@ -196,12 +253,10 @@ take_passwords(void)
 	}
 }
 
-/* Copy an inquiry into work, unless too many passwords wait already. */
+/* Copy an inquiry into work.  Returns an error if no login can succeed now. */
 static ErrCode
 begin(PasswordWork *work, const Inquiry *inquiry)
 {
-	if (hashpool_count() >= guc_effective_hash_slots() + guc_auth_hash_queue)
-		return ERR_TOO_MANY_LOGINS;
 	work->kind = inquiry->kind;
 	work->origin = proof_origin(work->asker.slot);
 	buf_init(&work->name, NULL);
@@ -423,7 +478,10 @@ end_of_login(const ModuleReport *grant)
 
 /* ---- hashes ---- */
 
-/* Pass the password to a hashing thread; finish_hash() continues. */
+/*
+ * Queue the password for a hashing thread; finish_hash() continues.  If the
+ * queue is full, this work or another is refused.
+ */
 static void
 begin_hash(PasswordWork *work)
 {
@@ -441,7 +499,33 @@ begin_hash(PasswordWork *work)
 	job->password_len = work->secret.len;
 	if (work->secret.len > 0)
 		memcpy(job->password, work->secret.data, work->secret.len);
-	hashpool_submit(job);
+	work->ticket = (LoginTicket) {
+		.origin = &work->origin,
+		/* a new password comes from an administrator */
+		.user = work->kind == INQUIRY_LOGIN ? buf_bytes(&work->name) :
+		BYTES_LITERAL(AUTH_ROOT_USER),
+		.slot = work->asker.slot,
+		.generation = work->asker.generation,
+	};
+	work->queued_ms = clock_monotonic_ms();
+	work->max_rounds = nunanswered < nthreads ? 0 : 2 * nunanswered / nthreads;
+	LIST_INSERT_HEAD(&unanswered, work, link);
+	nunanswered++;
+	loginqueue_add(&work->ticket);
+	feed_threads();
+	if (loginqueue_count() > guc_auth_hash_queue)
+		refuse_password(container_of(loginqueue_displace(), PasswordWork, ticket),
+						ERR_TOO_MANY_LOGINS);
+}
+
+/* The pool gets a job only for an idle thread, so that the queue decides the order. */
+static void
+feed_threads(void)
+{
+	LoginTicket *ticket;
+
+	while (hashpool_count() < nthreads && (ticket = loginqueue_take()) != NULL)
+		hashpool_submit(&container_of(ticket, PasswordWork, ticket)->job);
 }
 
 /*
@@ -495,6 +579,8 @@ finish_hash(PasswordWork *work)
 {
 	const HashJob *job = &work->job;
 
+	if (work->kind == INQUIRY_LOGIN && job->error == ERR_NONE)
+		loginqueue_note(&work->ticket, job->matches || work->is_trusted);
 	if (job->new_phc[0] != '\0')
 		renew_hash(work);
 	if (job->error != ERR_NONE)
@@ -513,7 +599,10 @@ finish_hash(PasswordWork *work)
 			.cred_rev = work->cred_rev,
 		}, 0);
 	else
-		STAILQ_INSERT_TAIL(&held_back, work, link);
+	{
+		tell_outcome(work, CLAV_REFUSED);
+		work->is_held_back = true;
+	}
 }
 
 /* If the log does not take it now, the next login tries again. */
@@ -669,6 +758,12 @@ ignore_answer(void *arg, const ModuleReport *answer_of_module)
 static void
 end_work(PasswordWork *work)
 {
+	Assert(work->ticket.group == NULL);
+	if (work->queued_ms != 0)
+	{
+		LIST_REMOVE(work, link);
+		nunanswered--;
+	}
 	secret_wipe(work->secret.data, work->secret.len);
 	buf_free(&work->secret);
 	/* it may be a token */

@@ -1,0 +1,272 @@
+/*
+ * loginqueue.c
+ *	  The order in which waiting passwords are hashed.
+ *
+ * Every second turn goes to the oldest ticket.  The other turns go down a tree
+ * of groups, in which the children of each group take turns:
+ *
+ *	all -> standing -> address -> connection has failed? -> user -> ticket
+ *
+ * The standing says what has logged in successfully before: the address, the
+ * user, or the user from this address.  So each standing has a reserved share,
+ * and a flood is one group among others at the first level where it differs
+ * from an honest login.
+ *
+ * The order depends on earlier logins, so it could reveal users.  The caller
+ * hides it by refusing no login before its latest possible turn.
+ */
+#include "server.h"
+
+/* libraries */
+#include <openssl/sha.h>
+
+/* lib and utils */
+#include "lib/array.h"
+#include "utils/elog.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "auth/authstate.h"
+#include "auth/loginqueue.h"
+
+typedef enum Standing
+{
+	STANDING_NONE,
+	STANDING_USER,
+	STANDING_ADDRESS,
+	STANDING_PAIR
+} Standing;
+
+typedef struct LoginGroup
+{
+	struct LoginGroup *parent;
+	uint64_t	key;			/* unique among the parent's children */
+	int64_t		ntickets;
+	LoginTicket *ticket;		/* of a leaf */
+	TAILQ_HEAD(, LoginGroup) children;	/* the first has the next turn */
+	TAILQ_ENTRY(LoginGroup) link;
+} LoginGroup;
+
+/* hashes of a ticket's origin and name */
+typedef struct TicketKeys
+{
+	uint64_t	address;
+	uint64_t	user;
+	uint64_t	pair;
+} TicketKeys;
+
+#define KNOWN_PLACES 65536
+/* a host chooses the rest of its IPv6 address freely */
+#define IPV6_NETWORK_BYTES 8
+
+static LoginGroup all = {.children = TAILQ_HEAD_INITIALIZER(all.children)};
+static TAILQ_HEAD(, LoginTicket) by_age = TAILQ_HEAD_INITIALIZER(by_age);
+static uint64_t nturns;
+
+/* keys of successful logins; a new key replaces the one in its place */
+static uint64_t known[KNOWN_PLACES];
+
+/* by slot: the generation of a connection on which a login has failed, or 0 */
+static uint64_t *failed;
+static uint32_t nfailed;
+static uint32_t cap_failed;
+
+static LoginGroup *enter_group(LoginGroup *parent, uint64_t key);
+static LoginTicket *rotate(void);
+static Standing standing_of(const LoginTicket *ticket, const TicketKeys *keys);
+static uint64_t *failed_generation(int slot);
+static TicketKeys keys_of(const LoginTicket *ticket);
+static uint64_t hash_of(const void *data, size_t len);
+
+void
+loginqueue_add(LoginTicket *ticket)
+{
+	TicketKeys	keys = keys_of(ticket);
+	uint64_t	path[] = {
+		standing_of(ticket, &keys),
+		keys.address,
+		*failed_generation(ticket->slot) == ticket->generation,
+		keys.user,
+		(uintptr_t) ticket,
+	};
+
+	Assert(ticket->group == NULL);
+	all.ntickets++;
+	ticket->group = &all;
+	for (size_t i = 0; i < lengthof(path); i++)
+		ticket->group = enter_group(ticket->group, path[i]);
+	ticket->group->ticket = ticket;
+	TAILQ_INSERT_TAIL(&by_age, ticket, link);
+}
+
+/* Also frees the groups that become empty. */
+void
+loginqueue_remove(LoginTicket *ticket)
+{
+	LoginGroup *parent;
+
+	Assert(ticket->group != NULL);
+	for (LoginGroup *group = ticket->group; group != &all; group = parent)
+	{
+		parent = group->parent;
+		if (--group->ntickets > 0)
+			continue;
+		TAILQ_REMOVE(&parent->children, group, link);
+		free(group);
+	}
+	all.ntickets--;
+	ticket->group = NULL;
+	TAILQ_REMOVE(&by_age, ticket, link);
+}
+
+LoginTicket *
+loginqueue_take(void)
+{
+	LoginTicket *ticket;
+
+	if (all.ntickets == 0)
+		return NULL;
+	ticket = nturns++ % 2 == 0 ? TAILQ_FIRST(&by_age) : rotate();
+	loginqueue_remove(ticket);
+	return ticket;
+}
+
+/* Of equally large groups, the one whose turn is last loses a ticket. */
+LoginTicket *
+loginqueue_displace(void)
+{
+	LoginGroup *group = &all;
+	LoginTicket *ticket;
+
+	Assert(all.ntickets > 0);
+	while ((ticket = group->ticket) == NULL)
+	{
+		LoginGroup *largest = TAILQ_FIRST(&group->children);
+		LoginGroup *child;
+
+		TAILQ_FOREACH(child, &group->children, link)
+		{
+			if (child->ntickets >= largest->ntickets)
+				largest = child;
+		}
+		group = largest;
+	}
+	loginqueue_remove(ticket);
+	return ticket;
+}
+
+int64_t
+loginqueue_count(void)
+{
+	return all.ntickets;
+}
+
+/*
+ * A failure counts against its connection only.  If it counted against user or
+ * address, an attacker could take their standing away.
+ */
+void
+loginqueue_note(const LoginTicket *ticket, bool has_succeeded)
+{
+	TicketKeys	keys;
+
+	if (!has_succeeded)
+	{
+		*failed_generation(ticket->slot) = ticket->generation;
+		return;
+	}
+	keys = keys_of(ticket);
+	known[keys.address % KNOWN_PLACES] = keys.address;
+	known[keys.user % KNOWN_PLACES] = keys.user;
+	known[keys.pair % KNOWN_PLACES] = keys.pair;
+}
+
+/* Count a ticket in the child with this key.  A new child has the last turn. */
+static LoginGroup *
+enter_group(LoginGroup *parent, uint64_t key)
+{
+	LoginGroup *group = TAILQ_FIRST(&parent->children);
+
+	while (group != NULL && group->key != key)
+		group = TAILQ_NEXT(group, link);
+	if (group == NULL)
+	{
+		group = xcalloc(1, sizeof(*group));
+		group->parent = parent;
+		group->key = key;
+		TAILQ_INIT(&group->children);
+		TAILQ_INSERT_TAIL(&parent->children, group, link);
+	}
+	group->ntickets++;
+	return group;
+}
+
+/* Follow the first children to a ticket, and give each of them the last turn. */
+static LoginTicket *
+rotate(void)
+{
+	LoginGroup *group = &all;
+
+	while (group->ticket == NULL)
+	{
+		LoginGroup *first = TAILQ_FIRST(&group->children);
+
+		TAILQ_REMOVE(&group->children, first, link);
+		TAILQ_INSERT_TAIL(&group->children, first, link);
+		group = first;
+	}
+	return group->ticket;
+}
+
+/* Root and the Unix socket are known from the start, for a restart in a flood. */
+static Standing
+standing_of(const LoginTicket *ticket, const TicketKeys *keys)
+{
+	bool		is_root = bytes_equal_cstr(ticket->user, AUTH_ROOT_USER);
+
+	if (known[keys->pair % KNOWN_PLACES] == keys->pair)
+		return STANDING_PAIR;
+	if (ticket->origin->is_local || known[keys->address % KNOWN_PLACES] == keys->address)
+		return is_root ? STANDING_PAIR : STANDING_ADDRESS;
+	if (is_root || known[keys->user % KNOWN_PLACES] == keys->user)
+		return STANDING_USER;
+	return STANDING_NONE;
+}
+
+static uint64_t *
+failed_generation(int slot)
+{
+	Assert(slot >= 0);
+	array_reserve(NULL, failed, cap_failed, (uint32_t) slot + 1);
+	while (nfailed <= (uint32_t) slot)
+		failed[nfailed++] = 0;
+	return &failed[slot];
+}
+
+static TicketKeys
+keys_of(const LoginTicket *ticket)
+{
+	const HbaOrigin *origin = ticket->origin;
+	size_t		len = hba_address_is_ipv4(origin->address) ?
+		sizeof(origin->address) : IPV6_NETWORK_BYTES;
+	uint64_t	both[] = {
+		/* inverted, so that no name has the key of an address */
+		~hash_of(origin->address, origin->is_local ? 0 : len),
+		hash_of(ticket->user.data, ticket->user.len),
+	};
+
+	return (TicketKeys) {both[0], both[1], hash_of(both, sizeof(both))};
+}
+
+/* A strong hash, so that an attacker finds no name with the key of another. */
+static uint64_t
+hash_of(const void *data, size_t len)
+{
+	uint8_t		digest[SHA256_DIGEST_LENGTH];
+	uint64_t	key;
+
+	if (SHA256(data, len, digest) == NULL)
+		elog_fatal("SHA-256 is not available");
+	memcpy(&key, digest, sizeof(key));
+	return key;
+}

@@ -1,0 +1,44 @@
+/*
+ * loginqueue.h
+ *	  The order in which waiting passwords are hashed.
+ *
+ * A ticket that finds n others waiting is taken within 2 n + 2 turns, whatever
+ * arrives later.  For the main thread of the authenticator.
+ */
+#ifndef AUTH_LOGINQUEUE_H
+#define AUTH_LOGINQUEUE_H
+
+#include <sys/queue.h>
+
+#include "auth/hba.h"
+#include "lib/bytes.h"
+
+typedef struct LoginTicket
+{
+	/* set by the caller */
+	const HbaOrigin *origin;
+	Bytes		user;
+	int			slot;			/* the connection */
+	uint64_t	generation;
+
+	/* the queue's */
+	struct LoginGroup *group;	/* NULL: the ticket does not wait */
+	TAILQ_ENTRY(LoginTicket) link;
+} LoginTicket;
+
+/* The ticket must stay in place until it is taken or removed. */
+extern void loginqueue_add(LoginTicket *ticket);
+extern void loginqueue_remove(LoginTicket *ticket);
+
+/* Remove and return the ticket whose turn it is; NULL: none waits. */
+extern LoginTicket *loginqueue_take(void);
+
+/* Remove and return a ticket of the largest group.  One must be waiting. */
+extern LoginTicket *loginqueue_displace(void);
+
+extern int64_t loginqueue_count(void);
+
+/* Remember how a login has ended, for the order of later ones. */
+extern void loginqueue_note(const LoginTicket *ticket, bool has_succeeded);
+
+#endif							/* AUTH_LOGINQUEUE_H */
