@@ -48,6 +48,7 @@ class Generator:
         self.permissions = {}       # role: {(key, range_end)}
         self.logged_in = []
         self.leases = []
+        self.granters = set()       # identities that have granted a lease
         self.chosen = 0
         self.watches = []           # (stream, id) that should be open
         self.steady = []
@@ -86,6 +87,7 @@ class Generator:
         elif step.method == 'Authenticate' and message.name not in self.logged_in:
             self.logged_in.append(message.name)
         elif step.method == 'LeaseGrant':
+            self.granters.add(step.identity)
             if message.ID == 0:
                 self.leases.append(CHOSEN + self.chosen)
                 self.chosen += 1
@@ -296,6 +298,9 @@ class Generator:
              'UserRevokeRole', 'RoleAdd', 'RoleGet', 'RoleList', 'RoleDelete', 'RoleGrantPermission',
              'RoleRevokePermission', 'AuthEnable', 'AuthDisable'],
             [9, 8, 4, 3, 6, 12, 6, 6, 8, 3, 2, 20, 9, 3, 1])[0]
+        # Claviger would revoke the user's empty leases (doc/api.md, t/298)
+        if name == 'UserDelete' and user in self.granters:
+            user = 'never'
         make = {
             'UserAdd': lambda: E.AuthUserAddRequest(
                 name='' if self.chance(2) else user, password=rnd.choice(PASSWORDS),

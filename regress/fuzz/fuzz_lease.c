@@ -8,6 +8,9 @@
 /* needs: lease storage/cow */
 #include "server.h"
 
+/* lib and utils */
+#include "utils/mmgr.h"
+
 /* this layer and below */
 #include "lease/lease.h"
 #include "lease/renewal.h"
@@ -39,8 +42,16 @@ try_record(Bytes key, Bytes input)
 	require(bytes_equal(key, bytes_make(again, sizeof(again))));
 	lease.granted_sec = record.granted_sec;
 	lease.remaining_sec = record.remaining_sec;
+	if (record.owner.len > 0)
+	{
+		lease.owner = xcalloc(1, sizeof(LeaseOwner) + record.owner.len);
+		lease.owner->item.key_len = (uint32_t) record.owner.len;
+		lease.owner->item.key_offset = offsetof(LeaseOwner, name);
+		memcpy(lease.owner->name, record.owner.data, record.owner.len);
+	}
 	buf_init(&out, NULL);
 	lease_encode(&lease, &out);
+	free(lease.owner);
 	require(bytes_equal(input, buf_bytes(&out)));
 	buf_free(&out);
 }

@@ -237,7 +237,7 @@ test_leases(void **state)
 	put_with_lease(B("/b/1"), B("v"), -1);
 	put_with_lease(B("/a/2"), B("v"), 17);
 	store_publish();
-	assert_rows("SELECT * FROM leases", "17|0000000000000011|60|-|2 -1|ffffffffffffffff|100|-|1");
+	assert_rows("SELECT * FROM leases", "17|0000000000000011|60|-|2|- -1|ffffffffffffffff|100|-|1|-");
 	assert_rows("SELECT ttl FROM leases WHERE id = -1", "100");
 	assert_rows("SELECT ttl FROM leases WHERE id = 18", "");
 	assert_rows("SELECT k.key, l.ttl FROM keys k JOIN leases l ON l.id = k.lease", "/a/1|60 /a/2|60 /b/1|100");

@@ -172,6 +172,10 @@ make_ops(void)
 	op->authenticate.max_per_user = 7;
 	add_op(LOGOP_LOGINS_USED)->login_uses = B("12345678abcdefgh");
 	add_op(LOGOP_LOGINS_EXPIRED)->login_uses = B("12345678abcdefgh");
+	op = add_op(LOGOP_ROLE_LIMIT);
+	op->limit.role = B("app");
+	op->limit.prefix = B("/app/");
+	op->limit.max_bytes = -1;
 	op = add_op(LOGOP_TOKEN_REVOKE);
 	op->identity.login_index = 300;
 	memset(op->authenticate.token_hash, 0xcd, TOKEN_HASH_BYTES);
@@ -315,6 +319,11 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 			break;
 		case LOGOP_COMPACT:
 			assert_int_equal(a->compact_revision, b->compact_revision);
+			break;
+		case LOGOP_ROLE_LIMIT:
+			assert_bytes_equal(a->limit.role, b->limit.role);
+			assert_bytes_equal(a->limit.prefix, b->limit.prefix);
+			assert_int_equal(a->limit.max_bytes, b->limit.max_bytes);
 			break;
 		case LOGOP_LEASE_GRANT:
 			assert_int_equal(a->lease.ttl_sec, b->lease.ttl_sec);

@@ -19,7 +19,9 @@
  * regress/fuzz/fuzz_logop.c checks this.
  *
  * A new field needs a new entry version, so that a member of an older release
- * refuses the entry instead of misreading it.
+ * refuses the entry instead of misreading it.  A field at the very end needs
+ * none, because trailing bytes are refused too: a lease grant ends with
+ * max_owned unless that is 0.
  */
 #include "server.h"
 
@@ -304,6 +306,8 @@ put_operation(Buf *out, const LogOp *op)
 		case LOGOP_LEASE_GRANT:
 			put_int(out, op->lease.id);
 			put_int(out, op->lease.ttl_sec);
+			if (op->lease.max_owned > 0)
+				buf_put_varint(out, op->lease.max_owned);
 			break;
 		case LOGOP_LEASE_REVOKE:
 		case LOGOP_LEASE_RENEW:
@@ -345,6 +349,11 @@ put_operation(Buf *out, const LogOp *op)
 		case LOGOP_ROLE_REVOKE_PERMISSION:
 			buf_put_bytes(out, op->role.name);
 			put_keyrange(out, &op->role.range);
+			break;
+		case LOGOP_ROLE_LIMIT:
+			buf_put_bytes(out, op->limit.role);
+			buf_put_bytes(out, op->limit.prefix);
+			put_int(out, op->limit.max_bytes);
 			break;
 		case LOGOP_AUTHENTICATE:
 			buf_put_bytes(out, op->authenticate.user);
@@ -566,7 +575,9 @@ get_operation(Decoder *d, LogOp *op)
 			return get_int(d, &op->compact_revision);
 		case LOGOP_LEASE_GRANT:
 			return get_int(d, &op->lease.id) &&
-				get_int(d, &op->lease.ttl_sec);
+				get_int(d, &op->lease.ttl_sec) &&
+				(cursor_left(&d->cur) == 0 ||
+				 (get_uint32(d, &op->lease.max_owned) && op->lease.max_owned > 0));
 		case LOGOP_LEASE_REVOKE:
 		case LOGOP_LEASE_RENEW:
 			return get_int(d, &op->lease.id);
@@ -600,6 +611,10 @@ get_operation(Decoder *d, LogOp *op)
 		case LOGOP_ROLE_REVOKE_PERMISSION:
 			return get_bytes(d, &op->role.name) &&
 				get_keyrange(d, &op->role.range);
+		case LOGOP_ROLE_LIMIT:
+			return get_bytes(d, &op->limit.role) &&
+				get_bytes(d, &op->limit.prefix) &&
+				get_int(d, &op->limit.max_bytes);
 		case LOGOP_AUTHENTICATE:
 			if (!get_bytes(d, &op->authenticate.user) ||
 				!get_uint(d, &op->authenticate.cred_rev) ||

@@ -41,6 +41,7 @@
 #include "member/member.h"
 #include "mvcc/kvrecord.h"
 #include "mvcc/mvcc.h"
+#include "owners.h"
 #include "storage/bdb/tables.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
@@ -87,6 +88,8 @@ static ErrCode apply_lease_grant(ApplyState *apply, Entry *entry);
 static ErrCode apply_lease_revoke(ApplyState *apply, Entry *entry);
 static ErrCode apply_lease_renew(ApplyState *apply, Entry *entry);
 static void apply_lease_checkpoint(ApplyState *apply, const Entry *entry);
+static ErrCode apply_auth(ApplyState *apply, const LogOp *op);
+static void release_leases(ApplyState *apply, Bytes user);
 static ErrCode apply_login(ApplyState *apply, const Entry *entry);
 static void apply_to_logins(ApplyState *apply, const LogOp *op);
 static LoginChange login_change(ApplyState *apply);
@@ -128,6 +131,7 @@ apply_create(const ApplyPersist *persist, uint64_t replay_index)
 		.arg = apply,
 	};
 	mvcc_compact_resume(store_draft());
+	owners_choose_meters(store_draft());
 	return apply;
 }
 
@@ -259,6 +263,8 @@ entry_execute(ApplyState *apply, Entry *entry)
 	/* alarms are replicated, so apply may refuse because of them */
 	if (error == ERR_NONE)
 		error = alarm_check(apply->draft, &entry->op);
+	if (error == ERR_NONE)
+		error = owners_check_bytes(apply->draft, &entry->op);
 	if (error != ERR_NONE)
 		return error;
 	/* tests make a member differ from the others */
@@ -315,8 +321,9 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 		case LOGOP_ROLE_DELETE:
 		case LOGOP_ROLE_GRANT_PERMISSION:
 		case LOGOP_ROLE_REVOKE_PERMISSION:
+		case LOGOP_ROLE_LIMIT:
 		case LOGOP_USER_REHASH:
-			return auth_apply(apply->draft, &entry->op, &apply->auth);
+			return apply_auth(apply, &entry->op);
 		case LOGOP_AUTHENTICATE:
 		case LOGOP_AUTHENTICATE_GRANT:
 			/* of an earlier release: its tokens have ended with its process */
@@ -389,7 +396,7 @@ static ErrCode
 apply_lease_grant(ApplyState *apply, Entry *entry)
 {
 	int64_t		id = entry->op.lease.id;
-	ErrCode		error = lease_grant(apply->draft, id, entry->op.lease.ttl_sec);
+	ErrCode		error = owners_grant_lease(apply->draft, &entry->op);
 
 	if (error != ERR_NONE)
 		return error;
@@ -450,6 +457,44 @@ apply_lease_checkpoint(ApplyState *apply, const Entry *entry)
 			continue;
 		persist_lease(apply, rest->id);
 		lease_limit(lease_find(apply->draft, rest->id), clock_monotonic_ms());
+	}
+}
+
+/* Change users or roles, and the leases and meters that depend on them. */
+static ErrCode
+apply_auth(ApplyState *apply, const LogOp *op)
+{
+	ErrCode		error = auth_apply(apply->draft, op, &apply->auth);
+
+	if (error != ERR_NONE)
+		return error;
+	if (op->kind == LOGOP_USER_DELETE)
+		release_leases(apply, op->user.name);
+	if (op->kind == LOGOP_ROLE_LIMIT || op->kind == LOGOP_ROLE_DELETE)
+		owners_choose_meters(apply->draft);
+	return ERR_NONE;
+}
+
+/*
+ * Revoke a deleted user's leases that have no keys.  The others lose their
+ * owner, so that they do not count for a new user of the same name.
+ */
+static void
+release_leases(ApplyState *apply, Bytes user)
+{
+	int64_t    *ids = NULL;
+	size_t		n = owners_list_leases(apply->draft, user, apply->scratch, &ids);
+
+	for (size_t i = 0; i < n; i++)
+	{
+		if (lease_nkeys(lease_find(apply->draft, ids[i])) > 0)
+			lease_set_owner(apply->draft, ids[i], BYTES_EMPTY);
+		else
+		{
+			lease_remove(apply->draft, ids[i]);
+			counter_add(COUNTER_LEASES_REVOKED, 1);
+		}
+		persist_lease(apply, ids[i]);
 	}
 }
 

@@ -61,6 +61,7 @@ opstats_name(uint32_t kind)
 		[LOGOP_ROLE_DELETE] = "AuthRoleDelete",
 		[LOGOP_ROLE_GRANT_PERMISSION] = "AuthRoleGrantPermission",
 		[LOGOP_ROLE_REVOKE_PERMISSION] = "AuthRoleRevokePermission",
+		[LOGOP_ROLE_LIMIT] = "RoleLimit",
 		[LOGOP_LOGIN] = "Authenticate",
 		[LOGOP_LOGINS_USED] = "LoginsUsed",
 		[LOGOP_LOGINS_EXPIRED] = "LoginsExpired",

@@ -3,10 +3,11 @@
  *	  Creates, copies and reads users, roles and permissions in store memory.
  *
  *	UserEntry   header | name | encrypted password hash | roles: (u32 length, bytes)...
- *	RoleEntry   header | name          and three trees:
+ *	RoleEntry   header | name          and four trees:
  *		perms   exactly what was granted, by (key, range_end)
  *		read    the intervals of READ and READWRITE
  *		write   the intervals of WRITE and READWRITE
+ *		limits  on stored bytes, by prefix
  *
  * Items are immutable once they are in a published version.  The trees of a
  * role are values in its item.  A changed role is a copy of the item, whose
@@ -105,6 +106,26 @@ bool
 user_has_role(const UserEntry *user, Bytes role)
 {
 	return role_names_contain(user_roles(user), role);
+}
+
+bool
+auth_is_limited(const StoreVersion *v, const Identity *identity,
+				RoleNameCursor *roles)
+{
+	RoleNameCursor names = {NULL, NULL};
+	const UserEntry *user;
+
+	if (!v->auth_enabled || identity->kind == IDENTITY_INTERNAL)
+		return false;
+	user = identity->kind == IDENTITY_GRANT ? NULL : auth_user(v, identity->user);
+	if (user != NULL)
+		names = user_roles(user);
+	else if (identity->roles.len > 0)
+		names = (RoleNameCursor) {
+			identity->roles.data, identity->roles.data + identity->roles.len};
+	if (roles != NULL)
+		*roles = names;
+	return !role_names_contain(names, BYTES_LITERAL(AUTH_ROOT_ROLE));
 }
 
 /* The names are sorted, so the search can stop early. */
@@ -260,6 +281,10 @@ role_drop(const RoleEntry *role)
 	for (; item != NULL; item = cowtree_next(&cursor))
 		permentry_retire((const PermEntry *) item);
 	cowtree_drop(&trees.perms);
+	item = cowtree_seek(&trees.limits, &cursor, BYTES_EMPTY);
+	for (; item != NULL; item = cowtree_next(&cursor))
+		store_retire(item, sizeof(ByteLimit) + item->key_len);
+	cowtree_drop(&trees.limits);
 	permtree_drop(&trees.read);
 	permtree_drop(&trees.write);
 	role_retire(role);
@@ -317,6 +342,28 @@ role_remove_perm(RoleEntry *mine, const KeyRange *range)
 	move_interval(&mine->read, range, perm_reads(old->perm_type), false);
 	move_interval(&mine->write, range, perm_writes(old->perm_type), false);
 	permentry_retire(old);
+}
+
+void
+role_set_limit(RoleEntry *mine, Bytes prefix, int64_t max_bytes)
+{
+	size_t		size = sizeof(ByteLimit) + prefix.len;
+	const CowItem *old = cowtree_delete(&mine->limits, prefix);
+	ByteLimit  *limit;
+
+	Assert(prefix.len <= AUTH_MAX_PERM_KEY_BYTES);
+	if (old != NULL)
+		store_retire(old, size);
+	if (max_bytes < 0)
+		return;
+	limit = store_alloc(size);
+	*limit = (ByteLimit) {
+		.item.key_len = (uint32_t) prefix.len,
+		.item.key_offset = offsetof(ByteLimit, prefix),
+		.max_bytes = max_bytes,
+	};
+	put(limit->prefix, prefix);
+	cowtree_put(&mine->limits, &limit->item);
 }
 
 void

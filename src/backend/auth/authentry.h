@@ -73,6 +73,9 @@ extern void role_put_perm(RoleEntry *mine, uint32_t perm_type,
 extern bool role_has_perm(const RoleEntry *role, const KeyRange *range);
 extern void role_remove_perm(RoleEntry *mine, const KeyRange *range);
 
+/* add or replace the limit on a prefix; a negative max_bytes removes it */
+extern void role_set_limit(RoleEntry *mine, Bytes prefix, int64_t max_bytes);
+
 typedef struct RolePerm
 {
 	uint32_t	perm_type;

@@ -5,11 +5,12 @@
  *	user record := version u8, flags u8, credential revision u64,
  *		phc bytes, number of roles varint, role names bytes ..., crc u32
  *	role record := version u8, number of permissions varint,
- *		(type varint, key bytes, range_end bytes) ..., crc u32
+ *		(type varint, key bytes, range_end bytes) ...,
+ *		limits up to the crc: (prefix bytes, max_bytes varint) ..., crc u32
  *
  *	bytes := length varint, that many bytes		flags: 1 no password
  *
- * Role names are sorted, and permissions are sorted by (key, range_end); there
+ * Role names and limits are sorted, and permissions by (key, range_end); there
  * are no duplicates.
  *
  * crc is CRC32C over the name, which is the key of the record, and the record
@@ -49,6 +50,8 @@ enum
 static uint32_t record_crc(Bytes name, Bytes body);
 static uint32_t crc_add(uint32_t crc, Bytes b);
 
+static void put_limits(Buf *out, const CowTree *limits);
+static bool get_limits(Cursor cur, RoleEntry *role);
 static bool get_user(Cursor *cur, UserParts *parts);
 static bool get_role_names(Cursor *cur, Bytes *names, uint32_t n);
 static bool get_perms(Cursor *cur, RolePerm *perms, size_t n);
@@ -84,7 +87,7 @@ user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out)
 	authrecord_close(out, start, cowitem_key(&user->item));
 }
 
-/* Append the record of a role: version, permissions, checksum. */
+/* Append the record of a role: version, permissions, limits, checksum. */
 void
 role_encode(const RoleEntry *role, Buf *out)
 {
@@ -102,6 +105,7 @@ role_encode(const RoleEntry *role, Buf *out)
 		buf_put_bytes(out, range.begin);
 		buf_put_bytes(out, keyrange_wire_end(&range));
 	}
+	put_limits(out, &role->limits);
 	authrecord_close(out, start, cowitem_key(&role->item));
 }
 
@@ -166,12 +170,13 @@ role_load(StoreVersion *draft, Bytes name, Bytes record)
 		return false;
 
 	perms = xmalloc((size_t) nperms * sizeof(*perms) + 1);
-	sound = get_perms(&cur, perms, (size_t) nperms) && cursor_left(&cur) == 0;
+	sound = get_perms(&cur, perms, (size_t) nperms) && get_limits(cur, NULL);
 	if (sound && draft != NULL)
 	{
 		RoleEntry  *role = role_make(name);
 
 		role_fill(role, perms, (size_t) nperms);
+		(void) get_limits(cur, role);
 		cowtree_put(&draft->roles, &role->item);
 	}
 	free(perms);
@@ -237,6 +242,41 @@ crc_add(uint32_t crc, Bytes b)
 }
 
 /* ---- the fields ---- */
+
+static void
+put_limits(Buf *out, const CowTree *limits)
+{
+	CowCursor	cursor;
+
+	for (const CowItem *item = cowtree_seek(limits, &cursor, BYTES_EMPTY);
+		 item != NULL; item = cowtree_next(&cursor))
+	{
+		buf_put_bytes(out, cowitem_key(item));
+		buf_put_varint(out, (uint64_t) container_of(item, ByteLimit, item)->max_bytes);
+	}
+}
+
+/* Read the rest of a record as limits.  Without a role they are only checked. */
+static bool
+get_limits(Cursor cur, RoleEntry *role)
+{
+	Bytes		before = BYTES_EMPTY;
+
+	for (size_t i = 0; cursor_left(&cur) > 0; i++)
+	{
+		Bytes		prefix;
+		uint64_t	max_bytes;
+
+		if (!get_bytes(&cur, AUTH_MAX_PERM_KEY_BYTES, &prefix) ||
+			!cursor_get_short_varint(&cur, &max_bytes) || max_bytes > INT64_MAX ||
+			(i > 0 && bytes_compare(before, prefix) >= 0))
+			return false;
+		if (role != NULL)
+			role_set_limit(role, prefix, (int64_t) max_bytes);
+		before = prefix;
+	}
+	return true;
+}
 
 /* Read all fields but the roles. */
 static bool

@@ -43,6 +43,7 @@ static ErrCode role_add(const Change *change, const LogOp *op);
 static ErrCode role_delete(const Change *change, const LogOp *op);
 static ErrCode role_grant_permission(const Change *change, const LogOp *op);
 static ErrCode role_revoke_permission(const Change *change, const LogOp *op);
+static ErrCode role_limit(const Change *change, const LogOp *op);
 
 static void take_role_from_everybody(const Change *change, Bytes role);
 static void replace_user(const Change *change, const UserEntry *old,
@@ -102,6 +103,8 @@ auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 			return role_grant_permission(&change, op);
 		case LOGOP_ROLE_REVOKE_PERMISSION:
 			return role_revoke_permission(&change, op);
+		case LOGOP_ROLE_LIMIT:
+			return role_limit(&change, op);
 		default:
 			return ERR_INTERNAL;
 	}
@@ -362,6 +365,29 @@ role_revoke_permission(const Change *change, const LogOp *op)
 		return ERR_PERMISSION_NOT_GRANTED;
 	role = role_copy(old);
 	role_remove_perm(role, &op->role.range);
+	put_role(change, role);
+	bump_revision(change);
+	return ERR_NONE;
+}
+
+/* Set or remove a limit on bytes.  The role root is never limited. */
+static ErrCode
+role_limit(const Change *change, const LogOp *op)
+{
+	const RoleEntry *old = auth_role(change->draft, op->limit.role);
+	RoleEntry  *role;
+
+	if (bytes_equal_cstr(op->limit.role, AUTH_ROOT_ROLE))
+		return ERR_INVALID_AUTH_MGMT;
+	if (op->limit.prefix.len > AUTH_MAX_PERM_KEY_BYTES)
+		return ERR_REQUEST_TOO_LARGE;
+	if (old == NULL)
+		return ERR_ROLE_NOT_FOUND;
+	if (op->limit.max_bytes < 0 &&
+		cowtree_get(&old->limits, op->limit.prefix) == NULL)
+		return ERR_NO_BYTE_LIMIT;
+	role = role_copy(old);
+	role_set_limit(role, op->limit.prefix, op->limit.max_bytes);
 	put_role(change, role);
 	bump_revision(change);
 	return ERR_NONE;

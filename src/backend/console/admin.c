@@ -42,9 +42,11 @@ static bool change_keys(Planner *p, const char *role, bool is_grant);
 static uint32_t access_of(const StoreVersion *v, const char *role, const KeyRange *range);
 static void grant_access(Planner *p, const char *role, uint32_t access);
 static void revoke_access(Planner *p, const char *role);
+static void limit_role(Planner *p);
 static void change_data(Planner *p);
 static void ask_steward_to(Planner *p);
 static bool revoke_token(Planner *p);
+static void add_logop(Planner *p, const LogOp *op);
 static void add_inquiry(Planner *p, const Inquiry *inquiry);
 static char *text_of(Planner *p, Bytes b);
 static ProtobufCBinaryData binary_of(Planner *p, Bytes b);
@@ -94,6 +96,9 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx, AdminPlan
 			for (uint32_t i = 0; i < statement->nnames; i++)
 				if (!change_keys(&p, statement->names[i], is_grant))
 					return false;
+			return true;
+		case STATEMENT_LIMIT_ROLE:
+			limit_role(&p);
 			return true;
 		case STATEMENT_AUTH_ENABLE:
 			add_step(&p, RPC_AUTH_AUTH_ENABLE,
@@ -346,6 +351,19 @@ revoke_access(Planner *p, const char *role)
 	add_step(p, RPC_AUTH_ROLE_REVOKE_PERMISSION, m, ERR_NONE);
 }
 
+/* etcd's API has no request for this. */
+static void
+limit_role(Planner *p)
+{
+	LogOp	   *op = mcx_alloc0(p->mcx, sizeof(*op));
+
+	op->kind = LOGOP_ROLE_LIMIT;
+	op->limit.role = bytes_from_cstr(p->statement->names[0]);
+	op->limit.prefix = p->statement->value;
+	op->limit.max_bytes = p->statement->number;
+	add_logop(p, op);
+}
+
 /* ---- data ---- */
 
 static void
@@ -418,7 +436,6 @@ static bool
 revoke_token(Planner *p)
 {
 	Bytes		digits = p->statement->value;
-	AdminPlan  *plan = p->plan;
 	LogOp	   *op = mcx_alloc0(p->mcx, sizeof(*op));
 	uint8_t    *hash = op->authenticate.token_hash;
 	bool		is_good = digits.len == TOKEN_HASH_BYTES * 2;
@@ -442,9 +459,17 @@ revoke_token(Planner *p)
 		.kind = INQUIRY_LIST_TOKENS,
 		.secret = bytes_make(hash, TOKEN_HASH_BYTES),
 	});
+	add_logop(p, op);
+	return true;
+}
+
+static void
+add_logop(Planner *p, const LogOp *op)
+{
+	AdminPlan  *plan = p->plan;
+
 	array_reserve(p->mcx, plan->steps, plan->cap, plan->n + 1);
 	plan->steps[plan->n++] = (AdminStep) {.op = op};
-	return true;
 }
 
 static void

@@ -27,6 +27,9 @@
 static LeaseEntry *entry_create(int64_t id, int64_t granted_sec,
 								int64_t remaining_sec);
 static LeaseEntry *entry_writable(StoreVersion *draft, int64_t id);
+static LeaseOwner *owner_acquire(StoreVersion *draft, Bytes user);
+static void owner_release(StoreVersion *draft, LeaseOwner *owner);
+static bool get_owner(Cursor *cur, Bytes *owner);
 static bool get_seconds(Cursor *cur, int64_t *sec);
 
 /* ---- looking ---- */
@@ -93,6 +96,23 @@ lease_grant(StoreVersion *draft, int64_t id, int64_t ttl_sec)
 	return ERR_NONE;
 }
 
+void
+lease_set_owner(StoreVersion *draft, int64_t id, Bytes user)
+{
+	LeaseEntry *lease = entry_writable(draft, id);
+
+	Assert(lease != NULL);
+	owner_release(draft, lease->owner);
+	lease->owner = user.len > 0 ? owner_acquire(draft, user) : NULL;
+}
+
+const LeaseOwner *
+lease_find_owner(const StoreVersion *draft, Bytes user)
+{
+	/* the item is the first member */
+	return (const LeaseOwner *) cowtree_get(&draft->lease_owners, user);
+}
+
 /*
  * Retire the lease with its clock and its tree.  The versions of its keys
  * belong to the key tree.
@@ -117,6 +137,7 @@ lease_remove(StoreVersion *draft, int64_t id)
 
 		cowtree_drop(&keys);
 	}
+	owner_release(draft, lease->owner);
 	store_retire(lease->clock, sizeof(*lease->clock));
 	store_retire(lease, sizeof(*lease));
 	draft->live_bytes -= LEASE_LIVE_BYTES;
@@ -195,6 +216,8 @@ lease_encode(const LeaseEntry *lease, Buf *out)
 	buf_put_u8(out, TABLES_RECORD_VERSION);
 	buf_put_varint(out, (uint64_t) lease->granted_sec);
 	buf_put_varint(out, (uint64_t) lease->remaining_sec);
+	if (lease->owner != NULL)
+		buf_put_bytes(out, cowitem_key(&lease->owner->item));
 }
 
 /* Reads bytes from disk or from a snapshot, so everything is checked. */
@@ -209,7 +232,8 @@ lease_decode(Bytes key, Bytes record, LeaseRecord *lease)
 	if (key.len != LEASE_KEY_BYTES || !cursor_get_u64be(&key_cur, &id) ||
 		!cursor_get_u8(&cur, &version) || version != TABLES_RECORD_VERSION ||
 		!get_seconds(&cur, &lease->granted_sec) ||
-		!get_seconds(&cur, &lease->remaining_sec))
+		!get_seconds(&cur, &lease->remaining_sec) ||
+		!get_owner(&cur, &lease->owner))
 		return false;
 	lease->id = (int64_t) id;
 	return cursor_left(&cur) == 0 && id != 0 && lease->granted_sec >= 1 &&
@@ -226,6 +250,7 @@ lease_load(StoreVersion *draft, Bytes key, Bytes record)
 	cowtree_put(&draft->leases,
 				&entry_create(lease.id, lease.granted_sec,
 							  lease.remaining_sec)->item);
+	lease_set_owner(draft, lease.id, lease.owner);
 	draft->live_bytes += LEASE_LIVE_BYTES;
 	return true;
 }
@@ -291,6 +316,49 @@ entry_writable(StoreVersion *draft, int64_t id)
 	cowtree_put(&draft->leases, &copy->item);
 	store_retire(lease, sizeof(*lease));
 	return copy;
+}
+
+/* Count one more lease for a user. */
+static LeaseOwner *
+owner_acquire(StoreVersion *draft, Bytes user)
+{
+	LeaseOwner *owner = (LeaseOwner *) lease_find_owner(draft, user);
+
+	if (owner == NULL)
+	{
+		owner = store_alloc(sizeof(*owner) + user.len);
+		*owner = (LeaseOwner) {
+			.item.key_len = (uint32_t) user.len,
+			.item.key_offset = offsetof(LeaseOwner, name),
+		};
+		memcpy(owner->name, user.data, user.len);
+		cowtree_put(&draft->lease_owners, &owner->item);
+	}
+	owner->nleases++;
+	return owner;
+}
+
+/* Count one lease less.  owner may be NULL. */
+static void
+owner_release(StoreVersion *draft, LeaseOwner *owner)
+{
+	Assert(owner == NULL || owner->nleases > 0);
+	if (owner == NULL || --owner->nleases > 0)
+		return;
+	cowtree_delete(&draft->lease_owners, cowitem_key(&owner->item));
+	store_retire(owner, sizeof(*owner) + owner->item.key_len);
+}
+
+/* The record of a lease without an owner ends before this field. */
+static bool
+get_owner(Cursor *cur, Bytes *owner)
+{
+	uint64_t	len;
+
+	*owner = BYTES_EMPTY;
+	return cursor_left(cur) == 0 ||
+		(cursor_get_short_varint(cur, &len) && len > 0 && len <= UINT32_MAX &&
+		 cursor_get_raw(cur, (size_t) len, owner));
 }
 
 /*

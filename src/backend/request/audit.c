@@ -218,6 +218,11 @@ put_change(Buf *out, const LogOp *op)
 		case LOGOP_ROLE_DELETE:
 			put_key(out, "target_role", op->role.name);
 			break;
+		case LOGOP_ROLE_LIMIT:
+			put_key(out, "target_role", op->limit.role);
+			put_key(out, "prefix", op->limit.prefix);
+			buf_printf(out, ",\"max_bytes\":%" PRId64, op->limit.max_bytes);
+			break;
 		case LOGOP_MEMBER_ADD:
 		case LOGOP_MEMBER_REMOVE:
 		case LOGOP_MEMBER_UPDATE:

@@ -23,6 +23,9 @@
 
 /* leases may take one part in LEASE_SHARE of the quota */
 #define LEASE_SHARE 8
+/* by default, one user may take one part in USER_SHARE of that */
+#define USER_SHARE 4
+#define DEFAULT_MAX_USER_LEASES 1000000
 
 ErrCode
 limits_check_quota(const StoreVersion *v, const LogOp *op)
@@ -39,4 +42,17 @@ limits_check_quota(const StoreVersion *v, const LogOp *op)
 	if (v->live_bytes > quota || cost > quota - v->live_bytes)
 		return ERR_NO_SPACE;
 	return ERR_NONE;
+}
+
+uint32_t
+limits_leases_per_user(void)
+{
+	int64_t		share = guc_effective_quota() / LEASE_SHARE / USER_SHARE /
+		LEASE_LIVE_BYTES;
+
+	if (guc_max_leases_per_user > 0)
+		return (uint32_t) guc_max_leases_per_user;
+	if (share > DEFAULT_MAX_USER_LEASES)
+		return DEFAULT_MAX_USER_LEASES;
+	return share > 0 ? (uint32_t) share : 1;
 }

@@ -16,4 +16,7 @@
  */
 extern ErrCode limits_check_quota(const StoreVersion *v, const LogOp *op);
 
+/* The limit on a user's leases, which a grant takes along to apply. */
+extern uint32_t limits_leases_per_user(void);
+
 #endif							/* REQUEST_LIMITS_H */

@@ -98,6 +98,8 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	op->identity = confirm_proposer(req);
+	if (op->kind == LOGOP_LEASE_GRANT && op->identity.user.len > 0)
+		op->lease.max_owned = limits_leases_per_user();
 	req->on_read = NULL;
 	req->on_completion = on_completion != NULL ? on_completion : take_result;
 	return submit_entry(req, op);
@@ -227,9 +229,9 @@ begin_wait(Request *req)
 }
 
 /*
- * The quota is reached.  The first request that finds this raises the alarm,
- * and is answered when the alarm is on.  Its client may write, because the
- * rights were checked before the quota.
+ * The quota is reached.  The first request of an administrator that finds this
+ * raises the alarm, and is answered when the alarm is on.  Other users are only
+ * refused: they could not clear the alarm.
  */
 static ReqResult
 refuse_no_space(Request *req)
@@ -239,10 +241,13 @@ refuse_no_space(Request *req)
 		.identity = req->identity,
 		.alarm.member_id = atomic_load(&store_raft_status()->member_id),
 	};
-	bool		is_on = alarm_is_on(store_pin(), ALARM_NO_SPACE);
+	const StoreVersion *v = store_pin();
+	AccessList	admin = {.ops = &(AccessOp) {.need = NEED_ADMIN},.n = 1};
+	bool		raises = !alarm_is_on(v, ALARM_NO_SPACE) &&
+		authorize(v, &req->identity, &admin) == ERR_NONE;
 
 	store_unpin();
-	if (is_on)
+	if (!raises)
 		return request_fail(req, ERR_NO_SPACE);
 	elog_write(LOG_LEVEL_WARNING, NULL, "Compact and delete keys, then clear "
 			   "the alarm, or raise quota_backend_bytes.",

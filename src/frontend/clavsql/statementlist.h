@@ -39,6 +39,10 @@ STATEMENT("CREATE ROLE",
 		  "CREATE ROLE name, ...",
 		  "Add roles.  A role has rights to keys, and users have roles.",
 		  "CREATE ROLE app;")
+STATEMENT("ALTER ROLE",
+		  "ALTER ROLE name LIMIT {bytes | 'size' | NULL} ON PREFIX 'prefix'",
+		  "Limit the bytes that the role's users may store under a prefix.",
+		  "ALTER ROLE app LIMIT '100MB' ON PREFIX '/app/';")
 STATEMENT("DROP ROLE",
 		  "DROP ROLE [IF EXISTS] name, ...",
 		  "Remove roles, also from their users.",

@@ -47,6 +47,7 @@ static void dump_meta(const SnapMeta *meta, const uint64_t counts[8]);
 static void dump_records(const Options *options, Bytes file);
 static void dump_auth(const SnapRecord *record);
 static void dump_role(const SnapRecord *record);
+static void dump_limits(const CowTree *limits);
 static void dump_user(const SnapRecord *record, bool shows_hash);
 static void dump_lease(const SnapRecord *record);
 static void dump_key(const SnapRecord *record);
@@ -243,6 +244,27 @@ dump_role(const SnapRecord *record)
 		is_first = false;
 	}
 	printf("]");
+	if (role->limits.nitems > 0)
+		dump_limits(&role->limits);
+}
+
+static void
+dump_limits(const CowTree *limits)
+{
+	CowCursor	cursor;
+	const char *comma = "";
+
+	printf(",\"limits\":[");
+	for (const CowItem *item = cowtree_seek(limits, &cursor, BYTES_EMPTY);
+		 item != NULL; item = cowtree_next(&cursor))
+	{
+		printf("%s{\"max_bytes\":%" PRId64, comma,
+			   container_of(item, ByteLimit, item)->max_bytes);
+		put_text("prefix", cowitem_key(item));
+		printf("}");
+		comma = ",";
+	}
+	printf("]");
 }
 
 /*
@@ -290,6 +312,8 @@ dump_lease(const SnapRecord *record)
 		printf(",\"granted_ttl\":%" PRId64 ",\"remaining_ttl\":%" PRId64,
 			   lease->granted_sec, lease->remaining_sec > 0 ?
 			   lease->remaining_sec : lease->granted_sec);
+	if (lease != NULL && lease->owner != NULL)
+		put_text("owner", cowitem_key(&lease->owner->item));
 }
 
 /* Print the members of one version of a key. */

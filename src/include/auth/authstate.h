@@ -68,7 +68,16 @@ typedef struct RoleEntry
 	CowTree		perms;			/* PermEntry, by (key, range_end) */
 	PermTree	read;			/* intervals that may be read */
 	PermTree	write;
+	CowTree		limits;			/* ByteLimit, by prefix */
 } RoleEntry;
+
+/* The role's users may fill a prefix up to max_bytes (doc/design/owners.md). */
+typedef struct ByteLimit
+{
+	CowItem		item;			/* the prefix; may be empty */
+	int64_t		max_bytes;		/* not negative */
+	uint8_t		prefix[];
+} ByteLimit;
 
 /* ---- looking ---- */
 extern const UserEntry *auth_user(const StoreVersion *v, Bytes name);
@@ -93,6 +102,14 @@ extern RoleNameCursor user_roles(const UserEntry *user);
 extern bool role_names_next(RoleNameCursor *cursor, Bytes *name);
 extern bool role_names_contain(RoleNameCursor names, Bytes role);
 extern bool user_has_role(const UserEntry *user, Bytes role);
+
+/*
+ * Do the limits on leases and bytes bind this identity, which authorize() has
+ * accepted?  Not if it has the role root, or while authentication is off.  If
+ * they do, *roles gets its roles; roles may be NULL.
+ */
+extern bool auth_is_limited(const StoreVersion *v, const Identity *identity,
+							RoleNameCursor *roles);
 
 /*
  * a walk over a role's permissions as granted, sorted by key, then range_end

@@ -113,6 +113,8 @@ typedef struct LogOp
 		{
 			int64_t		id;
 			int64_t		ttl_sec;	/* LEASE_GRANT only */
+			uint32_t	max_owned;	/* LEASE_GRANT: the user's limit on leases;
+									 * 0: the lease gets no owner */
 		}			lease;		/* LEASE_GRANT, LEASE_REVOKE, LEASE_RENEW */
 		struct
 		{
@@ -135,7 +137,13 @@ typedef struct LogOp
 			Bytes		name;
 			uint32_t	perm_type;	/* PermType, or unknown: grants nothing */
 			KeyRange	range;
-		}			role;		/* ROLE_* */
+		}			role;		/* ROLE_*, but for ROLE_LIMIT */
+		struct
+		{
+			Bytes		role;
+			Bytes		prefix;
+			int64_t		max_bytes;	/* negative: remove the limit */
+		}			limit;		/* ROLE_LIMIT */
 		struct
 		{
 			Bytes		user;

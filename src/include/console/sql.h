@@ -51,6 +51,7 @@ typedef enum StatementKind
 	STATEMENT_REVOKE_ROLE,
 	STATEMENT_GRANT_KEYS,		/* access, keys, to names */
 	STATEMENT_REVOKE_KEYS,
+	STATEMENT_LIMIT_ROLE,		/* names[0], value: the prefix, number: bytes; -1: no limit */
 	STATEMENT_AUTH_ENABLE,
 	STATEMENT_AUTH_DISABLE,
 	STATEMENT_EXPLAIN_ACCESS,	/* names[0], access, keys */

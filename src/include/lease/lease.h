@@ -60,6 +60,17 @@ typedef struct LeaseClock
 	_Atomic int64_t deadline_ms;	/* CLOCK_MONOTONIC, or LEASE_OVER */
 } LeaseClock;
 
+/*
+ * A user who has granted leases: an item of StoreVersion.lease_owners, shared
+ * by these leases and retired with the last of them.
+ */
+typedef struct LeaseOwner
+{
+	CowItem		item;			/* the name */
+	uint64_t	nleases;		/* in the draft; for the apply thread only */
+	uint8_t		name[];
+} LeaseOwner;
+
 typedef struct LeaseEntry
 {
 	CowItem		item;			/* id, u64 big-endian */
@@ -68,6 +79,7 @@ typedef struct LeaseEntry
 	int64_t		remaining_sec;	/* by the last checkpoint; 0: granted_sec */
 	uint64_t	changed;		/* number of the draft that made this entry */
 	LeaseClock *clock;
+	LeaseOwner *owner;			/* NULL: none */
 	const KvVersion *only;		/* the one key, while the tree is empty */
 	CowTree		keys;			/* items are KvVersion */
 	uint8_t		key[sizeof(uint64_t)];
@@ -141,6 +153,12 @@ extern void lease_promote(const StoreVersion *v, int64_t now_ms,
 /* ERR_LEASE_EXIST, ERR_LEASE_TTL_TOO_LARGE, or ERR_NONE */
 extern ErrCode lease_grant(StoreVersion *draft, int64_t id, int64_t ttl_sec);
 
+/* Give a lease, which must exist, to a user; an empty name means to nobody. */
+extern void lease_set_owner(StoreVersion *draft, int64_t id, Bytes user);
+
+/* NULL: the user has no lease */
+extern const LeaseOwner *lease_find_owner(const StoreVersion *draft, Bytes user);
+
 /*
  * Remove a lease, which must exist.  The caller has deleted or detached its
  * keys.
@@ -174,6 +192,7 @@ typedef struct LeaseRecord
 	int64_t		id;
 	int64_t		granted_sec;
 	int64_t		remaining_sec;
+	Bytes		owner;			/* empty: none; borrows from the record */
 } LeaseRecord;
 
 /* false for what lease_key() and lease_encode() cannot have written */

@@ -15,6 +15,7 @@ TABLE(roles)
 TABLE(memberships)
 TABLE(permissions)
 TABLE(effective_permissions)
+TABLE(role_limits)
 
 /* tables_lease.c */
 TABLE(leases)

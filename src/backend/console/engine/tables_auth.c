@@ -1,6 +1,7 @@
 /*
  * tables_auth.c
- *	  Who may do what: users, roles, memberships, permissions, effective_permissions.
+ *	  Who may do what: users, roles, memberships, permissions, effective_permissions,
+ *	  role_limits.
  *
  * Nobody finds a password hash here, nor a token.  Tokens have no table: the cache that
  * knows them is hidden from the processes that serve clients (token_seal()).
@@ -14,6 +15,7 @@
 #include "arraytext.h"
 #include "auth/authstate.h"
 #include "console/keytext.h"
+#include "mvcc/meter.h"
 #include "rowaccess.h"
 #include "tables.h"
 
@@ -32,6 +34,9 @@ typedef struct AuthScan
 	RolePermCursor perms;
 	bool		has_perms;		/* perms is open, for the role role_name */
 	Bytes		role_name;
+
+	CowCursor	limits;
+	const CowItem *limit;		/* the next one of the current role */
 } AuthScan;
 
 static const char *const access_names[] = {
@@ -263,6 +268,49 @@ const RowSource table_effective_permissions = {
 	.usual_rows = 1000,
 	.state_bytes = sizeof(AuthScan),
 	.next = effective_next,
+};
+
+/* ---- role_limits ---- */
+
+static RowStep
+role_limits_next(RowScan *scan, RowValue *row)
+{
+	const StoreVersion *v = scan->view->version;
+	AuthScan   *s = scan->state;
+
+	if (s->limit != NULL)
+	{
+		row[0] = row_stored(cowitem_key(s->item));
+		row[1] = row_stored(cowitem_key(s->limit));
+		row[2] = row_number(container_of(s->limit, ByteLimit, item)->max_bytes);
+		row[3] = row_number((int64_t) meter_read(v, cowitem_key(s->limit)));
+		s->limit = cowtree_next(&s->limits);
+		return ROW_FOUND;
+	}
+	if (!next_item(scan, &v->roles))
+		return ROW_END;
+	if (row_access_role(scan->view, cowitem_key(s->item)))
+		s->limit = cowtree_seek(&container_of(s->item, RoleEntry, item)->limits,
+								&s->limits, BYTES_EMPTY);
+	return ROW_HIDDEN;
+}
+
+static const RowColumn role_limits_columns[] = {
+	ROW_COLUMN("role", PG_TEXT, "A role."),
+	ROW_COLUMN("prefix", PG_TEXT, "A prefix of keys."),
+	ROW_COLUMN("max_bytes", PG_INT8, "The role's users may fill the prefix up to this size."),
+	ROW_COLUMN("used_bytes", PG_INT8, "Bytes under the prefix now, with the history that is not compacted."),
+};
+
+const RowSource table_role_limits = {
+	.schema = "public",
+	.name = "role_limits",
+	.oid = 20041,
+	.comment = "Limits of roles on stored bytes.",
+	ROW_COLUMNS(role_limits_columns),
+	.usual_rows = 100,
+	.state_bytes = sizeof(AuthScan),
+	.next = role_limits_next,
 };
 
 /* ---- walks ---- */

@@ -80,6 +80,8 @@ leases_next(RowScan *scan, RowValue *row)
 	if (is_leader())
 		row[3] = row_real((double) lease_remaining_ms(lease, clock_monotonic_ms()) / 1000);
 	row[4] = row_number((int64_t) lease_nkeys(lease));
+	if (lease->owner != NULL && row_access_user(scan->view, cowitem_key(&lease->owner->item)))
+		row[5] = row_stored(cowitem_key(&lease->owner->item));
 	return ROW_FOUND;
 }
 
@@ -89,6 +91,7 @@ static const RowColumn leases_columns[] = {
 	ROW_COLUMN("ttl", PG_INT8, "Seconds that the lease lives after each keepalive."),
 	ROW_COLUMN_OR_NULL("remaining", PG_FLOAT8, "Seconds until it expires; NULL on a member that is not the leader."),
 	ROW_COLUMN("keys", PG_INT8, "Number of keys that are attached to it."),
+	ROW_COLUMN_OR_NULL("owner", PG_TEXT, "The user who has granted it; NULL: none, or one whom the reader may not see."),
 };
 
 const RowSource table_leases = {

@@ -100,6 +100,7 @@ static void grammar_error(const GRAMMAR_LTYPE *location, Parser *p, const char *
 
 /* administration */
 %type <name> name account setting copy_word declare_word
+%type <flag> user_or_role
 %type <string> setting_value setting_item
 %type <names> accounts words optional_words copy_options copy_words declare_words
 
@@ -741,6 +742,13 @@ user_statement:
 		{ statement_names(p, STATEMENT_CREATE_USER, "CREATE ROLE", name_list(p, NULL, $3)); }
 	| ALTER user_or_role account optional_with PASSWORD password
 		{ statement_names(p, STATEMENT_ALTER_USER, "ALTER ROLE", name_list(p, NULL, $3)); }
+	| ALTER user_or_role account LIMIT byte_limit ON PREFIX STRING
+		{
+			if (!$2)
+				parser_fail(p, @2, "42601", "only a role can have a limit on bytes");
+			statement_names(p, STATEMENT_LIMIT_ROLE, "ALTER ROLE", name_list(p, NULL, $3));
+			statement_value(p, statement_bytes(p, $8));
+		}
 	| DROP USER if_exists accounts
 		{ statement_names(p, STATEMENT_DROP_USER, "DROP ROLE", $4); }
 	| CREATE ROLE accounts
@@ -769,9 +777,16 @@ user_statement:
 		{ statement_names(p, STATEMENT_SUGGEST_ROLE, "SUGGEST ROLE", name_list(p, NULL, $5)); }
 ;
 
+/* true: ROLE */
 user_or_role:
-	USER
-	| ROLE
+	USER							{ $$ = false; }
+	| ROLE							{ $$ = true; }
+;
+
+byte_limit:
+	NUMBER							{ statement_number(p, @1, $1); }
+	| STRING						{ statement_size(p, @1, $1); }
+	| NULL_							{ p->statement->number = -1; }
 ;
 
 optional_user:
@@ -862,6 +877,7 @@ name:
 	| SYSTEM
 	| SESSION
 	| TOKEN
+	| LIMIT							{ $$ = "limit"; }
 ;
 
 /* ==== data and server ==== */

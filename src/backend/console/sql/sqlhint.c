@@ -74,7 +74,7 @@ static const Hint forms[] = {
 	{"create", "user", "CREATE USER name [PASSWORD 'text'] [NOLOGIN] [IN ROLE role, ...]"},
 	{"create", "role", "CREATE ROLE name, ..."},
 	{"alter", "user", "ALTER USER name PASSWORD 'text'"},
-	{"alter", "role", "ALTER USER name PASSWORD 'text'"},
+	{"alter", "role", "ALTER ROLE name LIMIT bytes | 'size' | NULL ON PREFIX 'p', or ALTER USER name PASSWORD 'text'"},
 	{"alter", "system", "ALTER SYSTEM SET name = value"},
 	{"drop", "user", "DROP USER [IF EXISTS] name, ..."},
 	{"drop", "role", "DROP ROLE [IF EXISTS] name, ..."},

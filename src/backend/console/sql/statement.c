@@ -6,6 +6,7 @@
 
 /* lib and utils */
 #include "lib/buf.h"
+#include "lib/units.h"
 
 /* this layer and below */
 #include "console/keytext.h"
@@ -68,6 +69,16 @@ statement_number(Parser *p, uint32_t at, const char *number)
 	p->statement->number = strtoll(number, &end, 10);
 	if (errno != 0 || *end != '\0')
 		parser_fail(p, at, "22003", "a whole number up to %" PRId64 " is expected", INT64_MAX);
+}
+
+void
+statement_size(Parser *p, uint32_t at, Bytes size)
+{
+	const char *text = text_join(p, text_bytes(p, size));
+
+	if (!unit_parse(UNIT_SIZE, text, &p->statement->number) || p->statement->number < 0)
+		parser_fail_hint(p, at, "22023", "invalid size",
+						 "Sizes are written as 4096, '10MB' or '1.5GiB'.");
 }
 
 /* ---- users and rights ---- */

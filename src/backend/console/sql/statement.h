@@ -19,6 +19,8 @@ extern void statement_names(Parser *p, StatementKind kind, const char *tag, cons
 extern void statement_roles(Parser *p, const NameList *roles);
 extern void statement_value(Parser *p, Bytes value);
 extern void statement_number(Parser *p, uint32_t at, const char *number);
+/* a number of bytes with its unit: '10MB' */
+extern void statement_size(Parser *p, uint32_t at, Bytes size);
 
 /* ---- users and rights ---- */
 

@@ -11,7 +11,8 @@
  * checkpoint in the place of the revoke would take the renewal back.  Therefore
  * the leader remembers the leases that unapplied entries renew or revoke, and
  * lets no decision about them into the log.  The lessor looks again later.
- * Revokes count because a grant behind them may use the id again.
+ * Revokes count because a grant behind them may use the id again.  The deletion
+ * of a user counts as a revoke of any lease.
  *
  * The clock itself stays as it is, so a renewal that apply refuses gains no
  * time.
@@ -52,6 +53,7 @@ typedef struct TouchList
 static TouchList in_log;		/* in the order of the log */
 static TouchList in_batch;
 static uint64_t checkpoint_index;	/* no checkpoint stands behind it */
+static uint64_t deletion_index; /* nor a deletion of a user behind this */
 static bool has_followed;		/* another leader, since the start */
 
 static void take_over(void);
@@ -72,6 +74,7 @@ leases_follow(const NodeUpdate *update)
 		/* A leader is ready only when all earlier entries are applied. */
 		in_log.n = 0;
 		checkpoint_index = 0;
+		deletion_index = 0;
 		has_followed |= update->leader_id != 0;
 		return;
 	}
@@ -109,6 +112,8 @@ leases_admit(LogOp *op)
 	}
 	if (error == ERR_NONE && leases_are_touched_by(op->kind))
 		list_add(&in_batch, op->lease.id, IN_BATCH);
+	if (op->kind == LOGOP_USER_DELETE)
+		deletion_index = IN_BATCH;
 	return error;
 }
 
@@ -118,6 +123,8 @@ leases_end_batch(void)
 	in_batch.n = 0;
 	if (checkpoint_index == IN_BATCH)
 		checkpoint_index = consensus->last_index;
+	if (deletion_index == IN_BATCH)
+		deletion_index = consensus->last_index;
 }
 
 bool
@@ -157,6 +164,8 @@ note_entry(const RaftEntry *entry)
 	Bytes		command = raft_entry_command(&entry->log);
 	LogOp		op;
 
+	if (logop_peek_kind(command) == LOGOP_USER_DELETE && deletion_index != IN_BATCH)
+		deletion_index = entry->log.index;
 	/* These kinds have no arrays, so decoding needs no memory. */
 	if (!leases_are_touched_by(logop_peek_kind(command)) ||
 		!logop_decode(command, &op, NULL))
@@ -216,7 +225,8 @@ sift_checkpoint(const StoreVersion *v, LogOp *op)
 static bool
 is_touched(const StoreVersion *v, int64_t id)
 {
-	return list_has(&in_batch, id, v->applied_index) ||
+	return deletion_index > v->applied_index ||
+		list_has(&in_batch, id, v->applied_index) ||
 		list_has(&in_log, id, v->applied_index);
 }
 

@@ -39,6 +39,7 @@
 #include "lease/renewal.h"
 #include "mvcc/mvcc.h"
 #include "peer/peer.h"
+#include "reserve.h"
 #include "storage/bdb/persist.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
@@ -448,6 +449,8 @@ move_leader(const Submission *s, const RaftWaiter *who)
 static ErrCode
 check_logop(const RaftWaiter *who)
 {
+	ErrCode		error;
+
 	if (!me.op_is_sound || me.op.kind == LOGOP_MEMBER_PUBLISH ||
 		me.op.kind == LOGOP_COMPARE)
 		return ERR_INTERNAL;
@@ -460,7 +463,10 @@ check_logop(const RaftWaiter *who)
 		return open_peer_port(who);
 	if (leases_are_touched_by(me.op.kind))
 		return check_lease_rights(who);
-	return check_sender(who, &me.op.identity);
+	error = check_sender(who, &me.op.identity);
+	if (error != ERR_NONE)
+		return error;
+	return reserve_admit(&me.op, unapplied_load().bytes + me.batch_bytes);
 }
 
 static ErrCode

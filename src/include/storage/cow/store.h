@@ -61,6 +61,7 @@ typedef struct StoreVersion
 	int64_t		compacted_revision; /* 0: never compacted; see mvcc.h */
 	int64_t		previous_compacted; /* before the last one since the start */
 	VersionLog	log;
+	CowTree		meters;			/* bytes under some prefixes: mvcc/meter.h */
 
 	/* auth state: UserEntry, RoleEntry (auth/authstate.h) */
 	CowTree		users;
@@ -71,6 +72,7 @@ typedef struct StoreVersion
 
 	/* LeaseEntry (lease/lease.h), AlarmEntry, MemberEntry (member/member.h) */
 	CowTree		leases;
+	CowTree		lease_owners;
 	CowTree		alarms;
 	CowTree		members;
 	CowTree		removed_members;
