@@ -107,7 +107,7 @@ def test_port_is_full(server):
     TAP.ok(wait_until(lambda: int(local.value('SELECT count(*) FROM sessions')) > 60), 'when the port is full, the Unix socket answers')
     TAP.ok(os.getpriority(os.PRIO_PROCESS, local.pid) > os.getpriority(os.PRIO_PROCESS, 0),
            "the console leaves the processor to etcd's clients")
-    TAP.equal(open('/proc/%d/oom_score_adj' % local.pid).read(), '500\n', 'and ends first if there is no memory')
+    TAP.equal(open('/proc/%d/oom_score_adj' % local.pid).read(), '%d\n' % min(1000, int(open('/proc/self/oom_score_adj').read()) + 1000), 'and ends first if there is no memory')
     for client in silent + [local]:
         client.close()
 

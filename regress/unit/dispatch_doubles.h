@@ -429,6 +429,12 @@ store_hold(StoreHold *hold)
 	return hold->version;
 }
 
+bool
+store_hold_is_recalled(const StoreHold *hold)
+{
+	return atomic_load(&store_raft_status()->recalled_epoch) != 0;
+}
+
 void
 store_release(StoreHold *hold)
 {

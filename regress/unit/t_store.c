@@ -765,8 +765,8 @@ populate_without_memory(uint32_t arg)
 static void
 running_out_is_an_error(void **state)
 {
-	assert_exit(child_start(fill_reserved_size, 0), ELOG_EXIT_PANIC);
-	assert_exit(child_start(fill_without_memory, 0), ELOG_EXIT_PANIC);
+	assert_exit(child_start(fill_reserved_size, 0), ELOG_EXIT_FATAL);
+	assert_exit(child_start(fill_without_memory, 0), ELOG_EXIT_FATAL);
 	assert_exit(child_start(populate_without_memory, 0), CHILD_OK);
 }
 

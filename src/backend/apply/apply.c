@@ -35,6 +35,7 @@
 #include "auth/authstate.h"
 #include "auth/login.h"
 #include "auth/token.h"
+#include "common/loan.h"
 #include "common/logop.h"
 #include "lease/lease.h"
 #include "member/change.h"
@@ -97,7 +98,8 @@ static void apply_member_publish(ApplyState *apply, const Entry *entry);
 static ErrCode apply_member_change(ApplyState *apply, const Entry *entry);
 static void apply_alarm(ApplyState *apply, const Entry *entry);
 static void raise_alarm(ApplyState *apply, uint64_t member_id, uint32_t type);
-static void result_set_body(ApplyResult *result, const Buf *fields);
+static void result_set_body(ApplyResult *result, const Buf *fields,
+							const Buf *loans);
 static void count_kv(LogOpKind kind, const MvccCounts *counts);
 
 static void persist_version(void *arg, const KvVersion *kv);
@@ -160,6 +162,7 @@ apply_entry(ApplyState *apply, uint64_t index, uint64_t term, Bytes data,
 	StoreVersion *draft = apply->draft;
 	Entry		entry = {.index = index, .result = result};
 	Buf			fields;
+	Buf			loans;
 
 	Assert(draft != NULL);
 	memset(result, 0, sizeof(*result));
@@ -172,6 +175,7 @@ apply_entry(ApplyState *apply, uint64_t index, uint64_t term, Bytes data,
 	{
 		mcx_reset(apply->scratch);
 		buf_init(&fields, apply->scratch);
+		buf_init(&loans, apply->scratch);
 		entry.out = want_result ? &fields : NULL;
 		/*
 		 * PANIC, because the log is damaged or another program wrote
@@ -181,9 +185,11 @@ apply_entry(ApplyState *apply, uint64_t index, uint64_t term, Bytes data,
 		if (!logop_decode(data, &entry.op, apply->scratch))
 			elog_panic("log entry %" PRIu64 " of %zu bytes cannot be decoded",
 					   index, data.len);
+		mvcc_lend_begin(entry.out, &loans);
 		result->error = entry_execute(apply, &entry);
+		mvcc_lend_end();
 		if (result->error == ERR_NONE && entry.out != NULL)
-			result_set_body(result, entry.out);
+			result_set_body(result, entry.out, &loans);
 		note_time(apply, &entry);
 	}
 	draft->applied_index = index;
@@ -632,16 +638,27 @@ raise_alarm(ApplyState *apply, uint64_t member_id, uint32_t type)
 	record_put(apply, TABLE_ALARM, bytes_make(key, sizeof(key)));
 }
 
-/* Copy the fields into store memory, where the backend reads them. */
+/*
+ * Copy loans and fields into store memory, where the backend reads them.  Without
+ * memory only the answer is lost: the entry has been carried out.
+ */
 static void
-result_set_body(ApplyResult *result, const Buf *fields)
+result_set_body(ApplyResult *result, const Buf *fields, const Buf *loans)
 {
 	Assert(result->body == NULL);
 	if (fields->len == 0)
 		return;
-	result->body = store_alloc(fields->len);
-	result->body_len = fields->len;
-	memcpy(result->body, fields->data, fields->len);
+	result->body = store_try_alloc(loans->len + fields->len);
+	if (result->body == NULL)
+	{
+		result->error = ERR_ANSWER_DROPPED;
+		return;
+	}
+	result->body_len = loans->len + fields->len;
+	result->nloans = (uint32_t) (loans->len / sizeof(Loan));
+	if (loans->len > 0)
+		memcpy(result->body, loans->data, loans->len);
+	memcpy((uint8_t *) result->body + loans->len, fields->data, fields->len);
 }
 
 static void

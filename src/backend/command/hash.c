@@ -86,7 +86,11 @@ hash_begin(Request *req, int64_t revision, bool keys_only)
 	if (error == ERR_NONE)
 		error = check_revision(v, revision);
 	if (error != ERR_NONE)
+	{
+		/* the request may go on, with a second run of its handler */
+		store_release(&state->hold);
 		return request_fail(req, error);
+	}
 	state->keys_only = keys_only;
 	state->hash = SNAPSHOT_HASH_BEGIN;
 	/*
@@ -123,6 +127,8 @@ hash_slice(Request *req)
 	SnapRecord	record;
 	size_t		bytes = 0;
 
+	if (store_hold_is_recalled(&state->hold))
+		return request_fail(req, ERR_VERSION_RECALLED);
 	for (uint32_t n = 0; n < SLICE_RECORDS && bytes < SLICE_BYTES; n++)
 	{
 		if (!snapshot_walk_next(&state->walk, &record))

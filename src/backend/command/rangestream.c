@@ -14,7 +14,7 @@
  * Each following one has twice or half as many, so that the size of messages
  * approaches max_request_bytes, as in etcd 3.7.  A held version keeps old data
  * in memory, so the stream ends if the client reads too slowly
- * (answer_is_too_slow()).
+ * (answer_is_too_slow()), or if the raft worker recalls the version.
  *
  * A sort target without an order sorts in ascending order, as it does in Range.
  * etcd sorts each chunk by itself, and may then leave out keys or send them
@@ -151,6 +151,8 @@ range_slice(Request *req)
 	ErrCode		error;
 
 	Assert(state->began_ms > 0 && state->hold.version != NULL);
+	if (store_hold_is_recalled(&state->hold))
+		return request_fail(req, ERR_VERSION_RECALLED);
 	if (answer_is_too_slow(req, state->began_ms, state->sent_bytes, &taken))
 		return request_fail(req, ERR_SNAPSHOT_TOO_OLD);
 	while (!state->is_over && bytes < SLICE_BYTES)

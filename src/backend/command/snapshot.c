@@ -16,7 +16,7 @@
  *
  * A held version keeps old data in memory, so the stream ends if the client
  * reads too slowly (answer_is_too_slow()).  A large snapshot gets the time that
- * it needs.
+ * it needs, unless the raft worker recalls the version.
  */
 #include "server.h"
 
@@ -106,7 +106,11 @@ command_snapshot(Request *req)
 	access_add_name(&access, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT));
 	error = request_authorize(req, v, &access);
 	if (error != ERR_NONE)
+	{
+		/* the request may go on, with a second run of its handler */
+		store_release(&state->hold);
 		return request_fail(req, error);
+	}
 	state->sha = EVP_MD_CTX_new();
 	if (state->sha == NULL ||
 		EVP_DigestInit_ex(state->sha, EVP_sha256(), NULL) != 1)
@@ -134,6 +138,8 @@ ask_hashes(Request *req)
 	Buf			list;
 	ReqResult	result;
 
+	if (store_hold_is_recalled(&state->hold))
+		return request_fail(req, ERR_VERSION_RECALLED);
 	if (state->user == NULL)
 	{
 		file_begin(state);
@@ -171,6 +177,8 @@ measure_slice(Request *req)
 	SendState  *state = req->handler_state;
 
 	Assert(state->began_ms == 0 && state->sent_bytes == 0);
+	if (store_hold_is_recalled(&state->hold))
+		return request_fail(req, ERR_VERSION_RECALLED);
 	for (size_t done = 0; done < SLICE_BYTES && !state->is_complete;)
 	{
 		file_make(state, SLICE_RECORDS / 4);
@@ -207,6 +215,8 @@ send_slice(Request *req)
 	uint64_t	until = state->sent_bytes + SLICE_BYTES;
 
 	Assert(state->began_ms > 0);
+	if (store_hold_is_recalled(&state->hold))
+		return request_fail(req, ERR_VERSION_RECALLED);
 	if (is_too_slow(req))
 		return request_fail(req, ERR_SNAPSHOT_TOO_OLD);
 	while (request_may_send(req))

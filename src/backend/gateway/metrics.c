@@ -67,6 +67,8 @@ GAUGE_GET(get_tables_bytes, atomic_load(&s->status->db_size_bytes))
 GAUGE_GET(get_bytes_in_use, store_bytes_in_use(s->v))
 GAUGE_GET(get_store_used, atomic_load(&s->status->store_used_bytes))
 GAUGE_GET(get_store_retired, atomic_load(&s->status->store_retired_bytes))
+GAUGE_GET(get_store_answers, atomic_load(&s->status->store_answer_bytes))
+GAUGE_GET(get_store_full, atomic_load(&s->status->store_is_full))
 GAUGE_GET(get_revision, s->v->kv_revision)
 GAUGE_GET(get_compacted, s->v->compacted_revision)
 GAUGE_GET(get_auth_revision, s->v->auth_revision)
@@ -130,6 +132,8 @@ static const Gauge gauges[] = {
 	{"etcd_debugging_mvcc_keys_total", "Keys, without those that were deleted.", get_live_keys},
 	{"claviger_store_used_bytes", "Bytes of shared memory that hold keys, trees, users and roles, and what waits for readers.", get_store_used},
 	{"claviger_store_retired_bytes", "Bytes of it that nobody can reach any more, but readers that began earlier.", get_store_retired},
+	{"claviger_store_answer_bytes", "Bytes of it in answers that their backends have not taken.", get_store_answers},
+	{"claviger_store_full", "1 while this member refuses writes for lack of memory.", get_store_full},
 	{"claviger_store_keys", "Keys in the index; deleted ones until they are compacted.", get_keys},
 	{"claviger_auth_enabled", "Whether authentication is on: 1 or 0.", get_auth_enabled},
 	{"claviger_users", "Users.", get_users},

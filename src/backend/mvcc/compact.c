@@ -159,6 +159,13 @@ mvcc_compact_awaits_publish(const StoreVersion *draft)
 		draft->number == compact.wanted_draft;
 }
 
+uint64_t
+mvcc_compact_awaited_epoch(void)
+{
+	return compact.pass == 0 && compact.wanted != 0 && compact.has_mark ?
+		compact.mark : 0;
+}
+
 /*
  * Have all readers unpinned that may read revisions before the wanted one?  If
  * not, take the next step towards it: publish the compacted revision, trim the

@@ -23,8 +23,7 @@
 
 /*
  * How many keys a transaction that writes may look at, and how many bytes it
- * may compare and answer.  The steps take about 30 ms, the bytes about 400 ms
- * (an answer is copied several times).  Writers wait meanwhile.
+ * may compare and answer.  The steps take about 30 ms.  Writers wait meanwhile.
  */
 #define MVCC_TXN_MAX_STEPS 200000
 #define MVCC_TXN_MAX_BYTES (64 * 1024 * 1024)
@@ -85,7 +84,7 @@ extern uint64_t mvcc_range_max_visits(const RangeOp *op);
 
 /*
  * ERR_SNAPSHOT_TOO_OLD after the deadline, ERR_TXN_READS_TOO_MUCH beyond the
- * bounds, else ERR_NONE.
+ * bounds, else ERR_NONE.  A read with a deadline may get ERR_VERSION_RECALLED.
  */
 extern ErrCode mvcc_budget_check(ReadBudget *budget);
 
@@ -98,6 +97,11 @@ mvcc_compacted(const StoreVersion *v)
 {
 	return v->compacted_revision == 0 ? -1 : v->compacted_revision;
 }
+
+/* lend.c; for any answer, whether it gets loans or not */
+extern void mvcc_lend_field(Buf *out, unsigned field, Bytes bytes);
+extern size_t mvcc_lend_bytes_from(const Buf *out, size_t start);
+extern void mvcc_lend_shift(const Buf *out, size_t start, size_t inserted);
 
 /* mvcc_put() in two halves: the first changes nothing, the second cannot fail */
 extern ErrCode mvcc_put_check(const StoreVersion *v, const PutOp *op);

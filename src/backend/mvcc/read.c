@@ -188,12 +188,11 @@ mvcc_put_kv_field(Buf *out, unsigned field, const KvVersion *kv,
 		pbwire_int_size(KV_LEASE, kv->lease);
 	pbwire_tag(out, field, PBWIRE_BYTES);
 	buf_put_varint(out, size);
-	buf_reserve(out, size);
-	pbwire_put_bytes(out, KV_KEY, key);
+	mvcc_lend_field(out, KV_KEY, key);
 	pbwire_put_int(out, KV_CREATE_REVISION, kv->create_revision);
 	pbwire_put_int(out, KV_MOD_REVISION, kv->mod_revision);
 	pbwire_put_int(out, KV_VERSION, kv->version);
-	pbwire_put_bytes(out, KV_VALUE, value);
+	mvcc_lend_field(out, KV_VALUE, value);
 	pbwire_put_int(out, KV_LEASE, kv->lease);
 }
 
@@ -312,6 +311,8 @@ mvcc_budget_check(ReadBudget *budget)
 	if (budget->work < WORK_PER_CLOCK_READ || budget->deadline_ms == 0)
 		return ERR_NONE;
 	budget->work = 0;
+	if (store_pin_is_recalled())
+		return ERR_VERSION_RECALLED;
 	return clock_monotonic_ms() < budget->deadline_ms ? ERR_NONE :
 		ERR_SNAPSHOT_TOO_OLD;
 }

@@ -655,15 +655,17 @@ static void
 message_end(Buf *out, size_t start)
 {
 	size_t		len = out->len - start;
-	size_t		extra = pbwire_varint_size(len) - 1;
+	size_t		whole_len = len + mvcc_lend_bytes_from(out, start);
+	size_t		extra = pbwire_varint_size(whole_len) - 1;
 
 	Assert(start > 0 && start <= out->len);
 	if (extra > 0)
 	{
 		buf_reserve(out, extra);
 		memmove(out->data + start + extra, out->data + start, len);
+		mvcc_lend_shift(out, start, extra);
 	}
 	out->len = start - 1;
-	buf_put_varint(out, len);
+	buf_put_varint(out, whole_len);
 	out->len += len;
 }

@@ -24,7 +24,6 @@
 #include "server.h"
 
 /* system */
-#include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
 #include <sys/resource.h>
@@ -48,6 +47,7 @@
 #include "comm/tls.h"
 #include "connuser.h"
 #include "consoleconn.h"
+#include "memguard.h"
 #include "request/lifecycle.h"
 #include "sandbox.h"
 #include "session.h"
@@ -61,7 +61,6 @@
 
 #define READ_BYTES (64 * 1024)
 #define CONSOLE_NICE_STEP 10
-#define CONSOLE_OOM_SCORE "500"
 #define READS_PER_TURN 16
 #define REFUSER_LIFETIME_MS 3000
 #define SHUTDOWN_LIFETIME_MS 10000
@@ -190,6 +189,7 @@ attach(const BackendStart *start)
 		pg_session_prepare_process();
 		give_way();
 	}
+	memguard_offer_self(start->use == LISTENER_FOR_CONSOLE);
 	control_seal();
 	wakeup_forget_others(start->slot);
 	sandbox_enter(backend.signal_fd);
@@ -197,22 +197,11 @@ attach(const BackendStart *start)
 	backend.certificate_generation = start->certificate_generation;
 }
 
-/*
- * Queries of the console leave the processor to etcd's clients, and end first
- * if there is no memory.
- */
+/* Queries of the console leave the processor to etcd's clients. */
 static void
 give_way(void)
 {
-	int			fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
-
 	(void) setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + CONSOLE_NICE_STEP);
-	/* without /proc, the kernel chooses by size alone */
-	if (fd < 0)
-		return;
-	if (write(fd, CONSOLE_OOM_SCORE, strlen(CONSOLE_OOM_SCORE)) < 0)
-		elog_debug("could not write oom_score_adj: %s", strerror(errno));
-	close(fd);
 }
 
 /* Create the waitset, and receive signals through a descriptor in it. */

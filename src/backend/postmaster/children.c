@@ -169,6 +169,18 @@ children_signal_process(pid_t pid, int signo)
 		kill(pid, SIGCONT);
 }
 
+pid_t
+children_kill_once(int slot)
+{
+	Child	   *child = &children[slot];
+
+	if (children_kind(slot) == CHILD_NONE || child->is_killed)
+		return 0;
+	child->is_killed = true;
+	kill(child->pid, SIGKILL);
+	return child->pid;
+}
+
 bool
 children_is_stopped(pid_t pid)
 {

@@ -28,6 +28,7 @@ typedef struct Child
 	ChildKind	kind;
 	pid_t		pid;
 	int			slot;
+	bool		is_killed;		/* by children_kill_once() */
 } Child;
 
 /*
@@ -69,6 +70,9 @@ extern void children_signal_worker(int signo);
  * backend of the asan build makes at its end would hang.
  */
 extern void children_signal_process(pid_t pid, int signo);
+
+/* SIGKILL to the child of a slot.  Returns its pid; 0: none, or done before. */
+extern pid_t children_kill_once(int slot);
 
 /* Has a signal or a debugger stopped this child? */
 extern bool children_is_stopped(pid_t pid);

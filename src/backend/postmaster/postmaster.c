@@ -70,6 +70,7 @@
 #include "children.h"
 #include "errand.h"
 #include "heapholes.h"
+#include "memguard.h"
 #include "memlimit.h"
 #include "peer/peer.h"
 #include "postmaster/pidfile.h"
@@ -565,7 +566,7 @@ create_shared_memory(void)
 		.max_request_bytes = (uint32_t) guc_max_request_bytes,
 	};
 
-	if (!store_create((size_t) guc_effective_shared_memory()))
+	if (!memguard_create_store())
 		elog_fatal_hint(NULL, memory_hint("Lower shared_memory_size or raise "
 										  "the limit on address space."),
 						"could not reserve %lld bytes of shared memory: %s",
@@ -644,6 +645,7 @@ run_loop(void)
 			if (certwatch_on_timer())
 				ask_clients_again();
 			watch_worker();
+			memguard_evict();
 		}
 		if (state == PM_STOPPING_AUXILIARIES)
 			go_on_stopping();

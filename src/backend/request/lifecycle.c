@@ -66,6 +66,12 @@ static const uint8_t next_states[] = {
 /* the backend reads no input while more than this waits for room in the ring */
 #define UNSENT_MAX_BYTES ((size_t) 1024 * 1024)
 
+/* after answers of this size, further completions wait for the next turn */
+#define TURN_ANSWER_BYTES ((size_t) 1024 * 1024)
+
+/* of the answers that were made since requests_on_completions() began */
+static size_t answered_bytes;
+
 /* requests with is_awaited set */
 static uint32_t nawaited;
 
@@ -156,7 +162,8 @@ requests_on_completions(void)
 {
 	Completion	done;
 
-	while (ring_completion_next(&done))
+	answered_bytes = 0;
+	while (answered_bytes < TURN_ANSWER_BYTES && ring_completion_next(&done))
 	{
 		Request    *req = pending_find(done.request_id);
 
@@ -376,6 +383,7 @@ finish(Request *req)
 	else if (!request_is_stream(req))
 	{
 		make_answer(req);
+		answered_bytes += req->answer.len;
 		rpcstats_sent(req, req->answer.len);
 	}
 	rpcstats_handled(req, req->error == ERR_NONE ? CODE_OK :

@@ -25,6 +25,7 @@
 #include "request/lifecycle.h"
 #include "request/pending.h"
 #include "request/request_internal.h"
+#include "result.h"
 #include "storage/ipc/control.h"
 #include "timer.h"
 
@@ -38,7 +39,6 @@ static ReqResult submit_entry(Request *req, const LogOp *op);
 static ReqResult begin_wait(Request *req);
 static ReqResult refuse_no_space(Request *req);
 static ReqResult answer_no_space(Request *req, const Completion *done);
-static ReqResult take_result(Request *req, const Completion *done);
 static void go_on_with_verdict(Request *req, const Inquiry *inquiry,
 							   const Verdict *verdict);
 
@@ -101,7 +101,7 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 	if (op->kind == LOGOP_LEASE_GRANT && op->identity.user.len > 0)
 		op->lease.max_owned = limits_leases_per_user();
 	req->on_read = NULL;
-	req->on_completion = on_completion != NULL ? on_completion : take_result;
+	req->on_completion = on_completion != NULL ? on_completion : result_take;
 	return submit_entry(req, op);
 }
 
@@ -261,18 +261,6 @@ static ReqResult
 answer_no_space(Request *req, const Completion *done)
 {
 	return request_fail(req, ERR_NO_SPACE);
-}
-
-/* The continuation of most proposals: the result becomes the answer. */
-static ReqResult
-take_result(Request *req, const Completion *done)
-{
-	Assert(req->body.len == 0);
-	if (done->error != ERR_NONE)
-		return request_fail(req, done->error);
-	req->header_revision = done->revision;
-	buf_append(&req->body, done->body, done->body_len);
-	return REQ_DONE;
 }
 
 static void

@@ -54,9 +54,11 @@
 #define UNUSED_MCX_BYTES 8192
 
 static void request_finished(Request *req);
+static bool has_room_for_answer(const Request *req);
 
 static const RequestOps request_ops = {
 	.finished = request_finished,
+	.has_room = has_room_for_answer,
 	.message = messages_send,
 	.backlog = messages_backlog,
 	.ready = messages_ready,
@@ -759,6 +761,15 @@ cancel(GrpcStream *stream)
 }
 
 /* ---- the answer ---- */
+
+/* RequestOps.has_room. */
+static bool
+has_room_for_answer(const Request *req)
+{
+	const GrpcStream *stream = req->door;
+
+	return outbox_has_room(&stream->session->outbox);
+}
 
 /*
  * RequestOps.finished: send the answer or the error, and destroy the request.

@@ -30,6 +30,7 @@ typedef struct ApplyResult
 	 */
 	void	   *body;
 	size_t		body_len;
+	uint32_t	nloans;			/* at the front of body; see common/loan.h */
 	bool		is_compared;	/* the caller ends the batch and hashes it */
 } ApplyResult;
 

@@ -226,6 +226,18 @@ extern void mvcc_compact_set_gate(bool (*is_open) (int64_t revision));
  */
 extern void mvcc_compact_resume(StoreVersion *draft);
 
+/* The epoch for whose readers the removal waits; 0: it waits for none. */
+extern uint64_t mvcc_compact_awaited_epoch(void);
+
+/* ---- large answers of apply ---- */
+
+/*
+ * Until mvcc_lend_end(), long keys and values are left out of this answer.  Each
+ * appends a Loan (common/loan.h) to list.  out may be NULL.
+ */
+extern void mvcc_lend_begin(const Buf *out, Buf *list);
+extern void mvcc_lend_end(void);
+
 /* ---- loading (before the first publish) ---- */
 
 /* Versions must come in revision order.  Copies key and value. */

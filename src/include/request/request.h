@@ -143,6 +143,9 @@ typedef struct RequestOps
 	 */
 	void		(*finished) (Request *req);
 
+	/* Has the connection room for a large answer?  NULL: always. */
+	bool		(*has_room) (const Request *req);
+
 	/*
 	 * The others are for streams.  They are NULL in a door without streams.
 	 *

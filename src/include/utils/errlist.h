@@ -47,6 +47,8 @@ ERR(ERR_TOO_MANY_CONNECTIONS, 8, 429, "53300", "claviger: too many connections")
 ERR(ERR_TOO_MANY_LOGINS, 8, 429, "53400", "claviger: too many logins are waiting to be checked")
 ERR(ERR_ANSWER_TOO_LARGE, 8, 429, "54000", "claviger: the answer is larger than 255 MB; ask for it in parts, or with RangeStream")
 ERR(ERR_SNAPSHOT_TOO_OLD, 8, 429, "72000", "claviger: the request held its snapshot for too long")
+ERR(ERR_VERSION_RECALLED, 8, 429, "72000", "claviger: the request was ended because its snapshot holds memory that the server needs")
+ERR(ERR_ANSWER_DROPPED, 8, 429, "53200", "claviger: the request was carried out, but the server has no memory for its answer")
 /* 9 FailedPrecondition */
 ERR(ERR_NO_BYTE_LIMIT, 9, 400, "42704", "claviger: the role has no limit on this prefix")
 ERR(ERR_LEASE_EXIST, 9, 400, "42710", "etcdserver: lease already exists")

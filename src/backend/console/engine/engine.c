@@ -72,6 +72,7 @@ struct EngineQuery
 	bool		reads_keys;
 	bool		is_running;
 	bool		is_expired;		/* it runs, but has lost its version */
+	bool		is_recalled;	/* to the raft worker, and not by its age */
 	LIST_ENTRY(EngineQuery) link;	/* in holders, unless it is expired */
 	int64_t		end_ms;			/* of its time to hold the version */
 	StoreHold	hold;
@@ -203,6 +204,13 @@ engine_next(EngineQuery *query, const ConsoleValue **values, ConsoleError *error
 	bool		is_complete;
 
 	Assert(query->is_running && (engine->paused == NULL || engine->paused == query));
+	if (query->is_expired && query->is_recalled)
+	{
+		(void) console_fail(error, "72000", "the query was ended because its snapshot holds memory "
+							"that the server needs");
+		snprintf(error->hint, sizeof(error->hint), "See the setting snapshot_max_bytes.");
+		return ENGINE_FAILED;
+	}
 	if (query->is_expired)
 	{
 		(void) console_fail(error, "72000", "the query has read one version of the store for too long");
@@ -247,7 +255,8 @@ engine_expire(Engine *engine, int64_t now_ms)
 	{
 		EngineQuery *next = LIST_NEXT(query, link);
 
-		if (now_ms >= query->end_ms)
+		query->is_recalled = store_hold_is_recalled(&query->hold);
+		if (now_ms >= query->end_ms || query->is_recalled)
 		{
 			let_go(query);
 			query->is_expired = true;

@@ -107,7 +107,7 @@ static bool take_entries(RaftEntry **first, WatchJobs *jobs, int64_t idle_ms);
 static void take_watches(WatchJobs *jobs);
 static void apply_batch(RaftEntry *first);
 static void apply_one(RaftEntry *entry, ApplyResult *result);
-static void answer(const Applied *a);
+static void answer(Applied *a);
 static void submit_changes(void);
 static int64_t idle_round(uint32_t *quiet);
 static bool may_remove(int64_t revision);
@@ -254,6 +254,7 @@ applythread_main(void *arg)
 
 	(void) pthread_setname_np(pthread_self(), "clav apply");
 	registry_init(store_draft());
+	memory_init();
 	mvcc_compact_set_gate(may_remove);
 	while (take_entries(&first, &jobs, idle_ms))
 	{
@@ -267,6 +268,7 @@ applythread_main(void *arg)
 		idle_ms = idle_round(&quiet);
 	}
 	mvcc_compact_set_gate(NULL);
+	memory_fini();
 	registry_fini();
 	return NULL;
 }
@@ -392,6 +394,7 @@ apply_batch(RaftEntry *first)
 		submit_changes();
 		(void) INJECTION_POINT("apply-after-submit");
 		ring_collect_bodies();
+		memory_look();
 	}
 }
 
@@ -416,13 +419,14 @@ apply_one(RaftEntry *entry, ApplyResult *result)
 }
 
 static void
-answer(const Applied *a)
+answer(Applied *a)
 {
-	const ApplyResult *result = &a->result;
+	ApplyResult *result = &a->result;
 
 	if (!a->entry->has_waiter)
 		return;
 	admission_refund(&a->entry->waiter);
+	memory_check_answer(a->entry->waiter.slot, result);
 	ring_complete(a->entry->waiter.slot, a->entry->waiter.generation,
 				  &(Completion) {
 		.request_id = a->entry->waiter.request_id,
@@ -432,6 +436,7 @@ answer(const Applied *a)
 		.index = a->entry->log.index,
 		.body = result->body,
 		.body_len = result->body_len,
+		.nloans = result->nloans,
 	});
 }
 
@@ -463,6 +468,7 @@ idle_round(uint32_t *quiet)
 	registry_sweep();
 	transfer_sweep();
 	waiting = store_reclaim();
+	memory_look();
 	trim_if_asked();
 	if (is_more)
 		return BUSY_IDLE_MS;
@@ -476,11 +482,12 @@ idle_round(uint32_t *quiet)
 	return LONG_IDLE_MS;
 }
 
-/* Watchers, and members that fetch a state, may still need old versions. */
+/* Watchers, answers, and members that fetch a state may need old versions. */
 static bool
 may_remove(int64_t revision)
 {
-	return registry_gate(revision) && transfer_allows_removal(revision);
+	return registry_gate(revision) && memory_allows_removal(revision) &&
+		transfer_allows_removal(revision);
 }
 
 /* Give free memory back; takes some milliseconds for gigabytes. */

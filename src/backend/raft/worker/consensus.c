@@ -281,6 +281,7 @@ reload(void)
 	published_take_settings();
 	peer_reload();
 	transfer_take_settings();
+	memory_take_settings();
 }
 
 /* ---- start and stop ---- */
@@ -336,6 +337,7 @@ static void
 begin_stop(void)
 {
 	state.is_stopping = true;
+	memory_stop_waiting();
 	if (roster_hand_over())
 		me.hand_over_until_ms = now_ms() + (uint64_t) guc_election_timeout;
 }

@@ -8,7 +8,7 @@
  * single member never has it.
  *
  * While a version is held, no retired memory is freed.  So the thread runs only
- * a little below the backends, and gives up before memory runs short.
+ * a little below the backends, and gives up when the version is recalled.
  */
 #include "server.h"
 
@@ -28,8 +28,9 @@
 #include "worker_internal.h"
 
 #define NICE_VALUE 2
-/* retired memory may take this part of the store's address space */
-#define RETIRED_SHARE 8
+
+/* hash thread only */
+static const StoreHold *hashed;
 
 /* apply thread only, until it has stopped */
 static pthread_t thread;
@@ -116,6 +117,7 @@ hashthread_main(void *arg)
 	(void) setpriority(PRIO_PROCESS, (id_t) gettid(), NICE_VALUE);
 	while ((hold = next_version()) != NULL)
 	{
+		hashed = hold;
 		hash_version(hold->version);
 		drop(hold);
 	}
@@ -179,7 +181,7 @@ may_go_on(void)
 	uint64_t	retired = atomic_load(&store_raft_status()->store_retired_bytes);
 	bool		is_wanted;
 
-	if (retired > store_reserved_bytes() / RETIRED_SHARE)
+	if (store_hold_is_recalled(hashed))
 	{
 		elog_warning("this member leaves out a comparison: %" PRIu64
 					 " bytes of memory wait to be freed", retired);

@@ -368,7 +368,8 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 					   who->request_id, s->payload.len);
 		submission_answer(who, error);
 	}
-	else if ((error = leases_admit(&me.op)) != ERR_NONE)
+	else if ((error = memory_admit(&me.op)) != ERR_NONE ||
+			 (error = leases_admit(&me.op)) != ERR_NONE)
 		submission_answer(who, error);
 	else
 	{

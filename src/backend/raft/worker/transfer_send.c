@@ -32,6 +32,7 @@
 #include "snapshot/statelist.h"
 #include "storage/cow/store.h"
 #include "transfer.h"
+#include "worker_internal.h"
 
 /* offers that are being listed or are open */
 #define MAX_ACTIVE 2
@@ -514,7 +515,7 @@ costs_too_much(const Offer *offer)
 	uint64_t	live = store_draft()->live_bytes;
 	uint64_t	grown = live > offer->live_bytes ? live - offer->live_bytes : 0;
 
-	return live + grown >= limit || grown >= store_bytes_free();
+	return live + grown >= limit || memory_is_short();
 }
 
 static void

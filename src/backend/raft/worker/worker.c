@@ -87,6 +87,7 @@ RaftWorkerMain(int slot)
 	snprintf(log_dir, sizeof(log_dir), "%s/log", guc_data_dir);
 
 	transfer_take_settings();
+	memory_take_settings();
 	swap_tables(guc_data_dir);
 	load_tables(&meta);
 	options = log_options(&meta);

@@ -162,6 +162,21 @@ extern void applythread_want_wakeups(bool on);
 extern bool applythread_take_configuration(uint64_t *index, Buf *out);
 extern void applythread_stop(void); /* finishes what is queued */
 
+/* ---- memory.c ---- */
+
+/* Thread: consensus. */
+extern void memory_take_settings(void);
+extern ErrCode memory_admit(const LogOp *op);
+extern void memory_stop_waiting(void);
+
+/* Thread: apply. */
+extern void memory_init(void);
+extern void memory_fini(void);
+extern void memory_look(void);
+extern void memory_check_answer(uint32_t slot, ApplyResult *result);
+extern bool memory_allows_removal(int64_t revision);
+extern bool memory_is_short(void);
+
 /* ---- worker.c ---- */
 
 /* End at once, and let the postmaster start a new worker with new memory. */

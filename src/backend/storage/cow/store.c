@@ -33,6 +33,7 @@
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/elog.h"
+#include "utils/injection.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -53,6 +54,7 @@
 StoreHeader *store_header;
 
 static size_t reserved_bytes;
+static size_t limit_bytes;
 static int	writer_fd = -1;
 
 /* ---- of the writer ---- */
@@ -60,6 +62,8 @@ static Slab *slab;
 static bool use_populate_thread = true;
 static bool populate_is_supported;	/* apply thread; the other has its own */
 static bool release_is_supported;
+static bool commit_has_failed;	/* at the last attempt */
+static bool (*waiter) (void);
 
 /* the populate thread, and what it shares with the apply thread */
 static struct
@@ -133,7 +137,7 @@ store_create(size_t reserve_bytes)
 		goto fail;
 	close(read_fd);
 	store_header = base;
-	reserved_bytes = bytes;
+	reserved_bytes = limit_bytes = bytes;
 	advise_mapping();
 	return true;
 
@@ -218,30 +222,59 @@ store_reserved_bytes(void)
 	return reserved_bytes;
 }
 
+void
+store_set_limit(size_t bytes)
+{
+	limit_bytes = size_min(bytes, reserved_bytes);
+}
+
+size_t
+store_limit_bytes(void)
+{
+	return limit_bytes;
+}
+
 const void *
 store_base(void)
 {
 	return store_header;
 }
 
-/* Thread: apply.  Never returns NULL. */
+/*
+ * Thread: apply.  Never returns NULL, because the draft may hold a part of an
+ * entry's changes.  No reader sees the draft, so a wait does not disturb reads.
+ */
 void *
 store_alloc(size_t size)
 {
 	void	   *p;
 
-	Assert(slab != NULL && size > 0);
-	p = slab_alloc(slab, size);
-
-	/*
-	 * PANIC, because the draft holds only a part of the entry's changes.  The
-	 * restart frees the memory of retired pieces.
-	 */
-	if (unlikely(p == NULL))
-		elog_panic("out of memory in the store: cannot get %zu bytes, "
-				   "%zu of %zu bytes are in use", size, store_bytes_used(),
-				   reserved_bytes);
+	while (unlikely((p = store_try_alloc(size)) == NULL))
+	{
+		if (waiter == NULL || !waiter())
+			elog_fatal_hint(NULL, "Give the server more memory or address "
+							"space, and raise shared_memory_size.",
+							"out of memory in the store: cannot get %zu bytes, "
+							"%zu of %zu bytes are in use", size,
+							store_bytes_used(), reserved_bytes);
+	}
 	return p;
+}
+
+void *
+store_try_alloc(size_t size)
+{
+	Assert(slab != NULL && size > 0);
+	if (unlikely(size > SLAB_SMALL_MAX_BYTES) &&
+		INJECTION_POINT("store-large-piece") != 0)
+		return NULL;
+	return slab_alloc(slab, size);
+}
+
+void
+store_set_waiter(bool (*wait) (void))
+{
+	waiter = wait;
 }
 
 /*
@@ -398,13 +431,18 @@ commit_extent(void *arg, size_t offset, bool is_fresh)
 			return true;
 	}
 	if (!populate_is_supported || populate_range(from, SLAB_EXTENT_BYTES))
+	{
+		commit_has_failed = false;
 		return true;
+	}
 	if (errno == EINVAL)
 	{
 		populate_is_supported = false;
 		return true;
 	}
-	elog_error("could not get memory for the store: %s", strerror(errno));
+	if (!commit_has_failed)
+		elog_error("could not get memory for the store: %s", strerror(errno));
+	commit_has_failed = true;
 	return false;
 }
 

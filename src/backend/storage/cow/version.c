@@ -196,6 +196,21 @@ store_release(StoreHold *hold)
 	show_oldest_hold();
 }
 
+/* Any thread. */
+bool
+store_hold_is_recalled(const StoreHold *hold)
+{
+	Assert(hold->version != NULL);
+	return hold->epoch <= atomic_load(&store_header->raft_status.recalled_epoch);
+}
+
+bool
+store_pin_is_recalled(void)
+{
+	return pin_depth > 0 && atomic_load(&own_pin_word->epoch) <=
+		atomic_load(&store_header->raft_status.recalled_epoch);
+}
+
 /* Any thread.  As in store_pin(), the epoch is shown before the root is read. */
 const StoreVersion *
 store_hold_in_worker(StoreHold *hold)
@@ -334,6 +349,28 @@ size_t
 store_bytes_retired(void)
 {
 	return retired_bytes;
+}
+
+/* Thread: apply.  Visits the pieces that the recall would free. */
+uint64_t
+store_epoch_to_recall(size_t keep_bytes)
+{
+	uint64_t	current = atomic_load(&store_header->epoch);
+	uint64_t	epoch = 0;
+	size_t		left = retired_bytes;
+	const RetiredBlock *block;
+
+	TAILQ_FOREACH(block, &retired, link)
+	{
+		for (uint32_t i = block->head; i < block->tail; i++)
+		{
+			if (left <= keep_bytes || block->pieces[i].epoch == current)
+				return epoch;
+			epoch = block->pieces[i].epoch;
+			left -= block->pieces[i].size;
+		}
+	}
+	return epoch;
 }
 
 /*

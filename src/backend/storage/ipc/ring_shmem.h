@@ -54,6 +54,7 @@ typedef struct RingEntry
 	const void *body;
 	uint64_t	body_len;
 	uint32_t	error;
+	uint32_t	nloans;
 } RingEntry;
 
 typedef struct RingShared

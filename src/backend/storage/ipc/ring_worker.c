@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
@@ -41,6 +42,8 @@ typedef struct Body
 	size_t		len;
 	uint64_t	generation;		/* of the backend it is for; 0: none, free it */
 	uint64_t	position;		/* of its entry */
+	int64_t		posted_ms;
+	uint64_t	lent_index;		/* of its log entry, if it has loans; else 0 */
 } Body;
 
 typedef struct WorkerSlot
@@ -72,6 +75,7 @@ static _Atomic uint64_t *unannounced;
 
 /* atomic, a bit per slot: the slot's queue has bodies */
 static _Atomic uint64_t *with_bodies;
+static _Atomic size_t body_bytes;	/* in all queues */
 
 /* consensus thread only */
 static bool is_armed;
@@ -133,6 +137,7 @@ ring_detach_worker(void)
 	worker_slots = NULL;
 	unannounced = NULL;
 	with_bodies = NULL;
+	atomic_store(&body_bytes, 0);
 	submission_gate = NULL;
 	payload = NULL;
 	payload_cap = 0;
@@ -300,6 +305,40 @@ ring_collect_bodies(void)
 		for (; word != 0; word &= word - 1)
 			collect_slot(i * 64 + (uint32_t) __builtin_ctzll(word));
 	}
+}
+
+RingUnread
+ring_unread(uint32_t slot)
+{
+	WorkerSlot *ws = &worker_slots[slot];
+	RingUnread	unread = {0};
+	uint64_t	generation;
+
+	if ((atomic_load(&with_bodies[slot / 64]) >> slot % 64 & 1) == 0)
+		return unread;
+	generation = control_generation((int) slot);
+	pthread_mutex_lock(&ws->lock);
+	for (uint32_t i = 0; i < ws->bodies_count; i++)
+	{
+		const Body *body = &ws->bodies[(ws->bodies_first + i) &
+									   (ws->bodies_cap - 1)];
+
+		if (body->generation != generation)
+			continue;
+		unread.bytes += body->len;
+		if (unread.since_ms == 0)
+			unread.since_ms = body->posted_ms;
+		if (unread.lent_index == 0)
+			unread.lent_index = body->lent_index;
+	}
+	pthread_mutex_unlock(&ws->lock);
+	return unread;
+}
+
+size_t
+ring_unread_bytes(void)
+{
+	return atomic_load(&body_bytes);
 }
 
 /* ---- submissions ---- */
@@ -545,6 +584,7 @@ post_entry(uint32_t slot, uint64_t generation, const Completion *completion)
 	entry->index = completion->index;
 	entry->body = completion->body;
 	entry->body_len = completion->body_len;
+	entry->nloans = completion->nloans;
 	keep_body(slot, generation, completion, ws->posted);
 	ws->posted++;
 	atomic_store(&ring_control(slot)->posted, ws->posted);
@@ -569,8 +609,11 @@ keep_body(uint32_t slot, uint64_t generation, const Completion *completion,
 		.len = completion->body_len,
 		.generation = generation,
 		.position = position,
+		.posted_ms = clock_coarse_ms(),
+		.lent_index = completion->nloans > 0 ? completion->index : 0,
 	};
 	ws->bodies_count++;
+	atomic_fetch_add(&body_bytes, completion->body_len);
 	set_bit(with_bodies, slot);
 }
 
@@ -618,6 +661,7 @@ take_free_bodies(uint32_t slot, Body taken[COLLECT_BODIES])
 	while (ws->bodies_count > 0 && n < COLLECT_BODIES &&
 		   body_is_free(slot, &ws->bodies[ws->bodies_first]))
 	{
+		atomic_fetch_sub(&body_bytes, ws->bodies[ws->bodies_first].len);
 		taken[n++] = ws->bodies[ws->bodies_first];
 		ws->bodies_first = (ws->bodies_first + 1) & (ws->bodies_cap - 1);
 		ws->bodies_count--;

@@ -304,7 +304,7 @@ guc_has_files_for(int64_t more_connections)
 }
 
 /*
- * How much address space to reserve for the store.  The quota counts keys and
+ * How much memory the store may take.  The quota counts keys and
  * values only; trees and old versions that are still read need more.
  */
 int64_t

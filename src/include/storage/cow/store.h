@@ -123,6 +123,7 @@ typedef struct ProcessUsage
 } ProcessUsage;
 
 #define STATUS_MAX_MEMBERS 64
+#define STATUS_MAX_EVICTIONS 64
 
 /*
  * A member of the raft configuration that has been applied here, as this member
@@ -166,6 +167,13 @@ typedef struct PeerStatus
 	PeerTraffic traffic[STATUS_MAX_MEMBERS];
 } PeerStatus;
 
+/* a process that does not give memory back; see raft/worker/memory.c */
+typedef struct Eviction
+{
+	_Atomic uint32_t slot;
+	_Atomic uint64_t generation;	/* 0: none, also while slot changes */
+} Eviction;
+
 /*
  * The state of the raft worker, for all processes.  It is in store memory, so
  * only the raft worker can write it.  Each field is atomic by itself: a reader
@@ -183,6 +191,11 @@ typedef struct RaftStatus
 	/* store_bytes_used(), store_bytes_retired() as of the last store_reclaim() */
 	_Atomic uint64_t store_used_bytes;
 	_Atomic uint64_t store_retired_bytes;
+	_Atomic uint64_t store_answer_bytes;	/* that no backend has taken yet */
+	_Atomic bool store_is_full; /* this member refuses writes */
+	/* readers of this epoch and of earlier ones must let go; never falls */
+	_Atomic uint64_t recalled_epoch;
+	Eviction	evictions[STATUS_MAX_EVICTIONS];	/* for the postmaster */
 	_Atomic int64_t removed_revision;	/* versions that a compaction up to
 										 * this revision made unreachable were
 										 * removed */
@@ -229,6 +242,13 @@ typedef struct RaftStatus
  * MB.  Returns false with errno set.
  */
 extern bool store_create(size_t reserve_bytes);
+
+/*
+ * The memory that the store is meant to take; at first the reserved size.  The
+ * allocator does not enforce it, because committed entries must be applied.
+ */
+extern void store_set_limit(size_t bytes);
+extern size_t store_limit_bytes(void);
 
 /*
  * In the raft worker, right after the fork: map the memory read-write at the
@@ -299,10 +319,19 @@ extern const StoreVersion *store_hold(StoreHold *hold);
 extern void store_release(StoreHold *hold);
 
 /*
+ * Does the writer need the memory of this version back?  The version stays
+ * readable, but the holder must ask at least once a second, and release it if
+ * so.  Otherwise its process is killed.
+ */
+extern bool store_hold_is_recalled(const StoreHold *hold);
+/* the same for the pinned version; false if there is none */
+extern bool store_pin_is_recalled(void);
+
+/*
  * The same for the raft worker, where any thread may hold and any other may
  * release.  Neither waits for the apply thread.  Between two batches the apply
  * thread gets the version that it has just published.  Nothing ends such a hold
- * from outside: the holder watches RaftStatus.store_retired_bytes.
+ * from outside: the holder asks store_hold_is_recalled().
  */
 extern const StoreVersion *store_hold_in_worker(StoreHold *hold);
 extern void store_release_in_worker(StoreHold *hold);
@@ -319,11 +348,13 @@ extern void store_set_configuration(Bytes encoded, uint64_t index);
 extern void store_publish(void);
 
 /*
- * Allocate store memory, aligned to 16 bytes.  If the reserved size is used
- * up, the worker ends with PANIC; so callers first compare store_bytes_free()
- * with the quota.
+ * Allocate store memory, aligned to 16 bytes.  If there is none, store_alloc()
+ * calls the waiter and tries again.  It is FATAL if there is no waiter, or if the
+ * waiter returns false.  store_try_alloc() returns NULL instead.
  */
 extern void *store_alloc(size_t size);
+extern void *store_try_alloc(size_t size);
+extern void store_set_waiter(bool (*wait) (void));
 
 /* free a piece at once: it was never published, or no reader can reach it */
 extern void store_free(void *p, size_t size);
@@ -342,6 +373,12 @@ extern size_t store_reclaim(void);
 
 /* bytes that wait to be reclaimed; returns a counter */
 extern size_t store_bytes_retired(void);
+
+/*
+ * The last epoch whose readers must go, so that at most keep_bytes stay
+ * retired; 0: none.  Never that of the published version.
+ */
+extern uint64_t store_epoch_to_recall(size_t keep_bytes);
 
 /*
  * store_epoch_passed() is true when every reader that was pinned at the time of

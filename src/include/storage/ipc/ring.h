@@ -69,6 +69,7 @@ typedef struct Completion
 	uint64_t	index;			/* log index, 0 for reads */
 	const void *body;			/* store memory, or NULL */
 	size_t		body_len;
+	uint32_t	nloans;			/* at the front of body; see common/loan.h */
 } Completion;
 
 /* a payload may be this much longer than max_request_bytes */
@@ -178,5 +179,17 @@ extern void ring_flush_completions(void);
 /* wake this backend with the next flush, even without an answer for it */
 extern void ring_notify(uint32_t slot);
 extern void ring_collect_bodies(void);	/* Thread: apply */
+
+/* the bodies that the present owner of a slot has not taken */
+typedef struct RingUnread
+{
+	size_t		bytes;
+	int64_t		since_ms;		/* clock_coarse_ms() of the oldest; 0: none */
+	uint64_t	lent_index;		/* of the oldest with loans; 0: none */
+} RingUnread;
+
+/* Both as of the last ring_collect_bodies().  Thread: apply. */
+extern RingUnread ring_unread(uint32_t slot);
+extern size_t ring_unread_bytes(void);	/* of all slots */
 
 #endif							/* STORAGE_IPC_RING_H */

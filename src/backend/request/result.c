@@ -1,0 +1,131 @@
+/*
+ * result.c
+ *	  Makes the answer of a request from the result of its log entry.
+ *
+ * A large result points to keys and values in the store (common/loan.h), and
+ * this process copies them.  Apply can make such results much faster than a
+ * client reads them.  So a result waits, with its loans, until the connection
+ * has room.  It does not wait in the ring, where short answers are behind it.
+ *
+ * While the result is in the ring, no compaction begins to remove its values.
+ * From then on a hold has that effect.  Any version will do, because a removal
+ * waits for all holds that are older than its beginning.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+
+/* this layer and below */
+#include "common/loan.h"
+#include "result.h"
+
+/* as for reads: a connection could not send more */
+#define ANSWER_MAX_BYTES ((size_t) 255 * 1024 * 1024)
+/* of all results that wait, without what they borrow */
+#define WAITING_MAX_BYTES ((size_t) 64 * 1024 * 1024)
+/* for the header, which is put in front later */
+#define HEADER_ROOM_BYTES 64
+#define LOOK_MS 20
+
+typedef struct WaitingResult
+{
+	Completion	done;			/* its body is a copy */
+	StoreHold	hold;
+} WaitingResult;
+
+static size_t waiting_bytes;
+
+static ReqResult begin_waiting(Request *req, const Completion *done);
+static ReqResult look_for_room(Request *req);
+static void end_waiting(void *arg);
+static ReqResult assemble(Request *req, const Completion *done);
+
+ReqResult
+result_take(Request *req, const Completion *done)
+{
+	Assert(req->body.len == 0);
+	if (done->error != ERR_NONE)
+		return request_fail(req, done->error);
+	req->header_revision = done->revision;
+	if (done->nloans == 0)
+	{
+		buf_append(&req->body, done->body, done->body_len);
+		return REQ_DONE;
+	}
+	if (req->ops->has_room == NULL || req->ops->has_room(req))
+		return assemble(req, done);
+	return begin_waiting(req, done);
+}
+
+static ReqResult
+begin_waiting(Request *req, const Completion *done)
+{
+	WaitingResult *result;
+
+	if (waiting_bytes >= WAITING_MAX_BYTES)
+		return request_fail(req, ERR_ANSWER_DROPPED);
+	result = mcx_alloc0(req->mcx, sizeof(*result));
+	result->done = *done;
+	result->done.body = memcpy(mcx_alloc(req->mcx, done->body_len), done->body,
+							   done->body_len);
+	(void) store_hold(&result->hold);
+	waiting_bytes += done->body_len;
+	mcx_on_reset(req->mcx, end_waiting, result);
+	req->handler_state = result;
+	return look_for_room(req);
+}
+
+/* The hold ends here, because the answer may still wait for the audit. */
+static ReqResult
+look_for_room(Request *req)
+{
+	WaitingResult *result = req->handler_state;
+	ReqResult	outcome;
+
+	if (req->ops->has_room(req))
+		outcome = assemble(req, &result->done);
+	else if (store_hold_is_recalled(&result->hold))
+		outcome = request_fail(req, ERR_ANSWER_DROPPED);
+	else
+		return request_wait_until(req, clock_monotonic_ms() + LOOK_MS,
+								  look_for_room);
+	store_release(&result->hold);
+	return outcome;
+}
+
+static void
+end_waiting(void *arg)
+{
+	WaitingResult *result = arg;
+
+	Assert(waiting_bytes >= result->done.body_len);
+	waiting_bytes -= result->done.body_len;
+	store_release(&result->hold);
+}
+
+/* Copy the fields and the loans between them into the request's body. */
+static ReqResult
+assemble(Request *req, const Completion *done)
+{
+	const Loan *loans = done->body;
+	const uint8_t *fields = (const uint8_t *) (loans + done->nloans);
+	size_t		fields_len = done->body_len - done->nloans * sizeof(Loan);
+	size_t		total = fields_len;
+	size_t		at = 0;
+
+	for (uint32_t i = 0; i < done->nloans; i++)
+		total += loans[i].bytes.len;
+	if (total > ANSWER_MAX_BYTES)
+		return request_fail(req, ERR_ANSWER_DROPPED);
+	buf_reserve(&req->body, total + HEADER_ROOM_BYTES);
+	for (uint32_t i = 0; i < done->nloans; i++)
+	{
+		Assert(at <= loans[i].offset && loans[i].offset <= fields_len);
+		buf_append(&req->body, fields + at, loans[i].offset - at);
+		buf_append(&req->body, loans[i].bytes.data, loans[i].bytes.len);
+		at = loans[i].offset;
+	}
+	buf_append(&req->body, fields + at, fields_len - at);
+	return REQ_DONE;
+}
