@@ -111,6 +111,14 @@ conn_create(int fd, TlsContext *tls)
 	return conn;
 }
 
+/* Bytes on their way do not count, so a long line stays full. */
+void
+conn_limit_unsent(Conn *conn, int bytes)
+{
+	(void) setsockopt(conn->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes,
+					  sizeof(bytes));
+}
+
 void
 conn_allow_plain(Conn *conn)
 {

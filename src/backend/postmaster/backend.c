@@ -20,10 +20,15 @@
  * that does not read its answers therefore cannot send more requests, which
  * limits the memory that it can use.  If it reads nothing for
  * client_send_timeout, the backend closes the connection.
+ *
+ * With HTTP/2 a short answer must not wait for long ones (rpc/overtake.c).  So
+ * a turn of the loop sends at most WRITE_BYTES_PER_TURN, and each turn that has
+ * sent something allows one more look at the input.
  */
 #include "server.h"
 
 /* system */
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <sys/resource.h>
@@ -62,9 +67,13 @@
 #define READ_BYTES (64 * 1024)
 #define CONSOLE_NICE_STEP 10
 #define READS_PER_TURN 16
+#define WRITE_BYTES_PER_TURN (256 * 1024)
+/* no answer can overtake the bytes that wait in the socket */
+#define SOCKET_UNSENT_BYTES (128 * 1024)
 #define REFUSER_LIFETIME_MS 3000
 #define SHUTDOWN_LIFETIME_MS 10000
 #define LAST_WORDS_MS 5000
+#define LINGER_MS 1000
 
 typedef struct Backend
 {
@@ -77,6 +86,9 @@ typedef struct Backend
 	bool		has_rings;		/* it may serve requests */
 	uint32_t	polled;			/* events that epoll reports for the socket */
 	bool		is_blocked;		/* the socket accepts no output now */
+	bool		has_streams;	/* HTTP/2 */
+	bool		has_sent;		/* with streams: since input was last read */
+	bool		has_yielded;	/* more output follows in the next turn */
 	int64_t		blocked_ms;		/* when it last accepted output */
 	int64_t		proof_ms;		/* a request must succeed until then; -1: done */
 	uint64_t	nrefused;		/* connections refused when proof_ms was set */
@@ -114,6 +126,7 @@ static bool write_output(void);
 static void count_bytes(_Atomic uint64_t *total, size_t n);
 static void poll_socket(uint32_t events);
 static bool may_read(void);
+static void send_rest(void);
 static bool is_time_over(void);
 static void wait_for_events(void);
 static int	next_timeout_ms(void);
@@ -189,6 +202,8 @@ attach(const BackendStart *start)
 		pg_session_prepare_process();
 		give_way();
 	}
+	else
+		conn_limit_unsent(backend.conn, SOCKET_UNSENT_BYTES);
 	memguard_offer_self(start->use == LISTENER_FOR_CONSOLE);
 	control_seal();
 	wakeup_forget_others(start->slot);
@@ -386,6 +401,7 @@ open_session(const BackendStart *start, SessionProtocol protocol)
 	}
 	else
 		backend.deadline_ms = clock_coarse_ms() + REFUSER_LIFETIME_MS;
+	backend.has_streams = protocol == PROTOCOL_HTTP2;
 	if (protocol == PROTOCOL_POSTGRES)
 	{
 		const PgConn console = consoleconn_make(backend.conn, start, conn.common_name);
@@ -411,7 +427,10 @@ serve(void)
 			return;
 		if (session_is_over(backend.session) ||
 			(backend.peer_closed && backend.output.len == 0))
+		{
+			send_rest();
 			return;
+		}
 		if (is_time_over())
 			return;
 		wait_for_events();
@@ -420,6 +439,18 @@ serve(void)
 			return;
 		on_timers();
 	}
+}
+
+/* A session may be over before the socket has taken the end of its output. */
+static void
+send_rest(void)
+{
+	struct pollfd socket = {.fd = conn_fd(backend.conn),.events = POLLOUT};
+	int64_t		until_ms = clock_coarse_ms() + LINGER_MS;
+
+	while (backend.output.len > 0 && clock_coarse_ms() < until_ms &&
+		   poll(&socket, 1, LINGER_MS) > 0 && write_output())
+		continue;
 }
 
 /* Has the client not read for too long, or is this phase at its deadline? */
@@ -442,7 +473,7 @@ is_time_over(void)
 static bool
 may_read(void)
 {
-	return !backend.peer_closed && !backend.is_blocked &&
+	return !backend.peer_closed && (!backend.is_blocked || backend.has_sent) &&
 		!requests_are_congested() &&
 		(backend.session == NULL || session_wants_input(backend.session));
 }
@@ -457,6 +488,7 @@ read_input(void)
 		ConnResult	result = conn_read(backend.conn, backend.input,
 									   sizeof(backend.input), &got);
 
+		backend.has_sent = false;
 		switch (result)
 		{
 			case CONN_OK:
@@ -502,10 +534,16 @@ give_input(size_t len)
 	return goes_on;
 }
 
-/* Send output until the socket blocks.  False if the connection is broken. */
+/*
+ * Send output until the socket blocks or the turn is over.  False if the
+ * connection is broken.
+ */
 static bool
 write_output(void)
 {
+	size_t		turn_bytes = 0;
+
+	backend.has_yielded = false;
 	for (;;)
 	{
 		size_t		sent = 0;
@@ -520,6 +558,12 @@ write_output(void)
 			poll_socket(may_read() ? EPOLLIN : 0);
 			return true;
 		}
+		if (backend.has_streams && turn_bytes >= WRITE_BYTES_PER_TURN)
+		{
+			backend.has_yielded = true;
+			poll_socket(may_read() ? EPOLLIN : 0);
+			return true;
+		}
 		result = conn_write(backend.conn, backend.output.data,
 							backend.output.len, &sent);
 		if (result == CONN_WANT_READ || result == CONN_WANT_WRITE)
@@ -527,7 +571,8 @@ write_output(void)
 			if (!backend.is_blocked)
 				backend.blocked_ms = clock_coarse_ms();
 			backend.is_blocked = true;
-			poll_socket(result == CONN_WANT_READ ? EPOLLIN : EPOLLOUT);
+			poll_socket(result == CONN_WANT_READ ? EPOLLIN :
+						may_read() ? EPOLLIN | EPOLLOUT : EPOLLOUT);
 			return true;
 		}
 		if (result != CONN_OK)
@@ -535,6 +580,8 @@ write_output(void)
 		count_bytes(&control_self()->sent, sent);
 		backend.output.data += sent;
 		backend.output.len -= sent;
+		turn_bytes += sent;
+		backend.has_sent = backend.has_streams;
 		backend.is_blocked = false;
 	}
 }
@@ -574,7 +621,7 @@ wait_for_events(void)
 		if (!ring_arm_completions() || watch_is_due())
 			timeout = 0;
 	}
-	if (may_read() && conn_has_pending(backend.conn))
+	if (backend.has_yielded || (may_read() && conn_has_pending(backend.conn)))
 		timeout = 0;
 	n = waitset_wait(backend.waitset, timeout, ready);
 	backend.is_readable = false;

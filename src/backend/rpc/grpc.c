@@ -253,6 +253,8 @@ grpc_session_next_timer_ms(const GrpcSession *session)
 
 	if (session->is_ending || session->is_broken)
 		return -1;
+	if (session->wants_turn)
+		return session->now_ms;
 	if (web_next_timer_ms(session) < next_ms)
 		next_ms = web_next_timer_ms(session);
 	if (keepalive_ms < next_ms)
@@ -273,6 +275,7 @@ grpc_session_on_timer(GrpcSession *session, int64_t now_ms)
 	if (session->is_ending || session->is_broken)
 		return;
 	session->now_ms = now_ms;
+	overtake_next_turn(session);
 	stream_expire_all(session);
 	web_on_timer(session);
 	check_keepalive(session);

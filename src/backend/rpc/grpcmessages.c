@@ -94,6 +94,7 @@ messages_add(GrpcStream *stream, Buf *message)
 	Assert(message->len <= UINT32_MAX);
 	grpcframe_write_prefix(prefix, (uint32_t) message->len);
 	outqueue_add(&stream->out, bytes_make(prefix, sizeof(prefix)), message);
+	overtake_rank(stream);
 }
 
 /*

@@ -691,13 +691,13 @@ release_reservation(GrpcStream *stream)
 /* ---- the request ---- */
 
 /*
- * Run the request, unless the client has too much to read already.  If so,
+ * Run the request, unless it has to wait for room or for its turn.  If so,
  * stream_run_waiting() tries again.
  */
 static void
 start_if_room(GrpcStream *stream)
 {
-	if (outbox_has_room(&stream->session->outbox))
+	if (overtake_may_start(stream))
 		start(stream, bytes_make(stream->frame.data, stream->frame.len));
 }
 
@@ -800,6 +800,7 @@ request_finished(Request *req)
 		if (stream->rpc->kind == RPC_UNARY)
 		{
 			stream->out.must_move = true;
+			session->turn_bytes += req->answer.len;
 			messages_add(stream, &req->answer);
 			stream_check_outbox(session);
 		}

@@ -72,6 +72,7 @@ typedef struct GrpcStream
 
 	/* the answer: messages with their prefixes, or the body of a web page */
 	OutQueue	out;
+	bool		is_long;		/* it gives way to others; see overtake.c */
 
 	/*
 	 * Bidi streams: bytes that came while the request takes no message.  It has
@@ -130,6 +131,10 @@ struct GrpcSession
 	bool		has_room;
 	LIST_HEAD(, GrpcStream) due;	/* grpcmessages.c has work for them */
 	bool		has_succeeded;	/* a request was answered without error */
+
+	/* overtake.c */
+	size_t		turn_bytes;		/* of unary answers, in this turn of the loop */
+	bool		wants_turn;		/* a stream waits for the next one */
 
 	/* time */
 	int64_t		now_ms;			/* when this call came in */
@@ -204,6 +209,12 @@ extern void messages_free(GrpcStream *stream);
 extern void messages_wake(GrpcStream *stream);
 /* run the handlers that can go on; may answer requests, closes no stream */
 extern void messages_run_due(GrpcSession *session);
+
+/* ---- overtake.c ---- */
+
+extern void overtake_rank(GrpcStream *stream);
+extern bool overtake_may_start(const GrpcStream *stream);
+extern void overtake_next_turn(GrpcSession *session);
 
 #define NV_STATIC (NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE)
 /* nghttp2 takes pointers without const but does not write */

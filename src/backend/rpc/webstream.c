@@ -457,6 +457,7 @@ write_body(HttpCarrier *carrier, Bytes data)
 	if (web->has_no_body || data.len == 0)
 		return;
 	outqueue_write(&web->stream->out, data);
+	overtake_rank(web->stream);
 	stream_check_outbox(web->stream->session);
 	stream_resume(web->stream);
 }

@@ -80,4 +80,7 @@ extern bool conn_is_still_good(const Conn *conn, TlsContext *now);
 /* "127.0.0.1:5000", "unix" */
 extern const char *conn_peer_name(const Conn *conn);
 
+/* Accept output only while the kernel has less than this to send.  TCP only. */
+extern void conn_limit_unsent(Conn *conn, int bytes);
+
 #endif							/* COMM_CONN_H */

@@ -14,6 +14,8 @@
  *	beyond four times         the connection is closed (HTTP/2 only: answers of
  *	                          requests that ran side by side came together)
  *
+ * gRPC calls with short answers may begin a little longer (rpc/overtake.c).
+ *
  * Nothing that is written is refused here: senders ask outqueue_backlog()
  * first.
  */
