@@ -444,7 +444,8 @@ put_execute(TxnRun *run, const PutOp *op)
 static void
 delete_execute(TxnRun *run, const DeleteOp *op)
 {
-	Buf			fields;
+	ReadBudget	unlimited = {0};
+	RangeScan	scan;
 	size_t		arm;
 
 	Assert(run->w != NULL);
@@ -454,14 +455,12 @@ delete_execute(TxnRun *run, const DeleteOp *op)
 		return;
 	}
 
-	/*
-	 * the header comes first, but its revision is known only after the delete
-	 */
-	buf_init(&fields, run->scratch);
-	mvcc_delete_range(run->w, op, &fields);
+	/* the header comes first, and has a new revision if a key will be deleted */
+	mvcc_scan_begin(&scan, run->v, &op->range, 0, &unlimited);
 	arm = message_begin(run->out, OP_DELETE_RANGE);
-	nested_header(run->out, revision_so_far(run));
-	buf_append(run->out, fields.data, fields.len);
+	nested_header(run->out, mvcc_scan_next(&scan) != NULL ? run->w->revision :
+				  revision_so_far(run));
+	mvcc_delete_range(run->w, op, run->out);
 	message_end(run->out, arm);
 }
 

@@ -94,6 +94,7 @@ static bool wait_for_memory(void);
 static size_t data_bytes(void);
 static bool is_full(void);
 static void show_full(bool is_full_now);
+static bool needs_removal(void);
 static uint64_t epoch_before_removal(int64_t now_ms);
 static void recall(uint64_t epoch);
 static void look_at_processes(bool wants_answers, int64_t now_ms);
@@ -221,12 +222,11 @@ memory_allows_removal(int64_t revision)
 	return !me.is_gate_closed;
 }
 
-/* Will writes soon be refused, by the quota or for lack of memory? */
+/* Will writes soon be refused for lack of memory? */
 bool
 memory_is_short(void)
 {
-	return store_draft()->live_bytes >= atomic_load(&quota_bytes) / 4 * 3 ||
-		data_bytes() >= store_limit_bytes() / 8 * 5 || is_full();
+	return data_bytes() >= store_limit_bytes() / 8 * 5 || is_full();
 }
 
 /*
@@ -300,6 +300,14 @@ show_full(bool is_full_now)
 
 /* ---- holders ---- */
 
+/* Will writes soon be refused, unless a compaction frees its versions? */
+static bool
+needs_removal(void)
+{
+	return store_draft()->live_bytes >= atomic_load(&quota_bytes) / 8 * 7 ||
+		memory_is_short();
+}
+
 /* The epoch whose readers keep a needed compaction waiting; 0: none. */
 static uint64_t
 epoch_before_removal(int64_t now_ms)
@@ -310,7 +318,7 @@ epoch_before_removal(int64_t now_ms)
 		me.awaited_epoch = mvcc_compact_awaited_epoch();
 		me.awaited_ms = now_ms;
 	}
-	return now_ms >= me.awaited_ms + REMOVAL_PATIENCE_MS && memory_is_short() ?
+	return now_ms >= me.awaited_ms + REMOVAL_PATIENCE_MS && needs_removal() ?
 		me.awaited_epoch : 0;
 }
 
@@ -400,7 +408,7 @@ keeps_answers(uint32_t slot, bool wants_all, int64_t now_ms)
 	if (unread.since_ms == 0 || now_ms < unread.since_ms + GRACE_MS)
 		return false;
 	return (wants_all && unread.bytes > OWN_ANSWERS_BYTES) ||
-		(me.is_gate_closed && unread.lent_index != 0 && memory_is_short());
+		(me.is_gate_closed && unread.lent_index != 0 && needs_removal());
 }
 
 /* Clients cause these lines, and must not fill the disk with them. */
