@@ -92,12 +92,33 @@ test_reserved_shares(void **state)
 	assert_in_range(turn_of(make(3, "carol")), 1, 6);
 }
 
-/* Where nothing differs, the order is that of arrival. */
+static void
+test_failed_connections(void **state)
+{
+	LoginTicket *honest = make(7, "root");
+	int			turns = 1;
+
+	for (int i = 0; i < FLOOD; i++)
+	{
+		LoginTicket *guess = make(7, "root");
+
+		loginqueue_note(guess, false);
+		loginqueue_add(guess);
+		if (i == FLOOD / 2)
+			loginqueue_add(honest);
+	}
+	while (loginqueue_take() != honest)
+		turns++;
+	assert_in_range(turns, 1, 4);
+	(void) turn_of(honest);
+}
+
+/* Where nothing differs, a login still passes an earlier burst. */
 static void
 test_equal_logins(void **state)
 {
 	flood(5, 1, "root");
-	assert_int_equal(turn_of(make(5, "root")), FLOOD + 1);
+	assert_in_range(turn_of(make(5, "root")), 1, 2);
 }
 
 /* The times of refusals rely on this bound. */
@@ -109,6 +130,7 @@ test_latest_turn(void **state)
 
 	flood(6, 1, "eve");
 	loginqueue_add(last);
+	flood(6, 1, "eve");
 	for (; loginqueue_take() != last; turns++)
 		loginqueue_add(make(2000 + turns, "root"));
 	assert_in_range(turns, FLOOD, 2 * FLOOD + 2);
@@ -121,6 +143,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_address_and_user),
 		cmocka_unit_test(test_reserved_shares),
+		cmocka_unit_test(test_failed_connections),
 		cmocka_unit_test(test_equal_logins),
 		cmocka_unit_test(test_latest_turn),
 	};

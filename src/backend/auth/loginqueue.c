@@ -96,6 +96,9 @@ loginqueue_add(LoginTicket *ticket)
 	for (size_t i = 0; i < lengthof(path); i++)
 		ticket->group = enter_group(ticket->group, path[i]);
 	ticket->group->ticket = ticket;
+	/* The newest of equal tickets comes first, so that it can pass a burst. */
+	TAILQ_REMOVE(&ticket->group->parent->children, ticket->group, link);
+	TAILQ_INSERT_HEAD(&ticket->group->parent->children, ticket->group, link);
 	TAILQ_INSERT_TAIL(&by_age, ticket, link);
 }
 
