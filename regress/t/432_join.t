@@ -77,6 +77,15 @@ def test_crash():
            'a join is repeated after a crash; names and token do not count')
 
 
+def test_restart():
+    last = cluster[-1]
+    command = [word for word in last.command() if not word.startswith(('--initial-', '--listen-peer-'))]
+    last.command = lambda: command
+    last.restart()
+    TAP.equal(re.findall(r'accepting members on (\S+)', last.log_text()), [last.peer_url],
+              'without its initial settings a member listens at its URL, and opens no port without TLS')
+
+
 cluster.start()
 fill()
 # A longer timeout lets its calls wait longer for a sender that is held.
@@ -84,5 +93,6 @@ new = cluster.add(learner=True, args=['--election-timeout=20000'])
 test_refusals()
 test_limits()
 test_crash()
+test_restart()
 cluster.kill9()
 TAP.done()

@@ -154,6 +154,12 @@ peer_set_members(const PeerAddress *members, uint32_t nmembers,
 	}
 }
 
+const char *
+links_own_urls(void)
+{
+	return me.hello.urls;
+}
+
 int
 peer_fd(void)
 {

@@ -24,6 +24,9 @@
 #include "task.h"
 #include "trouble.h"
 
+/* of initial_advertise_peer_urls */
+#define DEFAULT_URL "http://localhost:2380"
+
 static Listener listeners[ACCEPTOR_MAX_LISTENERS];
 static int	nlisteners;			/* above 0: the acceptor runs */
 
@@ -204,9 +207,17 @@ is_local(const Listener *listener)
 		resolve_is_local(&address);
 }
 
+/*
+ * Operators leave the initial_* settings out after the first start.  The default
+ * URL would then open a port without TLS, which no member dials.
+ */
 static const char *
 listen_urls(void)
 {
-	return guc_listen_peer_urls[0] != '\0' ? guc_listen_peer_urls :
-		guc_initial_advertise_peer_urls;
+	if (guc_listen_peer_urls[0] != '\0')
+		return guc_listen_peer_urls;
+	if (strcmp(guc_initial_advertise_peer_urls, DEFAULT_URL) == 0 &&
+		links_own_urls()[0] != '\0')
+		return links_own_urls();
+	return guc_initial_advertise_peer_urls;
 }
