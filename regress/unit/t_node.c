@@ -479,6 +479,30 @@ test_requests_go_to_the_next_leader(void **state)
 	assert_int_equal(update.held.bytes, 0);
 }
 
+static void
+test_little_is_forwarded_at_a_time(void **state)
+{
+	static uint8_t large[NODE_FORWARD_BYTES];
+	RaftEntry  *entry = raft_entry_create(bytes_make(large, sizeof(large)));
+
+	start(3, NULL, 0);
+	receive_entry(PEER, 2, 1, 2, 2);
+	persisted(written);
+	receive_commit(PEER, 2, 2);
+	expect_committed(2, 2);
+	step((NodeEvent) {.kind = NODE_SUBMIT,.submit.entries = &entry,.submit.n = 1});
+	assert_non_null(sent(MESSAGE_FORWARD, PEER));
+	now += 100;
+	submit(2);
+	assert_null(sent(MESSAGE_FORWARD, PEER));
+
+	/* the large one expires, and makes room */
+	now += TIMEOUT_MS - 100;
+	receive_entry(PEER, 2, 2, 3, 2);
+	assert_int_equal(sent(MESSAGE_FORWARD, PEER)->forward.oldest_ticket, 2);
+	assert_int_equal(sent(MESSAGE_FORWARD, PEER)->forward.ncommands, 2);
+}
+
 /* With five members a third leader can commit what the second has replaced. */
 static void
 test_replaced_proposal_is_committed_after_all(void **state)
@@ -626,6 +650,7 @@ main(void)
 		NODE_TEST(test_one_round_for_all_reads_that_wait),
 		NODE_TEST(test_lost_round_begins_again),
 		NODE_TEST(test_requests_go_to_the_next_leader),
+		NODE_TEST(test_little_is_forwarded_at_a_time),
 		NODE_TEST(test_replaced_proposal_is_committed_after_all),
 		NODE_TEST(test_leader_takes_tickets_once_and_in_order),
 		NODE_TEST(test_requests_without_a_leader),

@@ -20,6 +20,7 @@ typedef struct Proposals
 	EntryList	waiting;		/* in no log */
 	EntryList	in_doubt;		/* perhaps in the log of another member */
 	uint64_t	last_ticket;
+	uint64_t	forwarded_bytes;	/* with all tickets */
 	uint64_t	repeat_ms;		/* when those in doubt are forwarded again */
 
 	/* a leader's record of what it has taken in its term */

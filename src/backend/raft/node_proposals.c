@@ -47,6 +47,7 @@ typedef struct Origin
 
 static bool may_append(const RaftNode *node);
 static void forward(RaftNode *node);
+static bool may_forward(const Proposals *p);
 static const RaftEntry *add_forward(RaftNode *node, const RaftEntry *entry);
 static Origin *find_origin(Proposals *p, uint64_t origin);
 static bool is_same(const RaftNode *node, const RaftEntry *proposal,
@@ -174,7 +175,8 @@ proposals_advance(RaftNode *node)
 	Proposals  *p = &node->proposals;
 
 	expire(node, &p->in_doubt, OUTCOME_TIMEOUT);
-	expire(node, &p->waiting, OUTCOME_NO_LEADER);
+	expire(node, &p->waiting,
+		   node->update.leader_id != 0 ? OUTCOME_TIMEOUT : OUTCOME_NO_LEADER);
 	if (may_append(node))
 	{
 		node_append(node, p->waiting.first);
@@ -221,14 +223,18 @@ static void
 forward(RaftNode *node)
 {
 	Proposals  *p = &node->proposals;
-	const RaftEntry *unsent = p->waiting.first;
+	const RaftEntry *unsent = may_forward(p) ? p->waiting.first : NULL;
 	bool		sends_all = p->in_doubt.first == NULL ||
 		node->now_ms >= p->repeat_ms;
 
-	while (p->waiting.first != NULL)
+	while (p->waiting.first != NULL && may_forward(p))
 	{
-		p->waiting.first->ticket = ++p->last_ticket;
-		entry_list_append(&p->in_doubt, take_first(&p->waiting));
+		RaftEntry  *entry = take_first(&p->waiting);
+
+		entry->ticket = ++p->last_ticket;
+		entry->bytes_before = p->forwarded_bytes;
+		p->forwarded_bytes += raft_entry_bytes(entry);
+		entry_list_append(&p->in_doubt, entry);
 	}
 	if (sends_all)
 	{
@@ -244,6 +250,13 @@ forward(RaftNode *node)
 	p->ncommands = 0;
 	while (unsent != NULL)
 		unsent = add_forward(node, unsent);
+}
+
+static bool
+may_forward(const Proposals *p)
+{
+	return p->in_doubt.first == NULL ||
+		p->forwarded_bytes - p->in_doubt.first->bytes_before < NODE_FORWARD_BYTES;
 }
 
 /* One message for the proposals from entry on.  Returns the first one left. */

@@ -57,6 +57,7 @@ typedef struct RaftEntry
 	/* for node_proposals.c */
 	uint64_t	expires_ms;
 	uint64_t	ticket;			/* 0: not forwarded */
+	uint64_t	bytes_before;	/* forwarded with all earlier tickets */
 
 	/* estimate of the time that apply needs; 0: little, or unknown */
 	uint64_t	steps;
@@ -68,6 +69,13 @@ typedef struct RaftEntry
 extern RaftEntry *raft_entry_create(Bytes data);
 /* The command as it was submitted; empty for the other types of entries. */
 extern Bytes raft_entry_command(const LogEntry *entry);
+
+/*
+ * A follower forwards no further proposal while so many bytes are in doubt.  Its
+ * answers to the leader wait behind them in the same stream, and nothing is
+ * committed without these.
+ */
+#define NODE_FORWARD_BYTES ((uint64_t) 2 * 1024 * 1024)
 
 /* sums over entries, for the limits on memory and on the time of apply */
 typedef struct RaftLoad
