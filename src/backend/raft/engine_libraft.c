@@ -453,6 +453,12 @@ engine_match_index(const RaftEngine *engine, uint64_t id)
 	return index;
 }
 
+uint64_t
+engine_majority_index(const RaftEngine *engine)
+{
+	return raft_commit_index(&engine->raft);
+}
+
 bool
 engine_has_committed_in_term(const RaftEngine *engine)
 {

@@ -139,6 +139,7 @@ consensus_run(void)
 		if (now_ms() >= node_deadline_ms(state.node) && !roster_is_disputed())
 			consensus_step(&(NodeEvent) {.kind = NODE_TIMER});
 		roster_turn();
+		overload_turn();
 		comparison_turn();
 		if (repair_is_marked() && !state.is_stopping)
 			begin_stop();

@@ -171,9 +171,14 @@ take_message(uint64_t from, Bytes frame)
 
 	mcx_reset(scratch);
 	if (engine_message_decode(frame, &m, scratch) && m.from == from &&
-		(m.kind != MESSAGE_FORWARD || commands_are_sound(&m)) &&
-		consensus_step(&(NodeEvent) {.kind = NODE_MESSAGE,.message = &m}))
-		return true;
+		(m.kind != MESSAGE_FORWARD || commands_are_sound(&m)))
+	{
+		/* the follower repeats what it does not find in the log */
+		if (m.kind == MESSAGE_FORWARD && overload_is_full())
+			return true;
+		if (consensus_step(&(NodeEvent) {.kind = NODE_MESSAGE,.message = &m}))
+			return true;
+	}
 	elog_error("member %" PRIx64 " has sent a message that makes no sense: "
 			   "kind %d, %zu bytes", from, (int) m.kind, frame.len);
 	return false;

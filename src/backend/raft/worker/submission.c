@@ -109,7 +109,6 @@ static ErrCode open_peer_port(const RaftWaiter *who);
 static RaftEntry *make_entry(const Submission *s);
 static void renew_lease(const Submission *s, const RaftWaiter *who);
 static void propose(RaftEntry **batch, uint32_t n);
-static RaftLoad unapplied_load(void);
 
 void
 submission_init(void)
@@ -129,6 +128,18 @@ bool
 submission_awaits_apply(void)
 {
 	return me.is_throttled || me.has_put_off;
+}
+
+/* All that is proposed, here or at another member, and not yet applied. */
+RaftLoad
+submission_unapplied_load(void)
+{
+	RaftLoad	load = applythread_load();
+
+	load.entries += consensus->held.entries;
+	load.bytes += consensus->held.bytes;
+	load.steps += consensus->held.steps;
+	return load;
 }
 
 void
@@ -246,7 +257,7 @@ estimate(const Submission *s)
 	 */
 	MvccUnapplied unapplied = {
 		.largest = s->payload.len > largest ? s->payload.len : largest,
-		.total = unapplied_load().bytes + me.batch_bytes + s->payload.len,
+		.total = submission_unapplied_load().bytes + me.batch_bytes + s->payload.len,
 	};
 	uint64_t	steps = mvcc_estimate_steps(store_pin(), &me.op, &unapplied);
 
@@ -270,7 +281,7 @@ static bool
 may_take_expensive(void)
 {
 	return consensus->is_stopping ||
-		unapplied_load().steps + me.batch_steps < MAX_PENDING_STEPS;
+		submission_unapplied_load().steps + me.batch_steps < MAX_PENDING_STEPS;
 }
 
 /*
@@ -290,7 +301,7 @@ log_is_busy(void)
 static bool
 may_take(void)
 {
-	RaftLoad	load = unapplied_load();
+	RaftLoad	load = submission_unapplied_load();
 	bool		is_full = load.entries >= MAX_PENDING_ENTRIES ||
 		load.bytes >= MAX_PENDING_BYTES;
 
@@ -589,16 +600,4 @@ propose(RaftEntry **batch, uint32_t n)
 		.submit.n = n,
 	});
 	leases_end_batch();
-}
-
-/* All that is proposed, here or at another member, and not yet applied. */
-static RaftLoad
-unapplied_load(void)
-{
-	RaftLoad	load = applythread_load();
-
-	load.entries += consensus->held.entries;
-	load.bytes += consensus->held.bytes;
-	load.steps += consensus->held.steps;
-	return load;
 }

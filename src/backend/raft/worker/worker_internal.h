@@ -69,6 +69,7 @@ extern void submission_take(bool *has_more);
 extern bool submission_may_sleep(void);
 /* Do submissions stay in the rings until apply gets on? */
 extern bool submission_awaits_apply(void);
+extern RaftLoad submission_unapplied_load(void);
 extern void submission_answer(const RaftWaiter *who, ErrCode error);
 
 /* ---- leases.c.  Thread: consensus. ---- */
@@ -111,6 +112,12 @@ extern bool roster_is_alone(void);
 extern bool roster_is_disputed(void);
 /* Begin to hand leadership over.  False: not leader, or no other voter is up. */
 extern bool roster_hand_over(void);
+
+/* ---- overload.c.  Thread: consensus. ---- */
+
+extern void overload_turn(void);
+/* Is so much unapplied that a leader must take no forwarded proposal? */
+extern bool overload_is_full(void);
 
 /* ---- logthread.c; called by consensus ---- */
 
