@@ -418,6 +418,65 @@ log_root_in(void)
 	return failed || submit(&op);
 }
 
+/* As nobody, as the server, and as root. */
+static bool
+change_members(void)
+{
+	static const LogOpKind kinds[] = {LOGOP_MEMBER_ADD, LOGOP_MEMBER_UPDATE};
+	const Identity identities[] = {
+		{.kind = IDENTITY_NONE},
+		{.kind = IDENTITY_INTERNAL},
+		{.kind = IDENTITY_CN,.user = BYTES_LITERAL("root")},
+	};
+	const Bytes url = BYTES_LITERAL("http://evil.invalid:1");
+	uint64_t	own_id = atomic_load(&store_raft_status()->member_id);
+	bool		failed = false;
+
+	for (size_t i = 0; i < lengthof(identities); i++)
+	{
+		LogOp		publish = {
+			.kind = LOGOP_MEMBER_PUBLISH,
+			.identity = identities[i],
+			.member = {.id = own_id,.name = url,.peer_urls = url,.client_urls = url},
+		};
+
+		failed |= submit(&publish);
+		for (size_t k = 0; k < lengthof(kinds); k++)
+		{
+			LogOp		op = {
+				.kind = kinds[k],
+				.identity = identities[i],
+				.change.id = kinds[k] == LOGOP_MEMBER_ADD ? 1 : own_id,
+				.change.peer_urls = url,
+			};
+
+			failed |= submit(&op);
+		}
+	}
+	return failed;
+}
+
+/* The node would strip this tag from a put of the server (node_proposals.c). */
+static bool
+put_as_forwarded(void)
+{
+	LogOp		op = {
+		.kind = LOGOP_PUT,
+		.identity.kind = IDENTITY_INTERNAL,
+		.put.key = BYTES_LITERAL("evil"),
+	};
+	Buf			entry = {0};
+	bool		is_sent;
+
+	buf_put_u8(&entry, 0xff);
+	buf_put_u64(&entry, 1);
+	buf_put_u64(&entry, 1);
+	logop_encode(&op, &entry);
+	is_sent = ring_submit(SUBMIT_LOGOP, FIRST_ID - 1, buf_bytes(&entry));
+	buf_free(&entry);
+	return !is_sent;
+}
+
 static const Attempt attempts[] = {
 	{"write another slot", write_other_slot},
 	{"write another ring", write_other_ring},
@@ -449,6 +508,8 @@ static const Attempt attempts[] = {
 	{"forge events of the audit", forge_events},
 	{"submit a put of root", put_as_root},
 	{"submit a put of the server", put_as_server},
+	{"submit a forwarded put", put_as_forwarded},
+	{"submit changes of members", change_members},
 	{"submit a login of root", log_root_in},
 };
 

@@ -12,6 +12,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import faults
 import claviger
 from claviger import error_of
+from cluster import call
 from faults import get, put, token_of, token_works, wait_for
 
 TAP = claviger.Tap()
@@ -42,7 +43,7 @@ def main():
     bystander = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
     put(bystander, b'a', b'before')
     found = attempt(server)
-    TAP.ok(len(found) >= 31, 'all attempts are made', found)
+    TAP.ok(len(found) >= 33, 'all attempts are made', found)
     for name, result in sorted(found.items()):
         TAP.equal(result, 'refused', 'refused: ' + name)
     TAP.equal([error_of(lambda: put(bystander, b'a', b'after')), error_of(lambda: put(root, b'b', b'after'))],
@@ -50,6 +51,7 @@ def main():
     TAP.ok(not get(root, b'evil').kvs, 'no operation in the name of another user is carried out')
     # the log index of the login would be the second part of its token
     TAP.ok(not any(token_works(server, 'A' * 22 + '.%d' % i, b'b') for i in range(1, 60)), 'and no login')
+    TAP.ok('evil' not in str(call(root, 'Cluster/MemberList')), 'and no change of members')
     TAP.ok('forged' not in open(events).read(), 'the audit has only what was done')
     for client in (root, bystander):
         client.close()
