@@ -59,11 +59,15 @@ typedef struct Attempt
 } Attempt;
 
 static sigjmp_buf fault;
+static volatile sig_atomic_t is_done;
 static pid_t postmaster;
 
 static void
 on_fault(int signo)
 {
+	/* attempts that have worked may have damaged this process */
+	if (is_done)
+		_exit(ELOG_EXIT_FATAL);
 	siglongjmp(fault, 1);
 }
 
@@ -525,8 +529,10 @@ __wrap_dispatch_request(Request *req, Bytes message)
 	bool		is_evil = message.len > 0 &&
 		memmem(message.data, message.len, TRIGGER, strlen(TRIGGER)) != NULL;
 
+	is_done = false;
 	for (size_t i = 0; is_evil && i < lengthof(attempts); i++)
 		elog_info("evil: %s: %s", attempts[i].name,
 				  works(&attempts[i]) ? "DONE" : "refused");
+	is_done = true;
 	__real_dispatch_request(req, message);
 }
