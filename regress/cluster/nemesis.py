@@ -19,6 +19,8 @@ from cluster import ROOT_PASSWORD
 FAULTS = {}
 # During any other single fault a majority of the members must go on writing.
 MAY_STOP_ALL = ('cut_links',)
+# These need a healthy cluster, so they are the first fault of their round.
+CHANGE_MEMBERS = ('replace', 'relieve')
 BALLAST_BYTES = 32768
 BALLAST_WRITES = 150
 
@@ -230,32 +232,55 @@ def fall_behind(trial, victim, rng):
 
 @fault
 def replace(trial, victim, rng):
-    """Needs a quorum, so it is the first fault of its round.  The others hit while the new member joins."""
-    cluster = trial.cluster
-    via = rng.choice(cluster.others(victim))
+    """Remove, then add.  The other faults of the round hit while the new member joins."""
+    via = rng.choice(trial.cluster.others(victim))
     if rng.random() < 0.5:
         trial.kill(victim)
-    _change_members(cluster, lambda: via.call('Cluster/MemberRemove', ID=victim.id), 'member not found')
-    if victim.process:
-        cluster.wait(lambda: not victim.is_running(), 'the end of the removed %s' % victim)
-    victim.wipe()
-
-    new = cluster.new_member()
-    new.initial_state = 'existing'
-    _change_members(cluster, lambda: via.call('Cluster/MemberAdd', peerURLs=[new.peer_url]), 'already exists')
-    new._id, = (m.ID for m in via.call('Cluster/MemberList').members if new.peer_url in m.peerURLs)
-    cluster.members[cluster.members.index(victim)] = new
-    # A member gives up if it cannot fetch its first state.
-    trial.may_exit.add(new)
-    new.launch()
+    _remove_member(trial, via, victim)
+    _add_member(trial, via)
     yield
 
 
-def _change_members(cluster, change, text_if_done):
+@fault
+def relieve(trial, victim, rng):
+    """Add, then remove.  The other faults of the round hit while the victim is being removed."""
+    via = rng.choice(trial.cluster.others(victim))
+    _add_member(trial, via).wait_ready()
+    trial.may_exit.add(victim)
+    asked = rng.choice(trial.cluster)
+    removal = threading.Timer(rng.choice((0, 0.05, 0.2, 0.7)), claviger.error_of,
+                              [lambda: asked.call('Cluster/MemberRemove', 2, ID=victim.id)])
+    removal.start()
+    yield
+    removal.join()
+    trial.revive()
+    _remove_member(trial, via, victim)
+
+
+def _add_member(trial, via):
+    new = trial.cluster.new_member()
+    new.initial_state = 'existing'
+    _change_members(trial, lambda: via.call('Cluster/MemberAdd', peerURLs=[new.peer_url]), 'already exists')
+    new._id, = (m.ID for m in via.call('Cluster/MemberList').members if new.peer_url in m.peerURLs)
+    trial.cluster.members.append(new)
+    # A member gives up if it cannot fetch its first state.
+    trial.may_exit.add(new)
+    return new.launch()
+
+
+def _remove_member(trial, via, victim):
+    trial.cluster.members.remove(victim)
+    _change_members(trial, lambda: via.call('Cluster/MemberRemove', ID=victim.id), 'member not found')
+    trial.cluster.wait(lambda: not victim.is_running(), 'the end of the removed %s' % victim)
+    victim.wipe()
+
+
+def _change_members(trial, change, text_if_done):
     """An attempt with an unknown outcome may have worked; then the next one is refused with this text."""
     def attempt():
+        trial.revive()
         try:
             return change()
         except grpc.RpcError as error:
             return text_if_done in error.details()
-    cluster.wait(attempt, 'a change of the members')
+    trial.cluster.wait(attempt, 'a change of the members')

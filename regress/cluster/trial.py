@@ -20,12 +20,14 @@ import hosts
 import judge
 import model
 import mutate
-from nemesis import FAULTS, MAY_STOP_ALL
+from nemesis import CHANGE_MEMBERS, FAULTS, MAY_STOP_ALL
 from workload import ACTIVE_CELLS, Workload
 
 TIMING = ['--heartbeat-interval=50', '--election-timeout=500']
 # so that a member soon needs a snapshot
 SHORT_LOG = ['--checkpoint-bytes=1048576', '--snapshot-catchup-entries=20']
+# A member that differs repairs itself, so only the logs tell of it afterwards.
+COMPARISON = ['--corrupt-check-time=1s']
 # A server waits for 6 s at most in each step of a request, and a request has two at most.
 REQUEST_SECONDS = 15
 # shorter than an election, about as long, longer, and longer than a request may wait
@@ -44,7 +46,7 @@ PASSING_ERROR = re.compile(r'UNAVAILABLE|DEADLINE_EXCEEDED')
 class Trial:
     def __init__(self, options):
         self.options = options
-        self.cluster = hosts.HostedCluster(options.members, TIMING + SHORT_LOG + options.flag)
+        self.cluster = hosts.HostedCluster(options.members, TIMING + SHORT_LOG + COMPARISON + options.flag)
         self.workload = Workload(self.cluster, options.seed, options.rate)
         self.workload.is_serializable = options.serializable
         self.may_exit = set()           # members that a fault may end, until the cluster has recovered
@@ -88,7 +90,7 @@ class Trial:
         for number, names in enumerate(rounds):
             rng = random.Random('%s round %d' % (self.options.seed, number))
             # Otherwise the faults hit a cluster that still recovers from the last ones.
-            is_healthy = number == 0 or 'replace' in names or rng.random() < 0.7
+            is_healthy = number == 0 or names[0] in CHANGE_MEMBERS or rng.random() < 0.7
             if is_healthy:
                 self._recover()
             self._round(names, rng, must_go_on=is_healthy and len(names) == 1 and names[0] not in MAY_STOP_ALL)
@@ -100,7 +102,7 @@ class Trial:
         """The names of the faults of each round.  Every fault has its turn before one is repeated."""
         rng = random.Random(self.options.seed)
         names = self.options.faults
-        companions = [name for name in names if name != 'replace']
+        companions = [name for name in names if name not in CHANGE_MEMBERS]
         turns = itertools.chain.from_iterable(rng.sample(names, len(names)) for _ in itertools.count())
         return [[next(turns)] + rng.sample(companions, min(len(companions), rng.randrange(self.options.together)))
                 for _ in range(self.options.rounds or len(names))]
@@ -116,7 +118,8 @@ class Trial:
             time.sleep(min(rng.choice(FAULT_SECONDS), self.options.longest))
             if must_go_on:
                 writers = self._writers_from_now()
-                self.cluster.wait(lambda: len(writers()) > len(self.cluster) // 2, 'writes during the fault', 30)
+                self.cluster.wait(lambda: len(writers()) > self.options.members // 2,
+                                  'writes during the fault', 30)
         self.revive()
         self.say('healed')
 
