@@ -7,7 +7,11 @@
 
 /* system */
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 /* libraries */
 #include <cmocka.h>
@@ -99,6 +103,35 @@ test_nothing_is_lost(void **state)
 	}
 }
 
+/* The writer dies inside usage_keep(), because it cannot read its item. */
+static void
+test_writer_dies(void **state)
+{
+	const int	flags = MAP_SHARED | MAP_ANONYMOUS;
+	const Bytes user = BYTES_LITERAL("alice");
+	UsageItem	items[USAGE_MAX_ITEMS];
+	int			status;
+
+	usage_shmem_init(mmap(NULL, usage_shmem_size(NULL), PROT_READ | PROT_WRITE,
+						  flags, -1, 0), NULL);
+	usage_keep(user, &(UsageItem) {USAGE_READ, false, 1, "a"});
+	if (fork() == 0)
+	{
+		signal(SIGSEGV, _exit);
+		usage_keep(user, mmap(NULL, sizeof(UsageItem), PROT_NONE, flags, -1, 0));
+		_exit(0);
+	}
+	assert_true(wait(&status) > 0);
+	assert_int_equal(WEXITSTATUS(status), SIGSEGV);
+
+	/* the alarm ends a reader that waits for the dead writer */
+	alarm(60);
+	assert_int_equal(usage_get(user, items), 1);
+	usage_keep(user, &(UsageItem) {USAGE_READ, false, 1, "b"});
+	assert_int_equal(usage_get(user, items), 2);
+	alarm(0);
+}
+
 int
 main(void)
 {
@@ -106,6 +139,7 @@ main(void)
 		cmocka_unit_test(test_few_keys_stay_keys),
 		cmocka_unit_test(test_many_keys_are_a_directory),
 		cmocka_unit_test(test_nothing_is_lost),
+		cmocka_unit_test(test_writer_dies),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,8 +2,10 @@
  * usage.c
  *	  Which keys users have really read and written: for SUGGEST ROLE.
  *
- * In shared memory each user has a place with a version, which is odd while the
- * authenticator writes.  A reader that finds it odd, or changed, copies again.
+ * In shared memory each user has two sets and a version, which selects the
+ * current set.  The authenticator writes the other set and then increments the
+ * version.  A reader copies again if the version has changed.  So a reader
+ * never waits for an authenticator that has died in the middle of a change.
  */
 #include "server.h"
 
@@ -21,7 +23,7 @@ typedef struct UserUsage
 {
 	_Atomic uint32_t version;	/* 0: nobody has the place */
 	char		user[USAGE_USER_BYTES];
-	UsageSet	set;
+	UsageSet	sets[2];		/* readers use sets[version % 2] */
 } UserUsage;
 
 /*
@@ -232,16 +234,19 @@ count_in(const UsageSet *set, const UsageItem *directory)
 
 /* ---- shared memory ---- */
 
+/* Add the item to a copy of the user's set, and publish the copy. */
 void
 usage_keep(Bytes user, const UsageItem *item)
 {
 	UserUsage  *place = find_user(user);
+	uint32_t	current;
 
 	if (place == NULL)
 		return;
-	atomic_fetch_add(&place->version, 1);
-	(void) usage_add(&place->set, item);
-	atomic_fetch_add(&place->version, 1);
+	current = atomic_load(&place->version) % 2;
+	place->sets[1 - current] = place->sets[current];
+	if (usage_add(&place->sets[1 - current], item))
+		atomic_fetch_add(&place->version, 1);
 }
 
 /* Takes no lock: the copy is repeated if the writer was at work meanwhile. */
@@ -261,10 +266,10 @@ usage_get(Bytes user, UsageItem items[USAGE_MAX_ITEMS])
 		do
 		{
 			version = atomic_load(&place->version);
-			n = (uint32_t) size_min(place->set.n, USAGE_MAX_ITEMS);
-			memcpy(items, place->set.items, n * sizeof(*items));
+			n = (uint32_t) size_min(place->sets[version % 2].n, USAGE_MAX_ITEMS);
+			memcpy(items, place->sets[version % 2].items, n * sizeof(*items));
 		}
-		while (version % 2 == 1 || atomic_load(&place->version) != version);
+		while (atomic_load(&place->version) != version);
 		return n;
 	}
 	return 0;
@@ -279,6 +284,8 @@ find_user(Bytes user)
 		if (atomic_load(&users[i].version) == 0)
 		{
 			memcpy(users[i].user, user.data, user.len);
+			/* a writer that died here may have left a longer name */
+			users[i].user[user.len] = '\0';
 			atomic_store(&users[i].version, 2);
 		}
 		if (bytes_equal_cstr(user, users[i].user))
