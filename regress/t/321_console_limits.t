@@ -88,16 +88,29 @@ def test_ended_sessions(server):
         TAP.equal(alice.rows(), None, 'a killed session')
     except console.Refused as refused:
         TAP.equal(refused.code, '57P01', 'a killed session is told so')
+    check_revocation(server, root, restarts=False)
+    check_revocation(server, root, restarts=True)
+    root.close()
 
+
+def check_revocation(server, root, restarts):
     token = faults.token_of(server, 'alice', 'alice')
     watch = Stream(claviger.Client(server, token=token))
     TAP.ok(watch.create(key=b'a').created, 'alice watches a key')
+    # apply wakes only the backends that have a watch; the authenticator must wake this one
+    idle = Stream(claviger.Client(server, token=token))
+    TAP.ok(idle.create(key=b'forbidden').canceled, 'and has a stream without a watch')
     (fingerprint,), = root.ask("SELECT fingerprint FROM tokens WHERE username = 'alice' AND source = 'password' "
                                'ORDER BY login_index DESC LIMIT 1')
+    if restarts:
+        old = claviger.auxiliary(server, 'authentica')
+        os.kill(old, signal.SIGKILL)
+        TAP.ok(wait_until(lambda: claviger.auxiliary(server, 'authentica') not in (None, old)),
+               'the authenticator restarts while the watch is idle')
     root.ask("REVOKE TOKEN '%s'" % fingerprint)
     TAP.ok(watch.ended(), 'REVOKE TOKEN ends the watch')
+    TAP.ok(idle.ended(), 'and the other stream')
     TAP.ok(not faults.token_works(server, token), 'and the token')
-    root.close()
 
 
 def test_port_is_full(server):

@@ -40,6 +40,7 @@ typedef struct Proof
 	uint32_t	roles_len;
 	uint32_t	limits_len;
 	uint64_t	cred_rev;
+	uint64_t	login_index;	/* only the authenticator uses it */
 	char		user[AUTH_MAX_NAME_BYTES];
 	uint8_t		rights[PROOF_MAX_RIGHTS_BYTES]; /* roles, then limits */
 } Proof;
@@ -176,6 +177,20 @@ proof_set_token(int slot, uint64_t generation, uint32_t place,
 		put(proof, generation, identity);
 	if (atomic_load(&notes[slot].nplaces) <= place)
 		atomic_store(&notes[slot].nplaces, place + 1);
+}
+
+void
+proof_set_login(int slot, uint32_t place, uint64_t login_index)
+{
+	Assert(place < PROOF_TOKENS);
+	records[slot].tokens[place].login_index = login_index;
+}
+
+uint64_t
+proof_login(int slot, uint32_t place)
+{
+	Assert(place < PROOF_TOKENS);
+	return records[slot].tokens[place].login_index;
 }
 
 void

@@ -76,12 +76,6 @@ typedef struct TokenWork
 	int64_t		recheck_s;
 } TokenWork;
 
-/*
- * By slot and place: the login index of the simple token that the client has shown last, or 0.  Allocated with room
- * for all; only the pages that are used take memory.
- */
-static uint64_t (*shown)[PROOF_TOKENS];
-
 static void end_revoked(const StoreVersion *v);
 static void take_tokens(void);
 static void judge(const Asker *asker, Bytes token, bool may_lag);
@@ -106,7 +100,6 @@ static void answer_token(const Asker *asker, const Verdict *verdict);
 void
 tokens_begin(void)
 {
-	shown = xcalloc(control_sizes()->nslots, sizeof(*shown));
 	mailbox_serve(MAILBOX_TOKENS);
 }
 
@@ -131,12 +124,13 @@ end_revoked(const StoreVersion *v)
 	{
 		for (uint32_t place = 0; place < proof_count(slot); place++)
 		{
-			if (!login_is_revoked(v, shown[slot][place]))
+			if (!login_is_revoked(v, proof_login(slot, place)))
 				continue;
-			shown[slot][place] = 0;
 			livegrants_forget(slot, place);
 			proof_revoke_token(slot, place);
 			wakeup_send(slot);
+			/* last, so that a restarted authenticator repeats the steps above */
+			proof_set_login(slot, place, 0);
 		}
 	}
 }
@@ -627,7 +621,7 @@ answer_token(const Asker *asker, const Verdict *verdict)
 		livegrants_forget(asker->slot, asker->place);
 	if (limited.error == ERR_NONE)
 	{
-		shown[asker->slot][asker->place] = verdict->login_index;
+		proof_set_login(asker->slot, asker->place, verdict->login_index);
 		proof_set_token(asker->slot, asker->generation, asker->place,
 						&limited.identity);
 	}

@@ -70,6 +70,13 @@ extern void proof_set_token(int slot, uint64_t generation, uint32_t place,
 							const Identity *identity);
 
 /*
+ * Authenticator: the login index of the simple token at this place, or 0.  The
+ * index is in shared memory, so that a restarted authenticator still knows it.
+ */
+extern void proof_set_login(int slot, uint32_t place, uint64_t login_index);
+extern uint64_t proof_login(int slot, uint32_t place);
+
+/*
  * Authenticator: the token at this place proves nothing any more.  The caller
  * wakes the process of the slot, which learns of it from proof_take_revoked().
  */
