@@ -32,7 +32,6 @@ typedef struct Planner
 
 static void *copy_message(MemContext *mcx, const void *message, size_t size);
 static void add_step(Planner *p, RpcId rpc, void *message, ErrCode ignored);
-static bool is_verifier(Bytes password);
 static bool create_user(Planner *p);
 static bool alter_user(Planner *p);
 static bool has_no_password(const char *name);
@@ -64,8 +63,6 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx, AdminPlan
 		case STATEMENT_ALTER_USER:
 			if (statement->kind == STATEMENT_ALTER_USER && !statement->has_password)
 				return console_fail(error, "0A000", "the password of a user cannot be removed");
-			if (is_verifier(statement->password))
-				return console_fail(error, "22023", "this is the verifier of a password, not the password itself");
 			if (statement->kind == STATEMENT_ALTER_USER)
 				return alter_user(&p);
 			return create_user(&p);
@@ -139,14 +136,6 @@ add_step(Planner *p, RpcId rpc, void *message, ErrCode ignored)
 }
 
 /* ---- users and roles ---- */
-
-/* PostgreSQL's clients may send one of these, with which nobody could log in here. */
-static bool
-is_verifier(Bytes password)
-{
-	return (password.len > 14 && memcmp(password.data, "SCRAM-SHA-256$", 14) == 0) ||
-		(password.len == 35 && memcmp(password.data, "md5", 3) == 0);
-}
 
 /* Without a password, the user can log in with a certificate only, as in etcd. */
 static bool

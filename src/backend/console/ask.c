@@ -168,12 +168,6 @@ ask_cancel(Ask *ask)
 		request_cancel(req);
 }
 
-bool
-ask_is_pending(const Ask *ask)
-{
-	return ask->req != NULL;
-}
-
 static Request *
 make_request(Ask *ask, const RpcInfo *rpc, AskDoneFn done, void *arg)
 {

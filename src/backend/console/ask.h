@@ -74,6 +74,5 @@ extern void ask_propose(Ask *ask, const LogOp *op, AskDoneFn done, void *arg);
 
 /* The client does not wait any more: `done` is not called. */
 extern void ask_cancel(Ask *ask);
-extern bool ask_is_pending(const Ask *ask);
 
 #endif							/* CONSOLE_ASK_H */

@@ -114,8 +114,6 @@ begin_data_dir(const char *data_dir, const char *progress_file)
 static void
 end_data_dir(const char *data_dir, const char *progress_file)
 {
-	char		path[PATH_MAX];
-	char		new_path[PATH_MAX];
 	char		text[128];
 
 	sync_dir(data_dir);
@@ -125,17 +123,14 @@ end_data_dir(const char *data_dir, const char *progress_file)
 			 DATA_FORMAT, CLAVIGER_VERSION);
 	/* renamed when it is whole, because half a marker would count as damage */
 	write_file(data_dir, MARKER_NEW_FILE, text);
-	datadir_path(new_path, data_dir, MARKER_NEW_FILE);
-	datadir_path(path, data_dir, MARKER_FILE);
 	(void) INJECTION_POINT("init-before-rename");
-	if (rename(new_path, path) != 0)
-		elog_fatal("could not create \"%s\": %s", path, strerror(errno));
-	sync_dir(data_dir);
+	if ((errno = datadir_rename(data_dir, MARKER_NEW_FILE, MARKER_FILE)) != 0)
+		elog_fatal("could not create \"%s/%s\": %s", data_dir, MARKER_FILE,
+				   strerror(errno));
 	(void) INJECTION_POINT("init-after-marker");
-	datadir_path(path, data_dir, progress_file);
-	if (unlink(path) != 0)
-		elog_fatal("could not remove \"%s\": %s", path, strerror(errno));
-	sync_dir(data_dir);
+	if ((errno = datadir_remove(data_dir, progress_file)) != 0)
+		elog_fatal("could not remove \"%s/%s\": %s", data_dir, progress_file,
+				   strerror(errno));
 }
 
 static void
