@@ -2,12 +2,13 @@
  * abac.c
  *	  Denies access to keys by user, role, address and time.
  *
- * rules.c makes rules from a text, conditions.c and window.c decide whether a rule applies.  This
- * file watches the text, and turns the rules that apply to a user into ranges of keys.
+ * rules.c makes rules from a text, conditions.c and window.c decide whether a
+ * rule applies.  This file watches the text, and turns the rules that apply to
+ * a user into ranges of keys.
  *
- * A text that is lost, cut off or faulty must not give access to anything.  So the old rules stay in
- * force until there are new ones without a mistake, and a text that does not end with a newline
- * counts as cut off.
+ * A text that is lost, cut off or faulty must not give access to anything.  So
+ * the old rules stay in force until there are new ones without a mistake, and a
+ * text that does not end with a newline counts as cut off.
  */
 /* system */
 #include <stdlib.h>
@@ -44,6 +45,10 @@ start(void)
 	return load();
 }
 
+/*
+ * Load the file again if it has changed.  Returns the milliseconds until the
+ * next call.
+ */
 static int64_t
 work(void)
 {
@@ -59,6 +64,10 @@ work(void)
 	return FILE_LOOK_MS;
 }
 
+/*
+ * Add the rules that apply to this client now to its policy.  If a rule cannot
+ * be evaluated, the client gets no access.
+ */
 static ClavResult
 limit(const ClavSubject *subject, ClavPolicy *policy)
 {
@@ -89,8 +98,8 @@ limit(const ClavSubject *subject, ClavPolicy *policy)
 	}
 
 	/*
-	 * Windows begin and end with a minute.  The server asks again after 60 s anyway, so only the
-	 * next minute matters.
+	 * Windows begin and end with a minute.  The server asks again after 60 s
+	 * anyway, so only the next minute matters.
 	 */
 	if (will_change)
 		clav_policy_recheck(policy, next_minute_s - now.tv_sec);

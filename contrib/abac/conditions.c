@@ -1,9 +1,9 @@
 /*
  * conditions.c
- *	  What a rule may ask about the user, his address and the time.
+ *	  What a rule may ask about the user, the address and the time.
  *
- * All addresses are held as IPv6, those of IPv4 as ::ffff:192.0.2.7 (RFC 4291, section 2.5.5.2), so
- * that one comparison does for both.
+ * All addresses are held as IPv6, those of IPv4 as ::ffff:192.0.2.7 (RFC 4291,
+ * section 2.5.5.2), so that one comparison does for both.
  */
 /* system */
 #include <arpa/inet.h>
@@ -103,6 +103,10 @@ client_make(const ClavSubject *subject)
 	return client;
 }
 
+/*
+ * Does the condition hold at this time?  The caller must also check
+ * client->fault.
+ */
 bool
 condition_holds(const Condition *condition, Client *client, int64_t time_s)
 {

@@ -8,8 +8,8 @@
  *	condition := ("if" | "unless") ("user" USER | "role" ROLE | "address" ADDRESS)
  *	           | ("during" | "outside") DAYS TIMES ZONE
  *
- * Each kind of word has one place in a rule, so a key or a user may be named like any of them.  The
- * text is cut into words in place.
+ * Each kind of word has one place in a rule, so a key or a user may be named
+ * like any of them.  The text is cut into words in place.
  */
 /* system */
 #include <stdarg.h>
@@ -24,7 +24,7 @@
 
 typedef struct Parser
 {
-	char	   *at;				/* what is left of the line */
+	char	   *at;				/* the rest of the line */
 	unsigned	column;			/* of `at`, from 1 */
 
 	/* the word read last */
@@ -54,6 +54,10 @@ static bool is_good(Parser *parser, const char *reason);
 static bool fail(Parser *parser, const char *format,...)
 			__attribute__((format(printf, 2, 3)));
 
+/*
+ * The rules take ownership of the text, even after a failure, and point into
+ * it.
+ */
 bool
 rules_parse(Rules *rules, char *text, RulesFault *fault)
 {
@@ -121,6 +125,7 @@ parse_line(Rules *rules, Rule ***end, char *line, RulesFault *fault)
 	return parse_rule(&parser, rule);
 }
 
+/* Parse one line: effect, access, keys, "for" whom, and conditions. */
 static bool
 parse_rule(Parser *parser, Rule *rule)
 {
@@ -147,6 +152,7 @@ parse_rule(Parser *parser, Rule *rule)
 	return parser->fault->reason[0] == '\0';
 }
 
+/* Parse "key K", "prefix P" or "everything". */
 static bool
 parse_keys(Parser *parser, Rule *rule)
 {
@@ -175,6 +181,7 @@ parse_whom(Parser *parser, Rule *rule)
 	return choice == 0 || parse_test(parser, &rule->conditions[rule->nconditions++], words[choice]);
 }
 
+/* Add a condition to the rule.  The caller has read its first word. */
 static bool
 parse_condition(Parser *parser, Rule *rule)
 {
@@ -195,6 +202,10 @@ parse_condition(Parser *parser, Rule *rule)
 	return choose(parser, tests, &test) && parse_test(parser, condition, tests[test]);
 }
 
+/*
+ * Parse the operand of "user", "role" or "address".  An unquoted user name that
+ * begins with a slash is a pattern.
+ */
 static bool
 parse_test(Parser *parser, Condition *condition, const char *kind)
 {
@@ -279,8 +290,8 @@ need_word(Parser *parser, const char *what)
 }
 
 /*
- * Returns false if the line has no more words, which makes the word empty, or after fail().  A word
- * that begins with # begins a comment.
+ * Returns false if the line has no more words, which makes the word empty, or
+ * after fail().  A word that begins with # begins a comment.
  */
 static bool
 next_word(Parser *parser)
@@ -326,7 +337,10 @@ read_quoted(Parser *parser)
 	return true;
 }
 
-/* The word ends here; the parser stands on the space after it, or at the end of the line. */
+/*
+ * The word ends here; the parser stands on the space after it, or at the end of
+ * the line.
+ */
 static void
 end_word(Parser *parser, char *end)
 {
@@ -345,7 +359,7 @@ skip(Parser *parser, size_t bytes)
 
 /* ---- mistakes ---- */
 
-/* reason: what is wrong with the word read last; NULL: nothing. */
+/* Fail at the word read last, unless reason is NULL. */
 static bool
 is_good(Parser *parser, const char *reason)
 {

@@ -1,9 +1,10 @@
 /*
  * window.c
- *	  A time window that comes back each week, such as Mon-Fri 08:00-18:00 Europe/Berlin.
+ *	  A time window that comes back each week, such as Mon-Fri 08:00-18:00
+ *	  Europe/Berlin.
  *
- * The window is compared with what a clock on the wall shows in that zone.  So nothing has to be
- * computed for daylight-saving time: the C library does that.
+ * The window is compared with what a clock on the wall shows in that zone.  So
+ * nothing has to be computed for daylight-saving time: the C library does that.
  */
 /* system */
 #include <stdio.h>
@@ -26,6 +27,10 @@ static bool take_two_digits(const char **text, int *number);
 static bool is_zone(const char *zone);
 static bool get_local_time(const char *zone, int64_t time_s, struct tm *local);
 
+/*
+ * Parse days such as Mon-Fri or Mon,Wed.  Returns NULL, or the text of an
+ * error.
+ */
 const char *
 window_set_days(Window *window, const char *word)
 {
@@ -77,6 +82,10 @@ window_set_zone(Window *window, const char *word)
 		"there is no such time zone in " ZONES "; write one like Europe/Berlin or UTC";
 }
 
+/*
+ * Set *is_inside.  A window that passes midnight belongs to the day on which it
+ * begins.  Returns false if the local time is unknown.
+ */
 bool
 window_contains(const Window *window, int64_t time_s, bool *is_inside)
 {
@@ -142,6 +151,7 @@ take_two_digits(const char **text, int *number)
 
 /* ---- zones ---- */
 
+/* Does the system have a time zone file of this name? */
 static bool
 is_zone(const char *zone)
 {
@@ -164,8 +174,8 @@ is_zone(const char *zone)
 }
 
 /*
- * The C library knows one zone at a time, that of the variable TZ.  This process has one thread
- * and nothing else in it needs a local time.
+ * The C library knows one zone at a time, that of the variable TZ.  This
+ * process has one thread and nothing else in it needs a local time.
  */
 static bool
 get_local_time(const char *zone, int64_t time_s, struct tm *local)

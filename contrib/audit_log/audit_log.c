@@ -2,8 +2,8 @@
  * audit_log.c
  *	  Writes down who did what: JSON lines in a file, in syslog, or in both.
  *
- * line.c numbers the events and chains them by hashes, trail.c writes the file, syslogger.c sends
- * them to syslog.  This file decides which events are kept.
+ * line.c numbers the events and chains them by hashes, trail.c writes the file,
+ * syslogger.c sends them to syslog.  This file decides which events are kept.
  */
 /* system */
 #include <signal.h>
@@ -63,13 +63,17 @@ static const char *write_to_file(const char *event, Line *line);
 static void note_new_file(void);
 static bool complain(const char *where, const char *fault);
 
+/* Check the settings, and that the log file can be opened. */
 static bool
 start(void)
 {
 	const char *file = clav_setting("file");
 	const char *fault = fault_of_settings();
 
-	/* a write beyond the limit of the process (ulimit -f) must fail as on a full disk */
+	/*
+	 * a write beyond the limit of the process (ulimit -f) must fail as on a
+	 * full disk
+	 */
 	signal(SIGXFSZ, SIG_IGN);
 	last = line_mark_none;
 	if (fault != NULL)
@@ -96,6 +100,10 @@ audit(const char *event)
 	return CLAV_UNAVAILABLE;
 }
 
+/*
+ * Follow a rotation of the file, and sync it when that is due.  Returns the
+ * milliseconds until the next call, or -1 for no call.
+ */
 static int64_t
 work(void)
 {
@@ -105,7 +113,10 @@ work(void)
 
 	if (file[0] == '\0')
 		return -1;
-	/* the chain goes on in the new file, even if the server restarts before the next event */
+	/*
+	 * the chain goes on in the new file, even if the server restarts before the
+	 * next event
+	 */
 	if (last.seq > 0 && trail_has_moved(file))
 		note_new_file();
 	if (sync_ms > 0 && clock_now_ms() >= next_sync_ms)
@@ -139,6 +150,7 @@ fault_of_settings(void)
 	return NULL;
 }
 
+/* Set sync_ms from "on", "off" or a number of seconds. */
 static bool
 read_sync(const char *text)
 {
@@ -171,6 +183,7 @@ are_classes(const char *list)
 	return bytes == strlen(list) + 1;
 }
 
+/* Is the word an item of this comma-separated list? */
 static bool
 has_word(const char *list, const char *word)
 {
@@ -190,7 +203,10 @@ has_word(const char *list, const char *word)
 
 /* ---- events ---- */
 
-/* Returns what is wrong with an event, or NULL.  An event without a class is always wanted. */
+/*
+ * Returns what is wrong with an event, or NULL.  An event without a class is
+ * always wanted.
+ */
 static const char *
 fault_of_event(const char *event, bool *is_wanted)
 {
@@ -241,6 +257,10 @@ keep(const char *event)
 	return true;
 }
 
+/*
+ * Number the event and append it under the file's lock.  Returns NULL, or the
+ * text of an error.
+ */
 static const char *
 write_to_file(const char *event, Line *line)
 {
@@ -282,7 +302,10 @@ note_new_file(void)
 
 /* ---- faults ---- */
 
-/* Returns false.  On a full disk each event fails, so only one log line is written in a minute. */
+/*
+ * Returns false.  On a full disk each event fails, so only one log line is
+ * written in a minute.
+ */
 static bool
 complain(const char *where, const char *fault)
 {

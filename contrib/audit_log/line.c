@@ -1,11 +1,13 @@
 /*
  * line.c
- *	  A line of the log: the event with a number, and with a hash if the lines form a chain.
+ *	  A line of the log: the event with a number, and with a hash if the lines
+ *	  form a chain.
  *
  *	{"seq":7,EVENT}
  *	{"seq":7,EVENT,"hash":"SHA-256 of: the hash of line 6, {"seq":7,EVENT"}
  *
- * The hash of the line before the first one is 64 zeros.  check-audit computes the same.
+ * The hash of the line before the first one is 64 zeros.  check-audit computes
+ * the same.
  */
 /* system */
 #include <inttypes.h>
@@ -30,6 +32,10 @@ const LineMark line_mark_none = {
 	.hash = "0000000000000000000000000000000000000000000000000000000000000000",
 };
 
+/*
+ * Make the line that follows `last` from an event, which is a JSON object.
+ * Returns false if the hash cannot be computed.
+ */
 bool
 line_make(Line *line, const LineMark *last, const char *event, bool has_hash)
 {
@@ -87,6 +93,10 @@ hash_line(Line *line)
 	return true;
 }
 
+/*
+ * Read the number and the hash of a line.  Returns false if the text is not a
+ * line of the log.
+ */
 static bool
 read_mark(const char *text, size_t bytes, LineMark *mark)
 {

@@ -2,8 +2,9 @@
  * syslogger.c
  *	  Sends lines to the syslog service.
  *
- * syslog(3) does not tell whether the service is there, and waits without end if it is slow.  So
- * this file writes to the service's socket itself, in the format of the C library (RFC 3164).
+ * syslog(3) does not tell whether the service is there, and waits without end
+ * if it is slow.  So this file writes to the service's socket itself, in the
+ * format of the C library (RFC 3164).
  */
 /* system */
 #include <errno.h>
@@ -21,6 +22,7 @@
 
 static bool send_line(int fd, const Line *line);
 
+/* Send one line.  Returns NULL, or the text of an error. */
 const char *
 syslogger_send(const char *socket_path, int timeout_ms, const Line *line)
 {
@@ -42,6 +44,7 @@ syslogger_send(const char *socket_path, int timeout_ms, const Line *line)
 	return fault;
 }
 
+/* Send the line as one datagram with a syslog header. */
 static bool
 send_line(int fd, const Line *line)
 {

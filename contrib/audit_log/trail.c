@@ -2,9 +2,10 @@
  * trail.c
  *	  The file of the log.
  *
- * After a reload of the server, a process with the old settings and one with the new settings may
- * both write to the file for a moment.  So each process locks the file for a line, and reads the last
- * line again if the size of the file has changed since its own last line.
+ * After a reload of the server, a process with the old settings and one with
+ * the new settings may both write to the file for a moment.  So each process
+ * locks the file for a line, and reads the last line again if the size of the
+ * file has changed since its own last line.
  */
 /* system */
 #include <errno.h>
@@ -40,6 +41,10 @@ trail_has_moved(const char *path)
 		ours.st_dev != named.st_dev || ours.st_ino != named.st_ino;
 }
 
+/*
+ * Lock the file, reopening it after a rotation, and update *last.  Returns
+ * NULL, or the text of an error.
+ */
 const char *
 trail_begin(const char *path, LineMark *last)
 {
@@ -57,6 +62,7 @@ trail_begin(const char *path, LineMark *last)
 	return fault == NULL ? update_last(last) : fault;
 }
 
+/* Append a line, between trail_begin() and trail_end(). */
 const char *
 trail_write(const Line *line)
 {
@@ -86,11 +92,18 @@ trail_sync(void)
 {
 	if (!is_dirty)
 		return NULL;
-	/* after an error, the kernel forgets what it could not write; trying again would not help */
+	/*
+	 * after an error, the kernel forgets what it could not write; trying again
+	 * would not help
+	 */
 	is_dirty = false;
 	return fdatasync(fd) == 0 ? NULL : strerror(errno);
 }
 
+/*
+ * Sync and close the current file, and open this one.  Returns NULL, or the
+ * text of an error.
+ */
 static const char *
 open_file(const char *path)
 {
@@ -111,6 +124,7 @@ open_file(const char *path)
 	return "this is no regular file";
 }
 
+/* Lock the file, in at most LOCK_TRIES further attempts. */
 static const char *
 lock(void)
 {
@@ -137,6 +151,7 @@ update_last(LineMark *last)
 		read_last(status.st_size, last);
 }
 
+/* Read the mark of the last complete line, and end a line that was cut off. */
 static const char *
 read_last(off_t file_bytes, LineMark *last)
 {

@@ -2,25 +2,27 @@
  * auth_delay.c
  *	  Locks out clients that guess passwords.
  *
- * Wrong passwords are counted for each user and address, and for each address.  Too many
- * within a while lock the user out from that address, or the whole address, for a time
- * that doubles with each lock.  Other addresses are not concerned, so that a stranger
- * cannot lock out a user who is elsewhere.
+ * Wrong passwords are counted for each user and address, and for each address.
+ * Too many within a while lock the user out from that address, or the whole
+ * address, for a time that doubles with each lock.  Other addresses are not
+ * concerned, so that a stranger cannot lock out a user who is elsewhere.
  *
- * Can a stranger make the module forget a lock, by wrong passwords for many invented
- * names?  Entries with a lock are kept apart from others (suspects.c), so he would have to
- * lock as many pairs of user and address as half of the memory holds: `attempts` wrong
- * passwords for each.  From one address he cannot, because it is itself locked after
- * `address_attempts`.  With many thousands of addresses he can, but then he gains more by
- * guessing from each of them.
+ * Can a stranger make the module forget a lock, by wrong passwords for many
+ * invented names?  Entries with a lock are kept apart from others (suspects.c),
+ * so an attacker would have to lock as many pairs of user and address as half
+ * of the memory holds: `attempts` wrong passwords for each.  From one address
+ * that is impossible, because the address is locked after `address_attempts`.
+ * With many thousands of addresses it is possible, but the attacker gains more
+ * by guessing from each of them.
  *
- * Many logins at the same time are all admitted before the first wrong password is known.
- * After a lock this no longer works: a login of this user from this address then counts as
- * soon as it is admitted, until one succeeds or the lock is forgotten (max_lock_seconds).
+ * Many logins at the same time are all admitted before the first wrong password
+ * is known.  After a lock this no longer works: a login of this user from this
+ * address then counts as soon as it is admitted, until one succeeds or the lock
+ * is forgotten (max_lock_seconds).
  *
- * Root is never locked out on the local socket, which the file system protects, so that
- * there is always a way in.  Root on a loopback address is locked out like others: proxies
- * and tunnels connect from there, for strangers.
+ * Root is never locked out on the local socket, which the file system protects,
+ * so that there is always a way in.  Root on a loopback address is locked out
+ * like others: proxies and tunnels connect from there, for strangers.
  */
 /* system */
 #include <arpa/inet.h>
@@ -87,6 +89,10 @@ start(void)
 	return false;
 }
 
+/*
+ * Refuse a locked client before its password is checked.  After an earlier
+ * lock, the attempt is counted in advance.
+ */
 static ClavResult
 admit(const ClavLogin *login)
 {
@@ -102,6 +108,10 @@ admit(const ClavLogin *login)
 	return CLAV_OK;
 }
 
+/*
+ * Count a wrong password against the user at this address, and against the
+ * address alone.  A successful login clears only the first count.
+ */
 static void
 outcome(const ClavLogin *login, ClavResult result)
 {
@@ -142,6 +152,7 @@ is_local_root(const ClavLogin *login)
 		strcmp(clav_login_address(login), "local") == 0;
 }
 
+/* Compute the names under which a login is counted, and look up their locks. */
 static void
 find_origin(const ClavLogin *login, Origin *origin)
 {
@@ -160,7 +171,10 @@ find_origin(const ClavLogin *login, Origin *origin)
 		(network != NULL && network->locked_until_ms > origin->now_ms);
 }
 
-/* A client with IPv6 usually has a whole /64 and can change its address there at will. */
+/*
+ * A client with IPv6 usually has a whole /64 and can change its address there
+ * at will.
+ */
 static void
 name_network(const char *address, char network[NETWORK_CHARS])
 {
@@ -181,7 +195,10 @@ name_network(const char *address, char network[NETWORK_CHARS])
 
 /* ---- counting ---- */
 
-/* NULL if there is no entry, or if its last lock ended so long ago that it does not matter. */
+/*
+ * NULL if there is no entry, or if its last lock ended so long ago that it does
+ * not matter.
+ */
 static Suspect *
 find_current(const char *name, int64_t now_ms)
 {
@@ -194,7 +211,10 @@ find_current(const char *name, int64_t now_ms)
 	return NULL;
 }
 
-/* Count a wrong password.  Returns for how many seconds this name is locked from now on, or 0. */
+/*
+ * Count a wrong password.  Returns for how many seconds this name is locked
+ * from now on, or 0.
+ */
 static int64_t
 count(const char *name, int64_t limit, int64_t now_ms)
 {
@@ -264,7 +284,7 @@ const ClavModule clav_module = {
 	.text = "Locks out clients that guess passwords.",
 	.settings = settings,
 	.metrics = metrics,
-	/* it has one memory */
+	/* the counts are in one process */
 	.max_processes = 1,
 	.start = start,
 	.admit = admit,

@@ -8,12 +8,13 @@
  *	           v            |
  *	          kept (at most half)
  *
- * Strangers can invent as many names as they like.  Each one takes an entry, so in a
- * single queue they would push out the entries that matter.  Here they only push out other
- * entries that pass.  See auth_delay.c for what it costs to push out one that is kept.
+ * Strangers can invent as many names as they like.  Each one takes an entry, so
+ * in a single queue they would push out the entries that matter.  Here they
+ * only push out other entries that pass.  See auth_delay.c for what it costs to
+ * push out one that is kept.
  *
- * An entry has a hash of its name, because names can be long.  The hash has a secret key,
- * so that nobody can choose names that fall into one bucket.
+ * An entry has a hash of its name, because names can be long.  The hash has a
+ * secret key, so that nobody can choose names that fall into one bucket.
  */
 /* system */
 #include <errno.h>
@@ -48,6 +49,10 @@ static struct Bucket *bucket_of(const uint8_t key[SUSPECT_KEY_BYTES]);
 static Suspect *find(const uint8_t key[SUSPECT_KEY_BYTES]);
 static void leave_queue(Suspect *suspect);
 
+/*
+ * Allocate all entries, and choose the secret for their keys.  Logs the reason
+ * of a failure.
+ */
 bool
 suspects_init(size_t max_suspects)
 {
@@ -80,6 +85,9 @@ suspects_find(const char *name)
 	return find(key);
 }
 
+/*
+ * Never fails: a new name replaces the oldest entry that is not marked as kept.
+ */
 Suspect *
 suspects_find_or_add(const char *name)
 {
@@ -105,6 +113,10 @@ suspects_find_or_add(const char *name)
 	return suspect;
 }
 
+/*
+ * Protect an entry from replacement.  If too many are protected, the oldest
+ * loses its protection.
+ */
 void
 suspects_keep(Suspect *suspect)
 {
@@ -167,7 +179,10 @@ make_key(const char *name, uint8_t key[SUSPECT_KEY_BYTES])
 {
 	uint8_t		hash[EVP_MAX_MD_SIZE];
 
-	/* It fails without memory only.  The process then ends, and this login fails. */
+	/*
+	 * HMAC() fails only when memory runs out.  The process then ends, and this
+	 * login fails.
+	 */
 	if (HMAC(EVP_sha256(), secret, sizeof(secret), (const uint8_t *) name, strlen(name),
 			 hash, NULL) == NULL)
 		abort();

@@ -7,9 +7,9 @@
  *
  * A name without roles is a user who is stored in the server.
  *
- * A login with an unknown name must take as long as one with a wrong password, or
- * strangers could find out names.  So the password is then compared with a decoy: the hash
- * of some user whose method and cost are those of most lines.
+ * A login with an unknown name must take as long as one with a wrong password,
+ * or strangers could find out names.  So the password is then compared with a
+ * decoy: the hash of some user whose method and cost are those of most lines.
  */
 /* system */
 #include <stdio.h>
@@ -56,6 +56,7 @@ start(void)
 	return true;
 }
 
+/* Read changed files again, and then have the server check all grants. */
 static int64_t
 work(void)
 {
@@ -70,6 +71,10 @@ work(void)
 	return FILE_LOOK_MS;
 }
 
+/*
+ * Check the login against the file of tokens first, then against the file of
+ * users.
+ */
 static ClavResult
 authenticate(const ClavLogin *login, ClavGrant *grant)
 {
@@ -139,8 +144,9 @@ fault_of_token(const TableLine *line)
 /* ---- logins ---- */
 
 /*
- * The search does not take constant time.  A stranger could at most learn the SHA-256 of a
- * token from that, and nobody can compute a random token from its SHA-256.
+ * The search does not take constant time.  A stranger could at most learn the
+ * SHA-256 of a token from that, and nobody can compute a random token from its
+ * SHA-256.
  */
 static const TableLine *
 find_token(const char *token)

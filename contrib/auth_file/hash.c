@@ -46,7 +46,7 @@ hash_fault(const char *hash)
 {
 	if (begins_with(hash, ARGON2ID))
 		return argon2_fault(hash);
-	/* it takes many words in clear for old DES hashes */
+	/* crypt(3) mistakes many plain words for old DES hashes */
 	return crypt_checksalt(hash) == CRYPT_SALT_OK ? NULL :
 		"this is no password hash that crypt(3) or Argon2 knows, or a weak one";
 }
@@ -94,6 +94,10 @@ verify_argon2(const char *hash, const char *password)
 	return CLAV_UNAVAILABLE;
 }
 
+/*
+ * Compare a password with a hash of crypt(3).  A password that bcrypt would
+ * truncate is refused.
+ */
 static ClavResult
 verify_crypt(const char *hash, const char *password)
 {

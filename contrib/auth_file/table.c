@@ -2,9 +2,9 @@
  * table.c
  *	  A text file with one entry on each line, held in memory.
  *
- * The file is read as a whole and cut into lines and fields in place.  One faulty line
- * makes the whole file faulty: an operator who mistypes a line learns that at once, and
- * not when somebody cannot log in.
+ * The file is read as a whole and cut into lines and fields in place.  One
+ * faulty line makes the whole file faulty: an operator who mistypes a line
+ * learns that at once, and not when somebody cannot log in.
  */
 /* system */
 #include <stdlib.h>
@@ -23,6 +23,7 @@ static bool are_keys_unique(const Table *table, const TableContents *contents);
 static int	compare_keys(const void *a, const void *b);
 static void free_contents(TableContents *contents);
 
+/* Read the file again.  After a failure the table keeps its old contents. */
 bool
 table_read(Table *table)
 {
@@ -149,6 +150,7 @@ has_control_character(const char *text, size_t bytes)
 	return false;
 }
 
+/* The lines must be sorted.  Logs the first pair with the same key. */
 static bool
 are_keys_unique(const Table *table, const TableContents *contents)
 {

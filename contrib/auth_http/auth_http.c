@@ -59,6 +59,7 @@ static ClavResult ask(const char *request, const CacheId *id, ClavGrant *grant);
 static ClavResult send_request(const char *request, HttpsAnswer *answer);
 static ClavResult give(const char *answer, ClavGrant *grant, int64_t *expires_s);
 
+/* Check the settings and set up the cache. */
 static bool
 start(void)
 {
@@ -80,6 +81,10 @@ start(void)
 	return is_url_safe(clav_setting("url")) && cache_start();
 }
 
+/*
+ * Answer from the cache if its entry is recent enough; otherwise ask the
+ * service.
+ */
 static ClavResult
 authenticate(const ClavLogin *login, ClavGrant *grant)
 {
@@ -161,9 +166,9 @@ has_password(const ClavLogin *login)
 }
 
 /*
- * What the service is asked, for free_and_wipe().  NULL if the client has shown neither a
- * password nor a token: some services take an empty password for no login at all, and say
- * yes.
+ * The body of the request.  The caller calls free_and_wipe().  NULL if the
+ * client has shown neither a password nor a token: some services take an empty
+ * password for no login at all, and say yes.
  */
 static char *
 write_request(const ClavLogin *login)
@@ -185,6 +190,10 @@ write_request(const ClavLogin *login)
 	return text;
 }
 
+/*
+ * Ask the service and update the cache.  With on_failure=cached, an older
+ * answer counts while the service is unavailable.
+ */
 static ClavResult
 ask(const char *request, const CacheId *id, ClavGrant *grant)
 {
@@ -211,7 +220,10 @@ ask(const char *request, const CacheId *id, ClavGrant *grant)
 	return give(old_answer, grant, &expires_s);
 }
 
-/* What the status of the answer means.  CLAV_UNAVAILABLE after clav_log(). */
+/*
+ * Send the request, and translate the HTTP status of the answer.
+ * CLAV_UNAVAILABLE after clav_log().
+ */
 static ClavResult
 send_request(const char *request, HttpsAnswer *answer)
 {
@@ -245,8 +257,9 @@ send_request(const char *request, HttpsAnswer *answer)
 }
 
 /*
- * Give the client what the answer says.  CLAV_UNAVAILABLE after clav_log() if it is malformed.
- * Then the grant may have some roles already, so no other answer may be tried.
+ * Fill the grant from the service's answer.  CLAV_UNAVAILABLE after clav_log()
+ * if it is malformed.  Then the grant may have some roles already, so no other
+ * answer may be tried.
  */
 static ClavResult
 give(const char *answer, ClavGrant *grant, int64_t *expires_s)

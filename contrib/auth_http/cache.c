@@ -2,11 +2,12 @@
  * cache.c
  *	  What the service has answered to credentials that it accepts.
  *
- * An entry is found by an HMAC of the request.  Its key is random and known to this process
- * only, so passwords cannot be guessed from a copy of the memory without the key.
+ * An entry is found by an HMAC of the request.  Its key is random and known to
+ * this process only, so passwords cannot be guessed from a copy of the memory
+ * without the key.
  *
- * Each request has one place in the table, and takes it from the one that was there before.
- * So the table is bounded without a list of what to throw away.
+ * Each request has one place in the table, and takes it from the one that was
+ * there before.  So the table is bounded without a list of what to throw away.
  */
 
 /* system */
@@ -69,6 +70,10 @@ cache_find(const CacheId *id, int64_t seconds)
 		time(NULL) < entry->expires_s ? entry->answer : NULL;
 }
 
+/*
+ * Store a copy of the answer, replacing the entry at its place.  Very long
+ * answers are not stored.
+ */
 void
 cache_put(const CacheId *id, const char *answer, int64_t expires_s)
 {

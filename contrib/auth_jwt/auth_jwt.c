@@ -2,8 +2,9 @@
  * auth_jwt.c
  *	  Authentication method: tokens (JWT, RFC 7519) of an external issuer.
  *
- * This file decides by the claims of a token who its owner is.  token.c takes the text apart,
- * keyring.c finds the key that has signed it, and key.c verifies the signature.
+ * This file decides by the claims of a token who its owner is.  token.c takes
+ * the text apart, keyring.c finds the key that has signed it, and key.c
+ * verifies the signature.
  */
 
 /* system */
@@ -105,6 +106,10 @@ allow_algorithms(void)
 	return are_known;
 }
 
+/*
+ * Check the issuer, algorithm, signature and claims of a token, and fill the
+ * grant.
+ */
 static ClavResult
 judge(const Token *token, ClavGrant *grant)
 {
@@ -151,6 +156,10 @@ claims_fault(const json_t *claims)
 	return NULL;
 }
 
+/*
+ * Does the claim "aud", a string or an array, name our audience?  True if no
+ * audience is configured.
+ */
 static bool
 is_for_us(const json_t *aud)
 {
@@ -170,6 +179,7 @@ is_for_us(const json_t *aud)
 	return false;
 }
 
+/* Fill the grant with the user, roles and expiry of verified claims. */
 static ClavResult
 give(const json_t *claims, ClavGrant *grant)
 {
@@ -194,8 +204,9 @@ give(const json_t *claims, ClavGrant *grant)
 }
 
 /*
- * The claim at a path such as realm_access.roles.  Names of claims may have dots themselves,
- * such as https://example.org/roles, so each dot may be part of a name.  NULL: none.
+ * The claim at a path such as realm_access.roles.  Names of claims may have
+ * dots themselves, such as https://example.org/roles, so each dot may be part
+ * of a name.  NULL: none.
  */
 static json_t *
 find_claim(const json_t *claims, const char *path)

@@ -2,9 +2,10 @@
  * key.c
  *	  Public keys of an issuer (JWK, RFC 7517), and the signatures that they verify.
  *
- * The type of the key decides which algorithms it is good for.  So a token cannot have an
- * RSA key taken for something else by naming another algorithm (RFC 8725, section 3.1).
- * Algorithms with shared secrets are not among those here.
+ * The type of the key decides which algorithms it is good for.  So a token
+ * cannot have an RSA key taken for something else by naming another algorithm
+ * (RFC 8725, section 3.1).  Algorithms with shared secrets are not among those
+ * here.
  */
 
 /* system */
@@ -101,6 +102,10 @@ algorithm_find(const char *name)
 	return algorithm != NULL && algorithm->is_allowed ? algorithm : NULL;
 }
 
+/*
+ * Make a key from a JWK.  Returns NULL, or the reason why the key cannot be
+ * used.
+ */
 const char *
 key_read(Key *key, json_t *jwk)
 {
@@ -157,6 +162,7 @@ key_fits(const Key *key, const Algorithm *algorithm, const char *kid)
 		(kid == NULL || strcmp(text_of(key->jwk, "kid"), kid) == 0);
 }
 
+/* Was the token signed with this key?  A failure of OpenSSL counts as no. */
 bool
 key_verify(const Key *key, const Algorithm *algorithm, const Token *token)
 {
@@ -167,7 +173,10 @@ key_verify(const Key *key, const Algorithm *algorithm, const Token *token)
 	size_t		signature_bytes = token->signature_bytes;
 	bool		is_good;
 
-	/* RFC 7518, section 3.4: the signature is r and s, each as long as a coordinate */
+	/*
+	 * RFC 7518, section 3.4: the signature is r and s, each as long as a
+	 * coordinate
+	 */
 	for (const Curve *curve = curves; curve < curves + N(curves); curve++)
 	{
 		if (curve->type != key->type || strcmp(curve->kty, "EC") != 0)
@@ -210,7 +219,10 @@ text_of(const json_t *jwk, const char *member)
 	return text == NULL ? "" : text;
 }
 
-/* RFC 7517, sections 4.2 and 4.3: is the key there to verify signatures?  NULL: yes. */
+/*
+ * RFC 7517, sections 4.2 and 4.3: is the key there to verify signatures?  NULL:
+ * yes.
+ */
 static const char *
 purpose_fault(const json_t *jwk)
 {
@@ -276,8 +288,8 @@ read_point(const json_t *jwk, const Curve *curve)
 }
 
 /*
- * Read a number into out, in the byte order that OSSL_PARAM wants.  *bytes is the size of out
- * before the call, and that of the number after it.
+ * Read a number into out, in the byte order that OSSL_PARAM wants.  *bytes is
+ * the size of out before the call, and that of the number after it.
  */
 static bool
 read_number(const json_t *jwk, const char *member, uint8_t *out, size_t *bytes)
@@ -313,7 +325,10 @@ make_pkey(const char *openssl_type, OSSL_PARAM *params)
 	return pkey;
 }
 
-/* The token's r and s as OpenSSL wants them.  Returns the number of bytes, 0: no memory. */
+/*
+ * The token's r and s as OpenSSL wants them.  Returns the number of bytes, 0:
+ * no memory.
+ */
 static int
 der_signature(const Token *token, uint8_t **der)
 {

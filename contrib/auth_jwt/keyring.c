@@ -2,9 +2,10 @@
  * keyring.c
  *	  The issuer's keys, kept up to date.
  *
- * They come from a JWKS (RFC 7517), which is a file or lies at a URL.  The file is read when
- * it has changed, the URL every refresh_seconds, and when a token names an unknown key.
- * Anybody can make up such a token, so the last is done at most once in refetch_seconds.
+ * They come from a JWKS (RFC 7517), which is a file or lies at a URL.  The file
+ * is read when it has changed, the URL every refresh_seconds, and when a token
+ * names an unknown key.  Anybody can make up such a token, so the last is done
+ * at most once in refetch_seconds.
  *
  * If the JWKS cannot be read, the keys stay good for max_stale_seconds.
  */
@@ -31,7 +32,7 @@ typedef enum Match
 	MATCH_NO_KEY				/* the key that has signed is none of ours */
 } Match;
 
-static json_t *jwks;			/* what the keys were made of; NULL: nothing read yet */
+static json_t *jwks;			/* the source of the keys; NULL: nothing read yet */
 static Key	keys[MAX_KEYS];
 static size_t nkeys;
 
@@ -49,6 +50,9 @@ static void take_keys(json_t *new_jwks);
 static bool is_key_gone(const json_t *new_jwks);
 static Match match(const Token *token, const Algorithm *algorithm);
 
+/*
+ * Check the settings.  A file of keys is read at once; a URL is fetched later.
+ */
 bool
 keyring_start(void)
 {
@@ -84,6 +88,10 @@ keyring_refresh(void)
 	return FILE_LOOK_MS;
 }
 
+/*
+ * Verify the signature of a token.  An unknown key causes a new fetch from the
+ * URL, at most once in refetch_seconds.
+ */
 ClavResult
 keyring_verify(const Token *token, const Algorithm *algorithm)
 {
@@ -122,7 +130,7 @@ is_url(void)
 	return clav_setting("jwks_url")[0] != '\0';
 }
 
-/* Read the JWKS.  If it cannot be read, the keys stay what they are. */
+/* Read the JWKS.  If it cannot be read, the keys stay unchanged. */
 static void
 read_keys(void)
 {
@@ -150,6 +158,10 @@ read_file(void)
 	return result;
 }
 
+/*
+ * Fetch and parse the issuer's keys.  The caller owns the result; NULL on
+ * failure.
+ */
 static json_t *
 read_url(void)
 {
@@ -196,6 +208,10 @@ parse(const char *text, size_t bytes)
 	return NULL;
 }
 
+/*
+ * Replace all keys, and take ownership of new_jwks.  If a key is gone, the
+ * server checks all grants again.
+ */
 static void
 take_keys(json_t *new_jwks)
 {

@@ -17,6 +17,10 @@ static uint8_t decoded[MAX_TOKEN_BYTES];
 
 static int	digit_of(char c);
 
+/*
+ * Decode a token without verifying it.  The signature is in a static buffer
+ * until the next call.  Returns CLAV_NOT_MINE if the text is not a JWT.
+ */
 ClavResult
 token_read(Token *token, const char *text)
 {
@@ -75,6 +79,10 @@ token_refuse(const char *reason)
 	return CLAV_REFUSED;
 }
 
+/*
+ * Returns the number of bytes, or -1 if the text is not canonical base64url or
+ * needs more than max bytes.
+ */
 ssize_t
 base64url_decode(const char *text, size_t text_bytes, uint8_t *out, size_t max)
 {

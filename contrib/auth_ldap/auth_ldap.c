@@ -2,12 +2,12 @@
  * auth_ldap.c
  *	  Authentication method: an LDAP directory checks the password.
  *
- * The name of the user's entry is made from his user name (prefix and suffix), or searched
- * for (basedn).  A bind with this name and the password shows whether the password is
- * right.
+ * The name of the user's entry is made from the user name (prefix and suffix),
+ * or searched for (basedn).  A bind with this name and the password shows
+ * whether the password is right.
  *
- * With group_basedn, the groups of the user give him his roles.  Otherwise the server
- * stores the user and his roles.
+ * With group_basedn, the groups of the user determine the roles.  Otherwise the
+ * server stores the user and the roles.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -70,6 +70,7 @@ start(void)
 		(!is_set("binddn") || read_bind_password());
 }
 
+/* Try the servers in turn until one of them decides. */
 static ClavResult
 authenticate(const ClavLogin *login, ClavGrant *grant)
 {
@@ -78,7 +79,7 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 
 	if (user_bytes == 0 || user_bytes > MAX_USER_BYTES)
 		return CLAV_NOT_MINE;
-	/* it would make an anonymous bind, which succeeds */
+	/* an empty password makes an anonymous bind, which succeeds */
 	if (clav_login_password(login)[0] == '\0')
 		return CLAV_REFUSED;
 	for (int i = 0; i < nuris; i++)
@@ -105,6 +106,7 @@ const ClavModule clav_module = {
 
 /* ---- settings ---- */
 
+/* Check the settings that depend on each other, and log a conflict. */
 static bool
 settings_fit(void)
 {
@@ -121,6 +123,7 @@ settings_fit(void)
 	return fault == NULL;
 }
 
+/* Split the setting `uri` at its spaces, and check each URI. */
 static bool
 take_uris(void)
 {
@@ -173,6 +176,7 @@ is_safe(const char *uri)
 	return fault == NULL;
 }
 
+/* Build the search filter, or the name of the entry, with $username in it. */
 static bool
 make_user_template(void)
 {
@@ -213,6 +217,10 @@ is_set(const char *setting)
 
 /* ---- a login ---- */
 
+/*
+ * Check a login at one server: find the user's entry, bind as that entry, and
+ * fill the grant.
+ */
 static ClavResult
 ask(const char *uri, const ClavLogin *login, ClavGrant *grant)
 {
@@ -228,7 +236,10 @@ ask(const char *uri, const ClavLogin *login, ClavGrant *grant)
 	if (result == CLAV_OK)
 		result = directory_bind(ld, dn, password);
 	else if (result == CLAV_REFUSED)
-		/* An unknown user takes the same way as a wrong password, and about the same time. */
+		/*
+		 * An unknown user takes the same way as a wrong password, and about the
+		 * same time.
+		 */
 		directory_bind(ld, clav_setting("basedn"), password);
 	if (result == CLAV_OK && is_set("group_basedn"))
 		result = grant_groups(ld, user, dn, grant);
@@ -270,8 +281,8 @@ find_entry(LDAP *ld, const char *user, char **dn)
 }
 
 /*
- * Give the user a role for each of his groups.  The connection acts for him; without
- * binddn it goes on doing so.
+ * Give the user a role for each group.  The connection is bound as the user,
+ * and stays so without binddn.
  */
 static ClavResult
 grant_groups(LDAP *ld, const char *user, const char *dn, ClavGrant *grant)

@@ -2,9 +2,9 @@
  * directory.c
  *	  Connections to LDAP servers.
  *
- * libldap would read settings of its own from ldap.conf, the environment and the home
- * directory, and one of these could switch off the check of certificates.  So it is told
- * to read none, and all that matters is set here.
+ * libldap would read settings of its own from ldap.conf, the environment and
+ * the home directory, and one of these could switch off the check of
+ * certificates.  So it is told to read none, and all that matters is set here.
  *
  * A server may be broken or hostile.  The size and the number of its messages are
  * bounded.  The error texts that it sends are not logged, because they might repeat a
@@ -49,6 +49,10 @@ directory_init(void)
 	signal(SIGPIPE, SIG_IGN);
 }
 
+/*
+ * Connect, with StartTLS if that is configured.  On failure, logs the reason
+ * and returns NULL.
+ */
 LDAP *
 directory_open(const char *uri)
 {
@@ -79,6 +83,7 @@ directory_close(LDAP *ld)
 	ldap_unbind_ext(ld, NULL, NULL);
 }
 
+/* Log in as the entry dn with a simple bind. */
 ClavResult
 directory_bind(LDAP *ld, const char *dn, const char *password)
 {
@@ -98,6 +103,10 @@ directory_bind(LDAP *ld, const char *dn, const char *password)
 	return CLAV_UNAVAILABLE;
 }
 
+/*
+ * Collect up to found->max values of an attribute below base.  If attribute is
+ * NULL, collect the names of the entries.
+ */
 bool
 directory_search(LDAP *ld, const char *base, const char *filter,
 				 const char *attribute, Found *found)
@@ -124,6 +133,10 @@ found_free(Found *found)
 		free(found->texts[--found->n]);
 }
 
+/*
+ * Set the time limits, turn referrals off, and require a valid certificate for
+ * TLS.
+ */
 static bool
 set_options(LDAP *ld)
 {
@@ -163,9 +176,9 @@ set_options(LDAP *ld)
 }
 
 /*
- * Called by libldap for each new connection.  libldap waits for the beginning of a message as
- * long as its timeouts allow, but without TLS it waits forever for the rest.  The
- * timeouts of the socket end that.
+ * Called by libldap for each new connection.  libldap waits for the beginning
+ * of a message as long as its timeouts allow, but without TLS it waits forever
+ * for the rest.  The timeouts of the socket end that.
  */
 static int
 limit_connection(LDAP *ld, Sockbuf *sb, LDAPURLDesc *server, struct sockaddr *address,
@@ -190,7 +203,10 @@ forget_connection(LDAP *ld, Sockbuf *sb, struct ldap_conncb *self)
 {
 }
 
-/* Add answers to found until it is full or the search is over.  Returns its result. */
+/*
+ * Add answers to found until it is full or the search is over.  Returns its
+ * result.
+ */
 static int
 receive(LDAP *ld, int id, const char *attribute, Found *found)
 {
@@ -219,6 +235,10 @@ receive(LDAP *ld, int id, const char *attribute, Found *found)
 	return LDAP_SIZELIMIT_EXCEEDED;
 }
 
+/*
+ * Add the values of one entry, or its name, to *found.  Returns a result code
+ * of LDAP.
+ */
 static int
 take_entry(LDAP *ld, LDAPMessage *entry, const char *attribute, Found *found)
 {
@@ -251,7 +271,10 @@ add_text(Found *found, const char *text, size_t len)
 	return true;
 }
 
-/* Has the server judged the name and the password?  All else is a fault of the service. */
+/*
+ * Has the server judged the name and the password?  All else is a fault of the
+ * service.
+ */
 static bool
 is_refusal(int rc)
 {

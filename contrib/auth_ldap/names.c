@@ -2,8 +2,9 @@
  * names.c
  *	  User names as parts of LDAP names and filters.
  *
- * A user name comes from the client.  Unescaped, the name "*" would match each entry, and
- * "x,ou=admins" would name an entry in another part of the directory.
+ * A user name comes from the client.  Unescaped, the name "*" would match each
+ * entry, and "x,ou=admins" would name an entry in another part of the
+ * directory.
  *
  * In distinguished names (RFC 4514) and in filters (RFC 4515) a backslash and two
  * hexadecimal digits stand for any byte.  So one way of escaping is right for both.
@@ -20,6 +21,10 @@
 
 static void put_escaped(FILE *out, const char *text);
 
+/*
+ * Replace $username and $dn with their escaped values.  The caller frees the
+ * result; NULL means out of memory.
+ */
 char *
 names_fill(const char *template, const char *username, const char *dn)
 {

@@ -2,8 +2,9 @@
  * auth_pam.c
  *	  Authentication method: PAM checks the password and the account.
  *
- * The modules of the PAM service run inside this process.  If one of them hangs, nothing here
- * can stop it; the server kills the process after its time limit.
+ * The modules of the PAM service run inside this process.  If one of them
+ * hangs, nothing here can stop it; the server kills the process after its time
+ * limit.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -42,6 +43,7 @@ start(void)
 	return pam != NULL;
 }
 
+/* Check the password and the account in one PAM transaction. */
 static ClavResult
 authenticate(const ClavLogin *login, ClavGrant *grant)
 {
@@ -53,7 +55,7 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 
 	if (user[0] == '\0' || strlen(user) > MAX_USER_BYTES)
 		return CLAV_NOT_MINE;
-	/* some PAM modules cut off what is longer */
+	/* some PAM modules truncate longer passwords */
 	if (password[0] == '\0' || strlen(password) >= PAM_MAX_RESP_SIZE)
 		return CLAV_REFUSED;
 	pam = begin(user, password);
@@ -96,9 +98,10 @@ begin(const char *user, const char *password)
 }
 
 /*
- * Called by PAM modules with questions for the user.  The password answers those whose
- * answers are hidden; questions for anything else get an empty answer.  The PAM
- * module wipes and frees the answers.  It takes NULL for a failure.
+ * Called by PAM modules with questions for the user.  The password answers
+ * those whose answers are hidden; questions for anything else get an empty
+ * answer.  The PAM module wipes and frees the answers.  It takes NULL for a
+ * failure.
  */
 static int
 answer(int n, const struct pam_message **prompts, struct pam_response **answers,
@@ -139,14 +142,15 @@ check(pam_handle_t *pam, const char *address)
 }
 
 /*
- * PAM would sleep for some seconds after a wrong password.  Other logins would have to wait for
- * that, because they need this process.
+ * PAM would sleep for some seconds after a wrong password.  Other logins would
+ * have to wait for that, because they need this process.
  */
 static void
 ignore_delay(int result, unsigned usec, void *password)
 {
 }
 
+/* Tell a refused login from a failure of PAM, which is logged. */
 static ClavResult
 result_of(pam_handle_t *pam, int rc)
 {

@@ -2,8 +2,9 @@
  * example.c
  *	  A module to begin with: guests with one common password.
  *
- * A user whose name begins with "guest-" may log in with the password in a file.  He gets the
- * role that the setting `role` names.  doc/extending.md explains this file.
+ * A user whose name begins with "guest-" may log in with the password in a
+ * file.  A guest gets the role that the setting `role` names.  doc/extending.md
+ * explains this file.
  */
 #include <stdio.h>
 #include <string.h>
@@ -27,6 +28,7 @@ static const ClavMetric metrics[] = {
 	{NULL, NULL}
 };
 
+/* Read the common password from the first line of password_file. */
 static bool
 start(void)
 {
@@ -42,6 +44,7 @@ start(void)
 	return false;
 }
 
+/* Accept any name with the guests' prefix if the password is the common one. */
 static ClavResult
 authenticate(const ClavLogin *login, ClavGrant *grant)
 {

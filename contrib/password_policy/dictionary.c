@@ -2,10 +2,10 @@
  * dictionary.c
  *	  The passwords that nobody may have.
  *
- * Lists of leaked passwords have many millions of lines.  So memory holds a number of 64
- * bits for each line instead of the line, and the numbers are sorted.  That two words have
- * the same number is so unlikely that it does not matter; it would only refuse a good
- * password.
+ * Lists of leaked passwords have many millions of lines.  So memory holds a
+ * number of 64 bits for each line instead of the line, and the numbers are
+ * sorted.  That two words have the same number is so unlikely that it does not
+ * matter; it would only refuse a good password.
  */
 /* system */
 #include <errno.h>
@@ -29,6 +29,7 @@ static const char *read_words(FILE *file);
 static uint64_t number_of(const wchar_t *word);
 static int	compare_numbers(const void *a, const void *b);
 
+/* Read and sort the forbidden passwords.  An empty file is an error. */
 bool
 dictionary_load(const char *path)
 {

@@ -2,8 +2,8 @@
  * password_policy.c
  *	  Refuses new passwords that are easy to guess.
  *
- * The client learns all that is wrong with its password in one sentence, which begins "the
- * password must" and never shows the password.
+ * The client learns all that is wrong with its password in one sentence, which
+ * begins "the password must" and never shows the password.
  */
 /* system */
 #include <stdio.h>
@@ -25,7 +25,7 @@
 #define MAX_CRACKLIB_NAME_BYTES 255
 #define NCLASSES 4
 
-static char demands[1024];		/* what the password must do, for the client */
+static char demands[1024];		/* the missed requirements, for the client */
 
 static const ClavSetting settings[] = {
 	{"min_length", CLAV_INT, "12", "How many characters a password must have.",
@@ -55,6 +55,10 @@ start(void)
 		(!clav_setting_int("cracklib") || cracklib_works());
 }
 
+/*
+ * Check a new password.  A refusal lists all requirements that the password
+ * misses.
+ */
 static ClavResult
 check_password(const ClavLogin *wish)
 {
@@ -146,7 +150,10 @@ ask_cracklib(const char *password, const char *user)
 	return FascistCheckUser(password, clav_setting("cracklib_dictionary"), name, NULL);
 }
 
-/* cracklib refuses each password if it cannot read its dictionary.  So try one that is good. */
+/*
+ * cracklib refuses each password if it cannot read its dictionary.  So try one
+ * that is good.
+ */
 static bool
 cracklib_works(void)
 {

@@ -12,6 +12,7 @@
 /* this module */
 #include "text.h"
 
+/* Switch this thread to a UTF-8 locale. */
 bool
 text_init(void)
 {
@@ -26,6 +27,10 @@ text_init(void)
 	return true;
 }
 
+/*
+ * Decode UTF-8; an invalid byte counts as one character.  Returns the length,
+ * or TEXT_MAX_CHARS + 1 for any longer text.
+ */
 size_t
 text_decode(const char *text, Chars out)
 {

@@ -2,8 +2,9 @@
  * admin.c
  *	  Statements that change users, roles, rights or data, as requests of etcd's API.
  *
- * A statement with several parts becomes several requests, and each is carried out by itself.  If one fails, those
- * before it stay, and the error says which one it was.
+ * A statement with several parts becomes several requests, and each is carried
+ * out by itself.  If one fails, those before it stay, and the error says which
+ * one it was.
  */
 #include "server.h"
 
@@ -48,6 +49,10 @@ static void add_inquiry(Planner *p, const Inquiry *inquiry);
 static char *text_of(Planner *p, Bytes b);
 static ProtobufCBinaryData binary_of(Planner *p, Bytes b);
 
+/*
+ * Translate a statement into a list of requests in mcx.  The caller sends them;
+ * nothing is changed here.
+ */
 bool
 admin_plan(const Statement *statement, bool is_admin, MemContext *mcx, AdminPlan *plan,
 		   ConsoleError *error)
@@ -167,7 +172,10 @@ create_user(Planner *p)
 	return true;
 }
 
-/* For a user without a password, the request would succeed and change nothing, as in etcd. */
+/*
+ * For a user without a password, the request would succeed and change nothing,
+ * as in etcd.
+ */
 static bool
 alter_user(Planner *p)
 {
@@ -198,11 +206,13 @@ has_no_password(const char *name)
 	return has_none;
 }
 
+/* Plan DROP USER or DROP ROLE: one request for each name. */
 static void
 drop(Planner *p, bool is_user)
 {
 	const Statement *s = p->statement;
 
+	Assert(p->statement->kind == (is_user ? STATEMENT_DROP_USER : STATEMENT_DROP_ROLE));
 	for (uint32_t i = 0; i < s->nnames; i++)
 	{
 		if (is_user)
@@ -226,6 +236,7 @@ drop(Planner *p, bool is_user)
 	}
 }
 
+/* Plan one request for each role that the user gains or loses. */
 static void
 change_roles(Planner *p, const char *user, bool is_grant)
 {
@@ -258,6 +269,10 @@ change_roles(Planner *p, const char *user, bool is_grant)
 
 /* ---- rights to keys ---- */
 
+/*
+ * Plan GRANT or REVOKE on keys.  The API replaces the access to a range, so the
+ * request includes the access that the role keeps.
+ */
 static bool
 change_keys(Planner *p, const char *role, bool is_grant)
 {
@@ -283,7 +298,7 @@ change_keys(Planner *p, const char *role, bool is_grant)
 	return true;
 }
 
-/* What the role was granted on exactly this range: bits ACCESS_x. */
+/* The access of the role on exactly this range: bits ACCESS_x. */
 static uint32_t
 access_of(const StoreVersion *v, const char *role, const KeyRange *range)
 {
@@ -305,6 +320,7 @@ access_of(const StoreVersion *v, const char *role, const KeyRange *range)
 	return 0;
 }
 
+/* Plan a request that sets the role's access to the statement's range. */
 static void
 grant_access(Planner *p, const char *role, uint32_t access)
 {
@@ -337,6 +353,7 @@ revoke_access(Planner *p, const char *role)
 
 /* ---- data ---- */
 
+/* Plan PUT, DELETE, CHECKPOINT or COMPACT. */
 static void
 change_data(Planner *p)
 {
@@ -381,6 +398,7 @@ change_data(Planner *p)
 
 /* ---- the server ---- */
 
+/* Plan KILL SESSION, ALTER SYSTEM or a reload as an inquiry to the steward. */
 static void
 ask_steward_to(Planner *p)
 {
@@ -402,7 +420,10 @@ ask_steward_to(Planner *p)
 	add_inquiry(p, &inquiry);
 }
 
-/* First ask the authenticator whether there is such a token: a wrong digit must not look like a success. */
+/*
+ * First ask the authenticator whether there is such a token: a wrong digit must
+ * not look like a success.
+ */
 static bool
 revoke_token(Planner *p)
 {

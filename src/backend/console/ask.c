@@ -168,12 +168,17 @@ ask_cancel(Ask *ask)
 		request_cancel(req);
 }
 
+/*
+ * Create a request with the session's credentials.  An Ask has one request at a
+ * time.
+ */
 static Request *
 make_request(Ask *ask, const RpcInfo *rpc, AskDoneFn done, void *arg)
 {
 	Request    *req = request_create(ask->mcx, rpc, &request_ops, ask);
 	const Credentials *credentials = ask->credentials;
 
+	Assert(done != NULL);
 	Assert(ask->req == NULL);
 	req->credentials = (Credentials) {
 		.has_token = credentials->has_token,
@@ -187,6 +192,9 @@ make_request(Ask *ask, const RpcInfo *rpc, AskDoneFn done, void *arg)
 	return req;
 }
 
+/*
+ * Pass the result to the callback.  The answer is valid only during that call.
+ */
 static void
 on_finished(Request *req)
 {
@@ -214,7 +222,7 @@ wait_for_version(Request *req)
 	return request_read_barrier(req, note_reader);
 }
 
-/* Without rights to any key, a user still sees his own name and roles. */
+/* Without rights to any key, users still see their own name and roles. */
 static ReqResult
 note_reader(Request *req)
 {
@@ -265,6 +273,9 @@ on_service(Request *req, const Verdict *verdict)
 	return REQ_DONE;
 }
 
+/*
+ * Check one need on the current version, and READ on keys unless that is NULL.
+ */
 static ErrCode
 authorize_for(Request *req, AccessNeed need, const KeyRange *keys)
 {

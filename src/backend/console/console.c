@@ -10,6 +10,7 @@
 /* this layer and below */
 #include "console/console.h"
 
+/* Reset and fill *error.  Always returns false, for the caller to pass on. */
 bool
 console_fail(ConsoleError *error, const char *sqlstate, const char *format,...)
 {

@@ -2,7 +2,8 @@
  * cursor.c
  *	  Cursors: DECLARE, FETCH, CLOSE.
  *
- * A cursor has a portal of its own, which reads one version of the store.  It ends with the transaction.
+ * A cursor has a portal of its own, which reads one version of the store.  It
+ * ends with the transaction.
  */
 #include "server.h"
 
@@ -14,6 +15,7 @@
 
 #define MAX_CURSORS 64
 
+/* Run DECLARE: bind the query to a second portal, which the new cursor owns. */
 bool
 cursor_declare(Portal *portal, ConsoleError *error)
 {
@@ -21,6 +23,8 @@ cursor_declare(Portal *portal, ConsoleError *error)
 	const char *name = portal->prepared->statement->name;
 	ConsoleCursor *cursor;
 
+	Assert(portal->prepared->statement->kind == STATEMENT_DECLARE);
+	Assert(!portal->is_cursor);
 	if (session->transaction != 'T')
 		return console_fail(error, "25P01", "DECLARE CURSOR can only be used in transaction blocks");
 	if (cursor_find(session, name) != NULL)
@@ -76,6 +80,10 @@ cursor_find(const ConsoleSession *session, const char *name)
 	return cursor;
 }
 
+/*
+ * Close a cursor, or all cursors if name is NULL.  Returns false for an unknown
+ * name.
+ */
 bool
 cursor_close(ConsoleSession *session, const char *name)
 {

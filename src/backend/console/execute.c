@@ -37,6 +37,10 @@ pg_session_prepare_process(void)
 	engine_prepare_process();
 }
 
+/*
+ * Create a session that is not logged in. common_name comes from the client's
+ * certificate and may be empty.
+ */
 ConsoleSession *
 execute_open(MemContext *mcx, Bytes common_name, const ExecuteOps *ops)
 {
@@ -127,8 +131,8 @@ execute_on_timer(ConsoleSession *session, int64_t now_ms)
 }
 
 /*
- * A token ends if it is not used for some time, but a person may look at his
- * terminal for longer.
+ * A token ends if it is not used for some time, but a person may leave the
+ * terminal idle for longer.
  */
 static int64_t
 renewal_interval_ms(void)
@@ -144,6 +148,10 @@ execute_cancel(ConsoleSession *session)
 
 /* ---- login ---- */
 
+/*
+ * Log in by certificate or password; password is NULL until the client has sent
+ * one.  After EXECUTE_PENDING, call again when the session resumes.
+ */
 ExecuteResult
 execute_login(ConsoleSession *session, const char *user, const char *password,
 			  LoginDemand *demand, ConsoleError *error)
@@ -152,6 +160,7 @@ execute_login(ConsoleSession *session, const char *user, const char *password,
 	bool		is_enabled = store_pin()->auth_enabled;
 	bool		is_proved = bytes_equal_cstr(session->credentials.common_name, user);
 
+	Assert(user != NULL);
 	store_unpin();
 	if (!is_caught_up)
 		return EXECUTE_PENDING;
@@ -211,7 +220,7 @@ on_caught_up(void *arg, const AskResult *result)
 	session_resume(session);
 }
 
-/* With a password, get a token; then find out what the user is. */
+/* With a password, get a token; then ask for the user's identity. */
 static ExecuteResult
 begin_login(ConsoleSession *session, const char *password)
 {
@@ -231,6 +240,7 @@ begin_login(ConsoleSession *session, const char *password)
 	return session->is_login_answered ? EXECUTE_DONE : EXECUTE_PENDING;
 }
 
+/* Keep the token that Authenticate has returned, and ask for its identity. */
 static void
 on_token(void *arg, const AskResult *result)
 {
@@ -296,6 +306,10 @@ execute_first_length(Bytes text)
 	return sql_first_length(text);
 }
 
+/*
+ * Parse a statement and find its columns.  A parameter of unknown type becomes
+ * text.  Returns NULL on error.
+ */
 Prepared *
 execute_prepare(ConsoleSession *session, Bytes text, const PgType *types, uint32_t ntypes,
 				ConsoleError *error)
@@ -303,6 +317,7 @@ execute_prepare(ConsoleSession *session, Bytes text, const PgType *types, uint32
 	MemContext *mcx = mcx_create(session->mcx, "statement");
 	Prepared   *prepared = mcx_alloc0(mcx, sizeof(*prepared));
 
+	Assert(ntypes == 0 || types != NULL);
 	*prepared = (Prepared) {.session = session,.mcx = mcx};
 	prepared->statement = sql_parse(text, types, ntypes, mcx, error);
 	if (prepared->statement == NULL || !describe(prepared, error))
@@ -381,6 +396,9 @@ describe_setting(Prepared *prepared)
 	return true;
 }
 
+/*
+ * The columns of an open cursor and their number; 0 if there is no such cursor.
+ */
 uint32_t
 execute_cursor(const ConsoleSession *session, const char *name, const ConsoleColumn **columns)
 {

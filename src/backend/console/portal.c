@@ -46,6 +46,10 @@ static void on_changed(void *arg, const AskResult *result);
 static void on_service(void *arg, const AskResult *result);
 static ExecuteResult finish(Portal *portal);
 
+/*
+ * Create a portal with copies of the values.  Fails only in an aborted
+ * transaction.
+ */
 Portal *
 execute_bind(Prepared *prepared, const ConsoleValue *values, ConsoleError *error)
 {
@@ -55,6 +59,7 @@ execute_bind(Prepared *prepared, const ConsoleValue *values, ConsoleError *error
 	MemContext *mcx;
 	Portal	   *portal;
 
+	Assert(n == 0 || values != NULL);
 	if (session->transaction == 'E' && kind != STATEMENT_ROLLBACK && kind != STATEMENT_COMMIT)
 	{
 		(void) console_fail(error, "25P02", "current transaction is aborted, commands ignored until end of transaction block");
@@ -73,11 +78,16 @@ execute_bind(Prepared *prepared, const ConsoleValue *values, ConsoleError *error
 	return portal;
 }
 
+/*
+ * Cancel and free a portal.  A forgotten statement is freed with its last
+ * portal.
+ */
 void
 execute_drop(Portal *portal)
 {
 	Prepared   *prepared = portal->prepared;
 
+	Assert(prepared->nportals > 0);
 	if (portal->state == PORTAL_ASKING || portal->state == PORTAL_LISTING_TOKENS ||
 		portal->state == PORTAL_CHANGING)
 		ask_cancel(prepared->session->ask);
@@ -101,12 +111,17 @@ execute_notice(const Portal *portal)
 		portal->message : NULL;
 }
 
+/*
+ * Advance a portal as far as possible without waiting.  A max_rows of 0 means
+ * all rows.
+ */
 ExecuteResult
 execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *error)
 {
 	ConsoleSession *session = portal->prepared->session;
 	ExecuteResult result = EXECUTE_DONE;
 
+	Assert(portal->prepared->nportals > 0);
 	if (session->is_cancelled)
 	{
 		session->is_cancelled = false;
@@ -138,6 +153,10 @@ execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError
 
 /* ---- statements of the session ---- */
 
+/*
+ * Does the statement concern only the session, so that it needs no request to
+ * identify the user?
+ */
 static bool
 is_at_once(const Portal *portal)
 {
@@ -164,6 +183,7 @@ is_at_once(const Portal *portal)
 	}
 }
 
+/* Run a statement that concerns only the session. */
 static ExecuteResult
 run_at_once(Portal *portal, const RowSink *rows, ConsoleError *error)
 {
@@ -172,6 +192,7 @@ run_at_once(Portal *portal, const RowSink *rows, ConsoleError *error)
 	ConsoleValue value;
 	bool		is_good = true;
 
+	Assert(portal->state == PORTAL_NEW);
 	snprintf(portal->tag, sizeof(portal->tag), "%s", s->tag);
 	switch (s->kind)
 	{
@@ -209,7 +230,10 @@ run_at_once(Portal *portal, const RowSink *rows, ConsoleError *error)
 	return is_good ? EXECUTE_DONE : EXECUTE_FAILED;
 }
 
-/* COMMIT of a failed transaction is a ROLLBACK, as in PostgreSQL.  Changes stay: each was carried out by itself. */
+/*
+ * COMMIT of a failed transaction is a ROLLBACK, as in PostgreSQL.  Changes
+ * stay: each was carried out by itself.
+ */
 static bool
 end_transaction(Portal *portal)
 {
@@ -222,6 +246,7 @@ end_transaction(Portal *portal)
 	return true;
 }
 
+/* Run SET.  An empty value restores the default. */
 static bool
 set_setting(Portal *portal, ConsoleError *error)
 {
@@ -251,9 +276,12 @@ deallocate(Portal *portal, ConsoleError *error)
 		console_fail(error, "26000", "prepared statement \"%s\" does not exist", s->name);
 }
 
-/* ---- who asks ---- */
+/* ---- identifying the user ---- */
 
-/* Every statement that touches the server begins with this, so that a revoked token is noticed. */
+/*
+ * Every statement that touches the server begins with this, so that a revoked
+ * token is noticed.
+ */
 static ExecuteResult
 ask_who(Portal *portal)
 {
@@ -271,7 +299,7 @@ ask_who(Portal *portal)
 	return portal->is_answered ? EXECUTE_DONE : EXECUTE_PENDING;
 }
 
-/* What the statement is about, if its requests do not tell. */
+/* The target of the statement for the audit log, if its requests do not tell. */
 static Bytes
 audit_target(const Portal *portal)
 {
@@ -285,6 +313,9 @@ audit_target(const Portal *portal)
 	return query != NULL && engine_reads_keys(query) ? BYTES_LITERAL("keys") : BYTES_EMPTY;
 }
 
+/*
+ * Keep the identity under which the statement will run, and resume the session.
+ */
 static void
 on_reader(void *arg, const AskResult *result)
 {
@@ -312,6 +343,10 @@ note_result(Portal *portal, const AskResult *result)
 	snprintf(portal->message, sizeof(portal->message), "%s", result->text);
 }
 
+/*
+ * Start the query, report or change, now that the user is identified.  A query
+ * on tokens first fetches their list.
+ */
 static ExecuteResult
 begin_work(Portal *portal, ConsoleError *error)
 {
@@ -319,6 +354,7 @@ begin_work(Portal *portal, ConsoleError *error)
 	const ConsoleColumn *columns;
 	bool		is_good;
 
+	Assert(portal->state == PORTAL_ASKING || portal->state == PORTAL_LISTING_TOKENS);
 	portal->is_answered = false;
 	if (portal->sqlstate != NULL)
 	{
@@ -356,7 +392,10 @@ begin_work(Portal *portal, ConsoleError *error)
 	return EXECUTE_FAILED;
 }
 
-/* It does not come back, so the client has to log in again.  Most do so by themselves when the connection ends. */
+/*
+ * A lost login does not come back, so the client has to log in again.  Most do
+ * so by themselves when the connection ends.
+ */
 static void
 note_lost_login(Portal *portal, ConsoleError *error)
 {
@@ -403,7 +442,10 @@ on_tokens(void *arg, const AskResult *result)
 
 /* ---- rows ---- */
 
-/* A query runs only once at a time, so a second portal of the same statement gets one of its own. */
+/*
+ * A query runs only once at a time, so a second portal of the same statement
+ * gets one of its own.
+ */
 static bool
 begin_query(Portal *portal, ConsoleError *error)
 {
@@ -436,6 +478,10 @@ auth_stamp(void)
 	return stamp;
 }
 
+/*
+ * End the portal's query, if any.  The statement's own query stays compiled for
+ * the next portal.
+ */
 static void
 end_query(Portal *portal)
 {
@@ -451,10 +497,18 @@ end_query(Portal *portal)
 	portal->query = NULL;
 }
 
+/*
+ * Pass rows of the query to the sink.  A row that does not fit stays in
+ * portal->held for the next call.
+ */
 static ExecuteResult
 read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *error)
 {
-	/* the version that the query reads has the old rights; this is a cursor, or a long query */
+	Assert(portal->state == PORTAL_READING);
+	/*
+	 * the version that the query reads has the old rights; this is a cursor, or
+	 * a long query
+	 */
 	if (auth_stamp() != portal->auth_stamp)
 	{
 		end_query(portal);
@@ -484,7 +538,10 @@ read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *
 	return suspend(portal);
 }
 
-/* Most clients keep all rows in memory, so a query without end would harm them before its time is over. */
+/*
+ * Most clients keep all rows in memory, so a query without end would harm them
+ * before its time is over.
+ */
 static ExecuteResult
 refuse_more_rows(Portal *portal, ConsoleError *error)
 {
@@ -508,11 +565,13 @@ has_setting(const Portal *portal, ConsoleError *error)
 	return console_fail(error, "42704", "unrecognized configuration parameter \"%s\"", s->name);
 }
 
+/* Pass the remaining rows of a report to the sink. */
 static ExecuteResult
 list_rows(Portal *portal, uint32_t max_rows, const RowSink *rows)
 {
 	const Report *report = &portal->report;
 
+	Assert(portal->state == PORTAL_LISTING);
 	while (portal->next_value < report->nvalues)
 	{
 		if (max_rows != 0 && portal->nout == max_rows)
@@ -582,7 +641,7 @@ change(Portal *portal, ConsoleError *error)
 	}
 }
 
-/* What to do about an error of etcd's API, which has no hints. */
+/* A hint for an error of etcd's API, which has none of its own. */
 static const char *
 hint_for(const Portal *portal)
 {
@@ -598,12 +657,17 @@ hint_for(const Portal *portal)
 		kind == STATEMENT_DROP_ROLE ? "Users are removed with DROP USER." : "";
 }
 
+/*
+ * Send the next request of the plan.  Its callback may run before this function
+ * returns.
+ */
 static void
 send_step(Portal *portal)
 {
 	ConsoleSession *session = portal->prepared->session;
 	const AdminStep *step = &portal->plan.steps[portal->next_step];
 
+	Assert(portal->next_step < portal->plan.n);
 	session->is_calling = true;
 	if (step->inquiry != NULL)
 		ask_service(session->ask, step->inquiry, on_service, portal);
@@ -614,6 +678,7 @@ send_step(Portal *portal)
 	session->is_calling = false;
 }
 
+/* Note the result of one request of the plan, and resume the session. */
 static void
 on_changed(void *arg, const AskResult *result)
 {
@@ -647,7 +712,10 @@ on_service(void *arg, const AskResult *result)
 	note_result(portal, &copy);
 	if (has_answer && memcmp(result->answer.data, "00000", SQLSTATE_CHARS) != 0)
 		portal->sqlstate = mcx_strndup(portal->mcx, result->answer.data, SQLSTATE_CHARS);
-	/* the user's own token was good a moment ago, so this is about the one to revoke */
+	/*
+	 * the user's own token was good a moment ago, so this is about the one to
+	 * revoke
+	 */
 	if (result->error == ERR_INVALID_AUTH_TOKEN &&
 		portal->prepared->statement->kind == STATEMENT_REVOKE_TOKEN)
 	{
@@ -657,6 +725,7 @@ on_service(void *arg, const AskResult *result)
 	session_resume(portal->prepared->session);
 }
 
+/* Mark the portal as done and write its command tag. */
 static ExecuteResult
 finish(Portal *portal)
 {

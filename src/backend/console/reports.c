@@ -1,9 +1,11 @@
 /*
  * reports.c
- *	  Answers to questions about rights: EXPLAIN ACCESS, EXPLAIN WHO CAN, SUGGEST ROLE.
+ *	  Answers to questions about rights: EXPLAIN ACCESS, EXPLAIN WHO CAN,
+ *	  SUGGEST ROLE.
  *
- * EXPLAIN ACCESS lists each permission of the user that touches the keys, and then the decision.  If it is a refusal, the last row
- * names the first key that nothing covers.
+ * EXPLAIN ACCESS lists each permission of the user that touches the keys, and
+ * then the decision.  If it is a refusal, the last row names the first key that
+ * nothing covers.
  */
 #include "server.h"
 
@@ -17,7 +19,7 @@
 #include "console/keytext.h"
 #include "reports.h"
 
-/* what the user's roles permit of the keys that are asked for */
+/* the parts of the requested range that the user's roles permit */
 typedef struct Granted
 {
 	KeyRange   *ranges;
@@ -65,6 +67,10 @@ static const char *keys_text(Reporter *r, const KeyRange *keys);
 static const char *access_text(uint32_t access);
 static uint32_t access_of_type(uint32_t type);
 
+/*
+ * Returns the number of columns, or 0 if this kind of statement is not a
+ * report.
+ */
 uint32_t
 report_columns(StatementKind kind, const ConsoleColumn **columns)
 {
@@ -84,6 +90,10 @@ report_columns(StatementKind kind, const ConsoleColumn **columns)
 	}
 }
 
+/*
+ * Compute all rows of a report in mcx.  Rights are judged as if authentication
+ * were on.
+ */
 bool
 report_make(const Statement *statement, const Identity *reader, MemContext *mcx,
 			Report *report, ConsoleError *error)
@@ -97,6 +107,7 @@ report_make(const Statement *statement, const Identity *reader, MemContext *mcx,
 	};
 	bool		is_made = true;
 
+	Assert(reader != NULL);
 	as_if_on.auth_enabled = true;
 	*report = (Report) {.ncolumns = report_columns(statement->kind, &columns)};
 	if (!may_ask(v, reader, statement->kind == STATEMENT_WHO_CAN ? "" : statement->names[0]))
@@ -122,6 +133,7 @@ may_ask(const StoreVersion *v, const Identity *reader, const char *about)
 
 /* ---- EXPLAIN ACCESS user READ keys ---- */
 
+/* EXPLAIN ACCESS: rows for each role of the user, then the decision. */
 static bool
 explain_access(Reporter *r)
 {
@@ -131,6 +143,7 @@ explain_access(Reporter *r)
 	Identity	who;
 	Bytes		role;
 
+	Assert(r->statement->kind == STATEMENT_EXPLAIN_ACCESS);
 	if (user == NULL)
 		return console_fail(r->error, "42704", "user \"%s\" does not exist", name);
 	roles = user_roles(user);
@@ -192,6 +205,7 @@ effect_of(Reporter *r, const KeyRange *range, uint32_t access)
 	return mcx_printf(r->mcx, is_whole ? "covers %s" : "covers a part, for %s", access_text(access & asked));
 }
 
+/* Add the last row of EXPLAIN ACCESS: PERMITTED or DENIED. */
 static void
 put_decision(Reporter *r, const Identity *who)
 {
@@ -199,6 +213,7 @@ put_decision(Reporter *r, const Identity *who)
 	AccessReport why;
 	Buf			effect;
 
+	Assert(r->v->auth_enabled);
 	buf_init(&effect, r->mcx);
 	if (decide(r, who, s->access, &why) == ERR_NONE)
 		buf_printf(&effect, "PERMITTED");
@@ -214,7 +229,10 @@ put_decision(Reporter *r, const Identity *who)
 		(const char *) effect.data});
 }
 
-/* Name the first key that is not covered, and for READWRITE the kind of access that it lacks. */
+/*
+ * Name the first key that is not covered, and for READWRITE the kind of access
+ * that it lacks.
+ */
 static void
 put_gap(const Reporter *r, Buf *out)
 {
@@ -268,12 +286,17 @@ find_gap(const KeyRange *asked, const KeyRange *ranges, uint32_t n)
 
 /* ---- EXPLAIN WHO CAN READ keys ---- */
 
+/*
+ * EXPLAIN WHO CAN: a row for each stored user with the access, and the first
+ * grant that gives it.
+ */
 static void
 who_can(Reporter *r)
 {
 	CowCursor	cursor;
 	const CowItem *item = cowtree_seek(&r->v->users, &cursor, BYTES_EMPTY);
 
+	Assert(r->statement->kind == STATEMENT_WHO_CAN);
 	for (; item != NULL; item = cowtree_next(&cursor))
 	{
 		const Identity who = identity_of((const UserEntry *) item);
@@ -327,7 +350,10 @@ suggest_role(Reporter *r)
 	return true;
 }
 
-/* The new role alone takes no right away.  NULL: the user has no other role than the suggested one. */
+/*
+ * The new role alone takes no right away.  NULL: the user has no other role
+ * than the suggested one.
+ */
 static const char *
 other_roles(Reporter *r, const char *name, const char *suggested)
 {
@@ -350,7 +376,10 @@ other_roles(Reporter *r, const char *name, const char *suggested)
 					  (int) list.len, (const char *) list.data, quote_name(r, name));
 }
 
-/* The name as statements take it.  An identifier has 63 bytes at most, a string may be longer. */
+/*
+ * The name as statements take it.  An identifier has 63 bytes at most, a string
+ * may be longer.
+ */
 static const char *
 quote_name(Reporter *r, const char *name)
 {

@@ -2,8 +2,9 @@
  * settings.c
  *	  Settings of one console session: SET and SHOW.
  *
- * PostgreSQL's clients set these when they connect, and some read them back.  Most have no effect here: there is one encoding, one
- * schema and one form of dates.
+ * PostgreSQL's clients set these when they connect, and some read them back.
+ * Most have no effect here: there is one encoding, one schema and one form of
+ * dates.
  */
 #include "server.h"
 
@@ -76,6 +77,10 @@ settings_get(const SessionSettings *settings, const char *name)
 		known[i].initial;
 }
 
+/*
+ * A NULL value restores the default, and an empty name restores all.  Returns
+ * false for an unknown name.
+ */
 bool
 settings_set(SessionSettings *settings, const char *name, const char *value)
 {
@@ -116,6 +121,7 @@ quoted(MemContext *mcx, const char *text, char quote)
 	return (const char *) out.data;
 }
 
+/* A query for SQLite that lists the keys and values of a range. */
 const char *
 settings_key_query(MemContext *mcx, const KeyRange *keys)
 {

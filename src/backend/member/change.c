@@ -28,6 +28,9 @@ static bool is_started_voter(const MemberInfo *member);
 static bool urls_are_normal(Bytes urls);
 static bool urls_are_taken(const StoreVersion *v, const MemberChangeOp *change);
 
+/*
+ * Count learners, voters and started voters, leaving out the member except_id.
+ */
 MemberCounts
 member_count(const StoreVersion *v, uint64_t except_id)
 {
@@ -49,6 +52,10 @@ member_count(const StoreVersion *v, uint64_t except_id)
 	return counts;
 }
 
+/*
+ * Would this change of the members be accepted in this version?  Changes
+ * nothing.
+ */
 ErrCode
 member_check_change(const StoreVersion *v, const LogOp *op)
 {
@@ -68,6 +75,10 @@ member_check_change(const StoreVersion *v, const LogOp *op)
 	return member.is_learner ? ERR_NONE : ERR_MEMBER_NOT_LEARNER;
 }
 
+/*
+ * Carry out a change that member_check_change() has accepted.  Returns the
+ * member's new entry.
+ */
 const MemberEntry *
 member_change(StoreVersion *draft, const LogOp *op)
 {
@@ -86,6 +97,10 @@ member_change(StoreVersion *draft, const LogOp *op)
 	return member_find(draft, change->id);
 }
 
+/*
+ * The rules for a new member.  In strict mode the started voters must remain a
+ * majority, unless there is only one voter.
+ */
 static ErrCode
 check_add(const StoreVersion *v, const MemberChangeOp *change)
 {
@@ -111,6 +126,10 @@ check_add(const StoreVersion *v, const MemberChangeOp *change)
 	return ERR_NONE;
 }
 
+/*
+ * A started voter must remain.  In strict mode, removing a started voter must
+ * leave a started majority.
+ */
 static ErrCode
 check_remove(const StoreVersion *v, const MemberChangeOp *change,
 			 const MemberInfo *member)
@@ -204,6 +223,7 @@ urls_are_normal(Bytes urls)
 	return is_normal;
 }
 
+/* Does another member have one of the peer URLs of the change? */
 static bool
 urls_are_taken(const StoreVersion *v, const MemberChangeOp *change)
 {

@@ -68,6 +68,7 @@ member_lag(const MemberStatus *member)
 	return foremost - own;
 }
 
+/* The texts of the result borrow from the entry. */
 MemberInfo
 member_info(const MemberEntry *entry)
 {
@@ -87,6 +88,10 @@ member_info(const MemberEntry *entry)
 	return info;
 }
 
+/*
+ * Add or replace a member, with copies of its texts.  A removed member moves to
+ * the tree removed_members.
+ */
 void
 member_put(StoreVersion *draft, const MemberInfo *info)
 {
@@ -162,6 +167,10 @@ member_encode(const MemberInfo *info, Buf *out)
 	buf_put_bytes(out, info->client_urls);
 }
 
+/*
+ * Decode a row of the table; *info borrows from the record.  Returns false if
+ * the record is malformed.
+ */
 bool
 member_decode(Bytes record, MemberInfo *info)
 {
@@ -181,6 +190,10 @@ member_decode(Bytes record, MemberInfo *info)
 		(flags & ~(FLAG_LEARNER | FLAG_REMOVED)) == 0;
 }
 
+/*
+ * Check a row of the table and, unless draft is NULL, add its member.  Returns
+ * NULL, or the reason for a refusal.
+ */
 const char *
 member_load(StoreVersion *draft, Bytes key, Bytes record)
 {

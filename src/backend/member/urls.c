@@ -25,6 +25,10 @@ static int	compare_urls(const void *a, const void *b);
 static Bytes trim(Bytes text);
 static Bytes skip(Bytes text, size_t n);
 
+/*
+ * Take the next non-empty item from the front of the list.  Returns false at
+ * the end.
+ */
 bool
 urls_next(Bytes *list, Bytes *item)
 {
@@ -58,6 +62,10 @@ urls_parse_peer(Bytes text, PeerUrl *url)
 		parse_port(skip(text, host_len + 1), &url->port);
 }
 
+/*
+ * Append the peer URLs sorted and without duplicates.  Returns false if the
+ * list is empty, too long or invalid.
+ */
 bool
 urls_normalize(Bytes list, Buf *out)
 {
@@ -84,6 +92,7 @@ urls_normalize(Bytes list, Buf *out)
 	return n > 0;
 }
 
+/* Do the lists share a host and port? http and https count as the same. */
 bool
 urls_overlap(Bytes a, Bytes b)
 {
@@ -98,6 +107,7 @@ urls_overlap(Bytes a, Bytes b)
 	return false;
 }
 
+/* Remove the scheme from the start of *text, and initialize *url from it. */
 static bool
 take_scheme(Bytes *text, PeerUrl *url)
 {

@@ -64,6 +64,10 @@ acceptor_start(const Listener *listeners, int nlisteners)
 	return task_start(run, NULL);
 }
 
+/*
+ * The acceptor's main loop.  Every LOOK_MS it drops late visitors and refreshes
+ * the credentials.
+ */
 static void
 run(void *arg)
 {
@@ -138,6 +142,10 @@ serve_events(void)
 	return fds[n].revents == 0;
 }
 
+/*
+ * Accept a connection, which then has CHANNEL_HANDSHAKE_MS for TLS and its
+ * hello.
+ */
 static void
 accept_one(const Listener *listener)
 {
@@ -147,6 +155,7 @@ accept_one(const Listener *listener)
 	Channel    *channel;
 	Place	   *place;
 
+	Assert(listener->fd >= 0);
 	if (fd < 0)
 	{
 		if (errno == EAGAIN || errno == ECONNABORTED)
@@ -199,6 +208,10 @@ make_place(void)
 	return victim;
 }
 
+/*
+ * Continue reading a hello without blocking.  A visitor with a valid hello
+ * passes to admit.c.
+ */
 static void
 read_hello(Place *place)
 {
@@ -206,6 +219,7 @@ read_hello(Place *place)
 	WireFrame	frame;
 	ConnResult	result = channel_read(visitor->channel, &frame);
 
+	Assert(visitor != NULL);
 	if (result == CONN_WANT_READ || result == CONN_WANT_WRITE)
 		place->events = result == CONN_WANT_READ ? POLLIN : POLLOUT;
 	else if (result == CONN_CLOSED)

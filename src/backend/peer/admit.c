@@ -71,6 +71,10 @@ admit_open(void)
 	me.is_open = true;
 }
 
+/*
+ * Note whether there are other members, and which ids to refuse.  A removed
+ * member is admitted while it is still listed.
+ */
 void
 admit_set_members(const PeerAddress *members, uint32_t nmembers,
 				  const uint64_t *removed, uint32_t nremoved)
@@ -113,6 +117,10 @@ admit_visitor(Visitor *visitor)
 	admit_dismiss(visitor, "there is no thread for it");
 }
 
+/*
+ * Close the connection and free the visitor.  A reason that is not NULL is
+ * reported.
+ */
 void
 admit_dismiss(Visitor *visitor, const char *reason)
 {
@@ -159,6 +167,10 @@ serve(void *arg)
 	me.nthreads--;
 }
 
+/*
+ * Decide on a hello.  A call may come without a cluster id, because a joining
+ * member has none yet.
+ */
 static WireVerdict
 judge(const Visitor *visitor)
 {

@@ -34,6 +34,10 @@ call_create(Channel *channel, int timeout_ms)
 	return call;
 }
 
+/*
+ * Connect to the first of the URLs that accepts the call.  Blocks.  Returns
+ * NULL with a text in `error` on failure.
+ */
 PeerCall *
 peer_call_open(Bytes urls, uint64_t cluster_id, uint64_t own_id, int timeout_ms,
 			   char *error, size_t error_size)
@@ -67,6 +71,7 @@ peer_call_send(PeerCall *call, Bytes frame)
 	return channel_flush_until(call->channel, clock_monotonic_ms() + call->timeout_ms);
 }
 
+/* Wait for the next frame, up to the call's timeout, and copy it to *frame. */
 bool
 peer_call_receive(PeerCall *call, Buf *frame)
 {

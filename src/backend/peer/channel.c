@@ -29,9 +29,13 @@ static ConnResult note_result(Channel *channel, ConnResult result);
 static void drop_front(Buf *buf, size_t *done);
 static void shrink(Buf *buf, size_t *done);
 
+/*
+ * Take ownership of a socket.  On failure, closes the socket and returns NULL.
+ */
 Channel *
 channel_create(int fd, bool is_tls, TlsRole role)
 {
+	Assert(fd >= 0);
 	/* read first, so that a reload in between causes another check */
 	uint64_t	generation = credentials_generation();
 	Conn	   *conn = is_tls ? credentials_connect(fd, role) : conn_create(fd, NULL);
@@ -63,12 +67,17 @@ channel_destroy(Channel *channel)
 	free(channel);
 }
 
+/*
+ * Continue the TLS handshake and read once.  Frames that were taken earlier
+ * become invalid.
+ */
 ConnResult
 channel_fill(Channel *channel, size_t *got)
 {
 	size_t		room = size_min(READ_BYTES, channel->max_frame_bytes);
 	ConnResult	result = conn_handshake(channel->conn);
 
+	Assert(channel->taken <= channel->in.len);
 	*got = 0;
 	drop_front(&channel->in, &channel->taken);
 	if (result == CONN_OK)
@@ -77,12 +86,17 @@ channel_fill(Channel *channel, size_t *got)
 	return note_result(channel, result);
 }
 
+/*
+ * Take the next frame from the bytes that are already read.  The frame borrows
+ * from the input buffer.
+ */
 ConnResult
 channel_take(Channel *channel, WireFrame *frame)
 {
 	Cursor		rest;
 	WireResult	result;
 
+	Assert(channel->taken <= channel->in.len);
 	if (channel->taken == channel->in.len)
 		return CONN_WANT_READ;
 	rest = cursor_make(bytes_make(channel->in.data + channel->taken,
@@ -97,6 +111,7 @@ channel_take(Channel *channel, WireFrame *frame)
 	return result == WIRE_COMPLETE ? CONN_OK : CONN_WANT_READ;
 }
 
+/* Take the next frame, reading as needed without blocking. */
 ConnResult
 channel_read(Channel *channel, WireFrame *frame)
 {
@@ -112,11 +127,13 @@ channel_read(Channel *channel, WireFrame *frame)
 	return result;
 }
 
+/* Write as much as the socket takes.  CONN_OK means that all is sent. */
 ConnResult
 channel_flush(Channel *channel)
 {
 	ConnResult	result = CONN_OK;
 
+	Assert(channel->sent <= channel->out.len);
 	while (result == CONN_OK && channel_unsent_bytes(channel) > 0)
 	{
 		size_t		sent;
@@ -136,6 +153,10 @@ channel_shrink(Channel *channel)
 	shrink(&channel->out, &channel->sent);
 }
 
+/*
+ * Check that the peer's certificate has not expired and, after a reload, that
+ * it is still accepted.
+ */
 bool
 channel_is_still_trusted(Channel *channel)
 {

@@ -77,6 +77,7 @@ static void replace(Credentials fresh);
 static TlsContext *context_for(TlsRole role);
 static bool is_set(const char *setting);
 
+/* Copy the peer settings under the lock, for the other threads. */
 void
 credentials_take_settings(void)
 {
@@ -225,6 +226,7 @@ credentials_connect(int fd, TlsRole role)
 	return conn;
 }
 
+/* Would the current credentials accept this established connection? */
 bool
 credentials_accept(const Conn *conn, TlsRole role)
 {
@@ -323,6 +325,7 @@ find_contradiction(const PeerSettings *from)
 	return NULL;
 }
 
+/* Create the TLS contexts for accepting and for dialling: both, or neither. */
 static bool
 make_contexts(const PeerSettings *from, Credentials *fresh, char *error,
 			  size_t error_size)

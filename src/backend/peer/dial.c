@@ -30,6 +30,10 @@ static bool say_hello(Dial *dial, const ListenUrl *url, Channel *channel);
 static void note_failure(Dial *dial, const char *url, TroubleKind trouble,
 						 const char *reason);
 
+/*
+ * Try the URLs in their order.  Blocks.  Returns NULL with dial->reason set if
+ * none accepts the hello.
+ */
 Channel *
 dial_run(Dial *dial)
 {
@@ -53,6 +57,7 @@ dial_run(Dial *dial)
 	return channel;
 }
 
+/* Try each address of one URL.  Returns NULL if all fail. */
 static Channel *
 try_url(Dial *dial, const ListenUrl *url)
 {
@@ -79,6 +84,10 @@ try_url(Dial *dial, const ListenUrl *url)
 	return channel;
 }
 
+/*
+ * Connect and say hello.  A member on another host must be authenticated,
+ * unless peer_allow_unauthenticated is set.
+ */
 static Channel *
 try_address(Dial *dial, const ListenUrl *url, const HostAddress *address)
 {
@@ -141,6 +150,10 @@ open_socket(const HostAddress *address, int timeout_ms)
 	return -1;
 }
 
+/*
+ * Send the hello and wait for the answer.  Returns true if the other member
+ * accepts it.
+ */
 static bool
 say_hello(Dial *dial, const ListenUrl *url, Channel *channel)
 {

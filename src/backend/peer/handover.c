@@ -57,6 +57,10 @@ handover_wake(void)
 	(void) eventfd_write(wake_fd, 1);
 }
 
+/*
+ * Take the oldest item, whose channel the caller then owns.  Returns false if
+ * there is none.
+ */
 bool
 handover_take(Handover *handover)
 {

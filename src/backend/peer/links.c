@@ -94,9 +94,11 @@ static void drop_link(Link *link);
 static void set_timer(void);
 static bool take_count(int fd);
 
+/* Create the descriptors that the links wait on.  No member is dialled yet. */
 void
 links_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops)
 {
+	Assert(ops != NULL);
 	Assert(me.nlinks == 0);
 	me.ops = ops;
 	me.hello = (WireHello) {.cluster_id = cluster_id, .from = own_id};
@@ -131,10 +133,16 @@ links_stop(void)
 		drop_link(&links[me.nlinks - 1]);
 }
 
+/*
+ * Follow a new list of members, and drop the links that are no longer admitted.
+ * Thread: consensus.
+ */
 void
 peer_set_members(const PeerAddress *members, uint32_t nmembers,
 				 const uint64_t *removed, uint32_t nremoved)
 {
+	Assert(nmembers == 0 || members != NULL);
+	Assert(nremoved == 0 || removed != NULL);
 	admit_set_members(members, nmembers, removed, nremoved);
 	for (Link *link = links; link < links + me.nlinks; link++)
 	{
@@ -166,6 +174,7 @@ peer_fd(void)
 	return me.waitset;
 }
 
+/* Serve the descriptors that are ready, without waiting.  Thread: consensus. */
 void
 peer_receive(void)
 {
@@ -266,6 +275,10 @@ serve_descriptor(int fd)
 	}
 }
 
+/*
+ * Take new channels from other threads, and serve the streams that have unread
+ * frames.
+ */
 static void
 on_wake(void)
 {
@@ -288,11 +301,16 @@ on_wake(void)
 	}
 }
 
+/*
+ * Take the result of an attempt to dial.  The result of an outdated attempt is
+ * discarded.
+ */
 static void
 take_dialled(const Handover *handover)
 {
 	Link	   *link = find_link(handover->member_id);
 
+	Assert(handover->was_dialled);
 	if (link == NULL || link->attempt != handover->serial)
 	{
 		channel_destroy(handover->channel);
@@ -337,6 +355,10 @@ take_accepted(const Handover *handover)
 	me.ops->on_connected(id);
 }
 
+/*
+ * Check all streams, drop guests that have left, and dial again where that is
+ * due.
+ */
 static void
 on_tick(void)
 {
@@ -473,6 +495,9 @@ add_link(uint64_t id)
 	return &links[i];
 }
 
+/*
+ * Try to send the queued frames, close both streams, and free the link's place.
+ */
 static void
 drop_link(Link *link)
 {

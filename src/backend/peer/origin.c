@@ -27,6 +27,11 @@ typedef struct Origin
 static bool name_matches(const Origin *origin, const ASN1_STRING *name);
 static bool has_address(const Origin *origin, const char *host);
 
+/*
+ * May this certificate be used from this address?  May block on DNS until the
+ * deadline.  A certificate without host names passes only if the peers' CA
+ * admits no clients.
+ */
 bool
 origin_is_allowed(const Conn *conn, const HostAddress *from, int64_t deadline_ms)
 {
@@ -54,6 +59,10 @@ origin_is_allowed(const Conn *conn, const HostAddress *from, int64_t deadline_ms
 	return names_a_host ? matches : !rules.admits_clients;
 }
 
+/*
+ * Does this DNS name of the certificate, which may be a wildcard, lead to the
+ * connection's address?
+ */
 static bool
 name_matches(const Origin *origin, const ASN1_STRING *name)
 {
@@ -61,6 +70,7 @@ name_matches(const Origin *origin, const ASN1_STRING *name)
 	int			len = ASN1_STRING_length(name);
 	Resolved	found;
 
+	Assert(origin->cert != NULL);
 	snprintf(host, sizeof(host), "%.*s", len, ASN1_STRING_get0_data(name));
 	if (len == 0 || strlen(host) != (size_t) len)
 		return false;
@@ -74,6 +84,7 @@ name_matches(const Origin *origin, const ASN1_STRING *name)
 		has_address(origin, found.name);
 }
 
+/* Does the host name resolve to the connection's address? */
 static bool
 has_address(const Origin *origin, const char *host)
 {

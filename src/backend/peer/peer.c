@@ -48,6 +48,10 @@ peer_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops)
 	links_init(cluster_id, own_id, ops);
 }
 
+/*
+ * Start listening and, with has_peers, dialling.  May be called again when the
+ * first peer is added.  A member that is alone only logs a failure to listen.
+ */
 bool
 peer_start(bool has_peers, char *error, size_t error_size)
 {
@@ -91,6 +95,10 @@ peer_reload(void)
 	credentials_take_settings();
 }
 
+/*
+ * Check the peer settings, their files and the listen URLs, without starting
+ * the station.
+ */
 bool
 peer_check(bool has_peers, char *error, size_t error_size)
 {
@@ -121,11 +129,13 @@ peer_check_reload(char *error, size_t error_size)
 		credentials_may_follow(in_force, credentials_rules(), error, error_size);
 }
 
+/* Load the credentials, open the listeners and start the acceptor. */
 static bool
 start_listening(bool has_peers, char *error, size_t error_size)
 {
 	int			n;
 
+	Assert(nlisteners == 0);
 	if (!credentials_load(error, error_size))
 		return false;
 	n = listen_open(listen_urls(), LISTENER_FOR_ALL, listeners, lengthof(listeners),
@@ -149,12 +159,17 @@ fail:
 	return false;
 }
 
+/*
+ * Refuse TLS without a certificate.  With has_peers, also refuse a listener
+ * that would admit other hosts unauthenticated, unless the settings allow that.
+ */
 static bool
 check_listeners(const Listener *list, int n, bool has_peers, char *error,
 				size_t error_size)
 {
 	PeerRules	rules = credentials_rules();
 
+	Assert(n >= 0 && n <= ACCEPTOR_MAX_LISTENERS);
 	for (const Listener *listener = list; listener < list + n; listener++)
 	{
 		if (listener->is_tls && !rules.has_tls)

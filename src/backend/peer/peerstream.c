@@ -53,9 +53,11 @@ peerstream_setup(int waitset, const PeerOps *ops, int64_t silence_ms)
 	me.max_silent_ticks = (int) (silence_ms / STREAM_TICK_MS);
 }
 
+/* Take ownership of a channel, and close the stream's previous one. */
 void
 peerstream_open(PeerStream *stream, Channel *channel)
 {
+	Assert(channel != NULL && channel != stream->channel);
 	peerstream_close(stream, NULL);
 	stream->channel = channel;
 	stream->is_blocked = false;
@@ -71,6 +73,7 @@ peerstream_open(PeerStream *stream, Channel *channel)
 	come_back(stream);
 }
 
+/* Close the stream if it is open.  A reason that is not NULL is logged. */
 void
 peerstream_close(PeerStream *stream, const char *reason)
 {
@@ -87,6 +90,10 @@ peerstream_close(PeerStream *stream, const char *reason)
 	stream->has_unread = false;
 }
 
+/*
+ * Queue a copy of a frame.  Returns false if the stream is closed, or is closed
+ * now because too much is unsent.
+ */
 bool
 peerstream_send(PeerStream *stream, uint8_t kind, Bytes frame)
 {
@@ -123,6 +130,7 @@ peerstream_serve(PeerStream *stream)
 		read_in(stream);
 }
 
+/* Stop or resume reading.  A paused stream is not closed for silence. */
 void
 peerstream_pause(PeerStream *stream, bool is_paused)
 {
@@ -140,6 +148,10 @@ peerstream_pause(PeerStream *stream, bool is_paused)
 	}
 }
 
+/*
+ * Close the stream if the member is silent or no longer trusted.  Otherwise
+ * send a pulse, unless bytes are waiting.
+ */
 void
 peerstream_tick(PeerStream *stream)
 {

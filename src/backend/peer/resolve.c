@@ -35,6 +35,10 @@ static void *look_up(void *arg);
 static int	add_addresses(const char *host, const char *port, int flags,
 						  Resolved *found);
 
+/*
+ * Find the addresses of a host.  Blocks until the deadline at most;
+ * found->error tells why a lookup failed.
+ */
 bool
 resolve_host(const char *host, const char *port, int64_t deadline_ms,
 			 Resolved *found)
@@ -63,6 +67,10 @@ resolve_address(const HostAddress *address, int64_t deadline_ms, Resolved *found
 	return ask(&(Lookup) {.address = *address}, deadline_ms, found);
 }
 
+/*
+ * Write an address without its port.  An IPv4 address that is mapped to IPv6
+ * appears as IPv4.
+ */
 void
 resolve_format(const HostAddress *address, char text[INET6_ADDRSTRLEN])
 {
@@ -88,6 +96,10 @@ resolve_is_local(const HostAddress *address)
 		strcmp(text, "::1") == 0;
 }
 
+/*
+ * Run a lookup in a thread of its own, because the resolver takes no deadline.
+ * The thread may outlive this call.
+ */
 static bool
 ask(const Lookup *question, int64_t deadline_ms, Resolved *found)
 {

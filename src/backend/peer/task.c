@@ -75,12 +75,14 @@ task_is_stopping(void)
 	return is_stopping;
 }
 
+/* Run work(arg) in a new thread.  Returns false if no thread can be created. */
 bool
 task_start(void (*work) (void *arg), void *arg)
 {
 	Task	   *task = xmalloc(sizeof(*task));
 	pthread_t	thread;
 
+	Assert(work != NULL);
 	*task = (Task) {work, arg};
 	count(1);
 	if (pthread_create(&thread, NULL, run, task) == 0)
@@ -90,6 +92,10 @@ task_start(void (*work) (void *arg), void *arg)
 	return false;
 }
 
+/*
+ * Wait for events on fd.  Returns false with errno ETIMEDOUT at the deadline,
+ * or ECANCELED when the station stops.
+ */
 bool
 task_wait(int fd, short events, int64_t deadline_ms)
 {
@@ -108,11 +114,13 @@ task_wait(int fd, short events, int64_t deadline_ms)
 	return false;
 }
 
+/* The main function of a task's thread.  Frees the task. */
 static void *
 run(void *arg)
 {
 	Task	   *task = arg;
 
+	Assert(task->work != NULL);
 	pthread_detach(pthread_self());
 	pthread_setname_np(pthread_self(), "peer");
 	/*

@@ -71,6 +71,7 @@ trouble_report(TroubleKind kind, const char *what, const char *reason)
 	write_line(kind, what, reason, kind == TROUBLE_UNREACHABLE ? NULL : HANDSHAKE_HINT);
 }
 
+/* Count and log a hello that this member or the other one has refused. */
 void
 trouble_report_refusal(TroubleKind kind, const char *what, const WireHello *hello,
 					   const WireAnswer *answer)
@@ -97,6 +98,7 @@ trouble_expire(void)
 		store_raft_status()->peers.other_cluster_id = 0;
 }
 
+/* Write the reason for a refused hello, with the ids that differ. */
 void
 trouble_explain(const WireHello *hello, const WireAnswer *answer, char *text,
 				size_t size)

@@ -29,6 +29,10 @@ wire_put_frame(Buf *out, uint8_t kind, Bytes body)
 	buf_append(out, body.data, body.len);
 }
 
+/*
+ * The cursor advances only past a complete frame, whose body borrows from the
+ * input.
+ */
 WireResult
 wire_get_frame(Cursor *in, size_t max_bytes, WireFrame *frame)
 {
@@ -64,6 +68,10 @@ wire_put_hello(Buf *out, const WireHello *hello)
 	buf_free(&body);
 }
 
+/*
+ * Decode a hello from an untrusted peer.  A stream must name both members; a
+ * call need not.
+ */
 bool
 wire_get_hello(const WireFrame *frame, WireHello *hello)
 {
@@ -108,6 +116,7 @@ wire_put_answer(Buf *out, const WireAnswer *answer)
 	buf_free(&body);
 }
 
+/* Decode the answer to a hello.  An unknown verdict counts as a refusal. */
 bool
 wire_get_answer(const WireFrame *frame, WireAnswer *answer)
 {
@@ -122,6 +131,7 @@ wire_get_answer(const WireFrame *frame, WireAnswer *answer)
 		cursor_get_u64(&body, &answer->member_id);
 }
 
+/* Copy as many whole URLs as fit. */
 void
 wire_copy_urls(char copy[WIRE_MAX_URLS_BYTES], Bytes urls)
 {

@@ -145,6 +145,10 @@ engine_nvoters(const RaftEngine *engine)
 	return n;
 }
 
+/*
+ * Copy up to max members of the newest configuration, which may be uncommitted.
+ * Returns their number.
+ */
 uint32_t
 engine_members(const RaftEngine *engine, EngineMember *members, uint32_t max)
 {
@@ -224,6 +228,7 @@ engine_configuration_at(const RaftEngine *engine, uint64_t index)
 	return engine->nconfigurations > 0 ? &engine->configurations[0] : NULL;
 }
 
+/* Drop the configurations before the one that is in force at this index. */
 void
 engine_forget_configurations(RaftEngine *engine, uint64_t index)
 {
@@ -241,6 +246,10 @@ engine_forget_configurations(RaftEngine *engine, uint64_t index)
 
 /* ---- changes ---- */
 
+/*
+ * Append a configuration entry with one change, or return the reason why that
+ * is not possible.
+ */
 EngineChangeResult
 engine_propose_configuration(RaftEngine *engine, uint64_t now_ms,
 							 const EngineChange *change, EngineUpdate *update)

@@ -84,6 +84,10 @@ static void engine_step_base(RaftEngine *engine, uint64_t now_ms,
 
 /* ---- start and end ---- */
 
+/*
+ * Start an engine from the state on disk, and fill its first update.  Returns
+ * NULL with a text in `error` if that state is inconsistent.
+ */
 RaftEngine *
 engine_create(const EngineStart *start, uint64_t now_ms, EngineUpdate *update,
 			  char *error, size_t error_size)
@@ -107,6 +111,7 @@ engine_create(const EngineStart *start, uint64_t now_ms, EngineUpdate *update,
 	return engine;
 }
 
+/* Initialize libraft, and the engine's own record of term, vote and log. */
 static void
 set_up(RaftEngine *engine, const EngineStart *start)
 {
@@ -282,6 +287,7 @@ step_start(RaftEngine *engine, const EngineStart *start, uint64_t now_ms)
 
 /* ---- events ---- */
 
+/* Tell libraft that its timer has expired. */
 void
 engine_tick(RaftEngine *engine, uint64_t now_ms, EngineUpdate *update)
 {
@@ -327,6 +333,10 @@ engine_deadline_ms(const RaftEngine *engine)
 	return raft_timeout(&engine->raft);
 }
 
+/*
+ * Append commands to the leader's log.  Returns false, with an empty update, if
+ * this member may not do so now.
+ */
 bool
 engine_submit(RaftEngine *engine, uint64_t now_ms, const Bytes *commands,
 			  uint32_t n, EngineUpdate *update)
@@ -349,6 +359,10 @@ engine_may_submit(const RaftEngine *engine)
 		raft_transferee(&engine->raft) == 0;
 }
 
+/*
+ * Report that the log is on disk up to this entry.  The report is ignored if
+ * the entry has been replaced.
+ */
 void
 engine_persisted(RaftEngine *engine, uint64_t now_ms, uint64_t index,
 				 uint64_t term, EngineUpdate *update)
@@ -365,6 +379,7 @@ engine_persisted(RaftEngine *engine, uint64_t now_ms, uint64_t index,
 	engine_update_end(engine, update);
 }
 
+/* Tell libraft that the configuration at this index has been applied. */
 void
 engine_configuration_applied(RaftEngine *engine, uint64_t now_ms,
 							 uint64_t index, Bytes configuration,
@@ -386,6 +401,10 @@ engine_configuration_applied(RaftEngine *engine, uint64_t now_ms,
 	engine_update_end(engine, update);
 }
 
+/*
+ * Report a checkpoint at this entry.  Of the entries up to it, the engine
+ * remembers the last `keep`.
+ */
 void
 engine_compacted(RaftEngine *engine, uint64_t now_ms, uint64_t index,
 				 uint64_t term, uint32_t keep, EngineUpdate *update)
@@ -401,6 +420,10 @@ engine_compacted(RaftEngine *engine, uint64_t now_ms, uint64_t index,
 	engine_update_end(engine, update);
 }
 
+/*
+ * Begin to hand leadership to a voter; a target of 0 means the most advanced
+ * one.  Returns false if no transfer begins.
+ */
 bool
 engine_transfer(RaftEngine *engine, uint64_t now_ms, uint64_t target,
 				EngineUpdate *update)
@@ -594,6 +617,7 @@ take_entries(RaftEngine *engine, const struct raft_update *u)
 		raft_free(u->entries.batch[0].batch);
 }
 
+/* Add an entry to those that the caller must write.  The data is borrowed. */
 static void
 take_entry(RaftEngine *engine, uint64_t index, const struct raft_entry *from)
 {
@@ -639,6 +663,7 @@ take_install(RaftEngine *engine, const struct raft_update *u)
 	engine->nentries = 0;
 }
 
+/* Pass n new entries of one type to libraft.  Only the leader may do so. */
 void
 engine_step_submit(RaftEngine *engine, uint64_t now_ms,
 				   enum raft_entry_type type, const Bytes *data, uint32_t n)

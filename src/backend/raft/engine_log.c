@@ -100,6 +100,10 @@ engine_first_index(const RaftEngine *engine)
 	return engine->first_index;
 }
 
+/*
+ * The highest index up to `index` whose term is at most max_term, but not less
+ * than floor.
+ */
 uint64_t
 engine_log_lower(const RaftEngine *engine, uint64_t index, uint64_t floor,
 				 uint64_t max_term)

@@ -49,6 +49,10 @@ static void put_data(Buf *out, Bytes data);
 static bool get_data(Cursor *cur, Bytes *data);
 static bool get_two(Cursor *cur, uint64_t *a, uint64_t *b);
 
+/*
+ * Append a message to the buffer.  The caller has attached the entries of a
+ * MESSAGE_APPEND.
+ */
 void
 engine_message_encode(const EngineMessage *m, Buf *out)
 {
@@ -117,6 +121,10 @@ engine_message_encode(const EngineMessage *m, Buf *out)
 	}
 }
 
+/*
+ * Decode a message; engine_receive() checks its meaning.  Arrays are allocated
+ * in mcx, and their data borrows from `encoded`.
+ */
 bool
 engine_message_decode(Bytes encoded, EngineMessage *m, MemContext *mcx)
 {
@@ -207,12 +215,17 @@ take_flags(EngineMessage *m, uint8_t flags)
 	return message_flags(m) == flags;
 }
 
+/*
+ * Decode the body of an append.  The count is checked against the remaining
+ * bytes before memory is allocated.
+ */
 static bool
 get_append(Cursor *cur, EngineMessage *m, MemContext *mcx)
 {
 	LogEntry   *entries;
 	uint32_t	n;
 
+	Assert(m->kind == MESSAGE_APPEND);
 	if (!get_two(cur, &m->append.prev_index, &m->append.prev_term) ||
 		!cursor_get_u64(cur, &m->append.commit_index) ||
 		!cursor_get_u32(cur, &n) ||
@@ -240,12 +253,14 @@ get_entry(Cursor *cur, LogEntry *entry)
 		get_data(cur, &entry->data);
 }
 
+/* Decode forwarded commands; there must be at least one. */
 static bool
 get_forward(Cursor *cur, EngineMessage *m, MemContext *mcx)
 {
 	Bytes	   *commands;
 	uint32_t	n;
 
+	Assert(m->kind == MESSAGE_FORWARD);
 	if (!cursor_get_u64(cur, &m->forward.origin) ||
 		!get_two(cur, &m->forward.oldest_ticket, &m->forward.first_ticket) ||
 		!cursor_get_u32(cur, &n) || n == 0 ||

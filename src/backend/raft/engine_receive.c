@@ -62,6 +62,10 @@ static void take_append_result(RaftEngine *engine, EngineMessage *out,
 							   const struct raft_append_entries_result *r);
 static void describe_snapshot(const RaftEngine *engine, EngineMessage *m);
 
+/*
+ * Handle a message from another member.  Returns false if no correct member
+ * could have sent it.  Fills the update in either case.
+ */
 bool
 engine_receive(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m,
 			   EngineUpdate *update)
@@ -85,6 +89,10 @@ engine_receive(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m,
 
 /* ---- can a correct member have sent it? ---- */
 
+/*
+ * Could a correct member have sent this message?  Other messages must not reach
+ * libraft.
+ */
 static bool
 is_sane(const RaftEngine *engine, const EngineMessage *m)
 {
@@ -127,12 +135,17 @@ is_sane(const RaftEngine *engine, const EngineMessage *m)
 	return false;
 }
 
+/*
+ * Are the entries well formed, and consistent with the committed part of this
+ * member's log?
+ */
 static bool
 is_sane_append(const RaftEngine *engine, const EngineMessage *m)
 {
 	uint64_t	prev = m->append.prev_index;
 	uint32_t	n = m->append.nentries;
 
+	Assert(m->kind == MESSAGE_APPEND);
 	/* a term has one leader, and that is this member */
 	if (engine->raft.state == RAFT_LEADER &&
 		m->term == raft_current_term(&engine->raft))
@@ -173,6 +186,7 @@ fits_committed(const RaftEngine *engine, const EngineMessage *m,
 	return false;
 }
 
+/* Check the index, term and type of entry i of an append. */
 static bool
 is_sane_entry(const EngineMessage *m, uint32_t i)
 {
@@ -180,6 +194,7 @@ is_sane_entry(const EngineMessage *m, uint32_t i)
 	uint64_t	before = i == 0 ? m->append.prev_term :
 		m->append.entries[i - 1].term;
 
+	Assert(i < m->append.nentries);
 	if (entry->index != m->append.prev_index + 1 + i ||
 		entry->term < before || entry->term > m->term)
 		return false;
@@ -201,6 +216,7 @@ is_configuration(Bytes encoded)
 
 /* ---- messages from other members ---- */
 
+/* Call the handler for a message that is_sane() has accepted. */
 static void
 receive(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 {
@@ -324,6 +340,10 @@ step_append(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 	free(entries);
 }
 
+/*
+ * Pass a follower's answer through the guards to libraft.  If that follower may
+ * now take over, tell it to start an election.
+ */
 static void
 receive_append_result(RaftEngine *engine, uint64_t now_ms, EngineMessage m)
 {
@@ -332,6 +352,7 @@ receive_append_result(RaftEngine *engine, uint64_t now_ms, EngineMessage m)
 		.server_id = m.from,
 	};
 
+	Assert(m.kind == MESSAGE_APPEND_RESULT);
 	if (engine->raft.state == RAFT_LEADER)
 	{
 		if (guard2_is_stale(engine, &m))
@@ -417,6 +438,7 @@ forget_gone_leader(RaftEngine *engine, uint64_t now_ms)
 	engine->raft.follower_state.current_leader.id = 0;
 }
 
+/* Pass a vote to libraft, unless it comes too late (guard 7). */
 static void
 receive_vote_result(RaftEngine *engine, uint64_t now_ms,
 					const EngineMessage *m)
@@ -433,6 +455,7 @@ receive_vote_result(RaftEngine *engine, uint64_t now_ms,
 		},
 	};
 
+	Assert(m->kind == MESSAGE_VOTE_RESULT);
 	if (!guard7_is_late(engine))
 		step_message(engine, now_ms, &message);
 }
@@ -477,6 +500,7 @@ receive_snapshot(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 		raft_configuration_close(c);
 }
 
+/* Pass on the leader's request that this member start an election at once. */
 static void
 receive_timeout_now(RaftEngine *engine, uint64_t now_ms,
 					const EngineMessage *m)
@@ -491,6 +515,7 @@ receive_timeout_now(RaftEngine *engine, uint64_t now_ms,
 		},
 	};
 
+	Assert(m->kind == MESSAGE_TIMEOUT_NOW);
 	step_message(engine, now_ms, &message);
 }
 
@@ -507,6 +532,10 @@ step_message(RaftEngine *engine, uint64_t now_ms, struct raft_message *message)
 
 /* ---- messages to other members ---- */
 
+/*
+ * May this append still be sent?  This member must lead the same term and still
+ * have the entries.
+ */
 bool
 engine_append_is_current(const RaftEngine *engine, const EngineMessage *m)
 {
@@ -521,6 +550,10 @@ engine_append_is_current(const RaftEngine *engine, const EngineMessage *m)
 		  engine_entry_term(engine, prev) == m->append.prev_term));
 }
 
+/*
+ * Ask all voters to confirm this leader, for a linearizable read.  Returns
+ * false unless this member leads and has committed an entry of its term.
+ */
 bool
 engine_read_begin(RaftEngine *engine, ReadRound *round, EngineUpdate *update)
 {
@@ -546,6 +579,10 @@ engine_read_begin(RaftEngine *engine, ReadRound *round, EngineUpdate *update)
 	return may_read;
 }
 
+/*
+ * Has a majority confirmed the round, and does this member still lead that
+ * term?
+ */
 bool
 engine_read_is_done(const RaftEngine *engine, const ReadRound *round)
 {

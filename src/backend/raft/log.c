@@ -88,7 +88,7 @@ struct RaftLog
 	bool		has_failed;
 };
 
-/* What log_load() carries through the reading of one segment. */
+/* The state of log_load() while it reads one segment. */
 typedef struct Loader
 {
 	void		(*fn) (void *arg, const LogEntry *entry);
@@ -130,6 +130,9 @@ static uint64_t random_salt(void);
 static int	fail_spare(RaftLog *log, const char *path, int rc);
 static int	fail(RaftLog *log, int rc);
 
+/*
+ * Create the first segment of an empty log durably.  The log is not left open.
+ */
 bool
 log_create(const LogOptions *options, uint64_t first_index, char *error,
 		   size_t error_size)
@@ -164,6 +167,10 @@ log_create(const LogOptions *options, uint64_t first_index, char *error,
 	return rc == 0;
 }
 
+/*
+ * Open the log and call fn for its entries.  Returns NULL with a text in
+ * `error` if the log cannot be used.
+ */
 RaftLog *
 log_load(const LogOptions *options, uint64_t min_index,
 		 void (*fn) (void *arg, const LogEntry *entry), void *arg,
@@ -187,7 +194,7 @@ log_load(const LogOptions *options, uint64_t min_index,
 		!check_bounds(log, min_index, error, error_size))
 		goto failed;
 	/*
-	 * What was read may come from the page cache, written by a process that
+	 * The log may come from the page cache, written by a process that
 	 * died before its sync.  From here on it counts as durable.
 	 */
 	rc = sync_file(log->io, log->fd);
@@ -221,11 +228,16 @@ log_close(RaftLog *log)
 	free(log);
 }
 
+/*
+ * Write and sync entries, replacing any from the first one's index on.  Returns
+ * 0 or an errno.  After a failed write, all further writes fail.
+ */
 int
 log_append(RaftLog *log, const LogEntry *entries, uint32_t n)
 {
 	int			rc;
 
+	Assert(log->nsegments > 0);
 	if (log->has_failed)
 		return EIO;
 	if (n == 0)
@@ -266,6 +278,11 @@ log_append(RaftLog *log, const LogEntry *entries, uint32_t n)
 	return 0;
 }
 
+/*
+ * Read one chunk from disk, and call fn for its entries from `first` on.  The
+ * chunk may end before `first`; the cursor lets the next call continue.
+ * Returns 0 or an errno.
+ */
 int
 log_read(const RaftLog *log, LogCursor *cursor, uint64_t first, Buf *room,
 		 void (*fn) (void *arg, const LogEntry *entry), void *arg)
@@ -306,12 +323,17 @@ log_read(const RaftLog *log, LogCursor *cursor, uint64_t first, Buf *room,
 	}
 }
 
+/*
+ * Remove the segments that are not needed for first_kept and later entries.
+ * The last segment stays.  Returns 0 or an errno.
+ */
 int
 log_trim(RaftLog *log, uint64_t first_kept)
 {
 	bool		has_changed = false;
 	int			rc;
 
+	Assert(log->nsegments > 0);
 	if (log->has_failed)
 		return EIO;
 	/*
@@ -335,6 +357,10 @@ log_trim(RaftLog *log, uint64_t first_kept)
 	return rc == 0 ? 0 : fail(log, errno);
 }
 
+/*
+ * Fill one more part of a spare segment with zeros.  Returns 0 when a spare is
+ * ready, EAGAIN if more calls are needed, or another errno.
+ */
 int
 log_prepare_spare(RaftLog *log)
 {
@@ -775,8 +801,8 @@ append_here(RaftLog *log, const LogEntry *entries, uint32_t n)
 }
 
 /*
- * Begin the next segment with these entries, which take `bytes`.  It gets its
- * name when it is on disk with all of them.
+ * Begin the next segment with these entries, which take `bytes`.  The segment
+ * gets its name when all these entries are on disk.
  */
 static int
 append_new_segment(RaftLog *log, const LogEntry *entries, uint32_t n,
@@ -909,6 +935,7 @@ sync_file(const LogIo *io, int fd)
 	return INJECTION_POINT("log-after-sync");
 }
 
+/* Rename a file and sync the directory.  Returns 0 or an errno. */
 static int
 rename_file(const RaftLog *log, const char *from, const char *to)
 {

@@ -77,6 +77,10 @@ node_create(uint64_t applied_index)
 	return node;
 }
 
+/*
+ * Take an entry from the log on disk, before node_start().  The data is copied
+ * if it has yet to be applied.
+ */
 void
 node_load(RaftNode *node, const LogEntry *entry)
 {
@@ -99,6 +103,7 @@ node_load(RaftNode *node, const LogEntry *entry)
 	node->loaded[node->nloaded++] = loaded;
 }
 
+/* Create the engine from the loaded entries, and fill the first update. */
 bool
 node_start(RaftNode *node, const NodeStart *start, uint64_t now_ms,
 		   NodeUpdate *update, char *error, size_t error_size)
@@ -182,11 +187,16 @@ begin_update(RaftNode *node, uint64_t now_ms)
 	};
 }
 
+/*
+ * Finish a step: hand over committed entries, advance proposals and reads, and
+ * fill the caller's update.
+ */
 static void
 end_update(RaftNode *node, NodeUpdate *update)
 {
 	NodeUpdate *u = &node->update;
 
+	Assert(node->first <= node->next);
 	hand_over_committed(node);
 	if (u->committed != NULL && u->role == ENGINE_LEADER)
 		announce_commit(node);
@@ -289,6 +299,10 @@ receive(RaftNode *node, const EngineMessage *m)
 	return true;
 }
 
+/*
+ * Append a list of entries to the leader's log.  The node takes ownership of
+ * them.
+ */
 void
 node_append(RaftNode *node, RaftEntry *list)
 {
@@ -478,6 +492,10 @@ node_take_messages(RaftNode *node, const EngineUpdate *u)
 			u->messages[i];
 }
 
+/*
+ * Add a message to this step's update.  The pointer is valid until the next
+ * message is added.
+ */
 EngineMessage *
 node_add_message(RaftNode *node, EngineMessageKind kind, uint64_t to)
 {
@@ -609,6 +627,10 @@ node_uncommitted(const RaftNode *node, uint64_t index)
 		*entry_at(node, index) : NULL;
 }
 
+/*
+ * Move up to max entries from the front of *rest to *piece.  Returns false if
+ * the message is outdated.
+ */
 bool
 node_cut_append(const RaftNode *node, uint32_t max, EngineMessage *rest,
 				EngineMessage *piece)

@@ -87,8 +87,8 @@ proposals_add(RaftNode *node, RaftEntry *entry)
 }
 
 /*
- * Append what a follower has forwarded.  There is no answer: the follower sees
- * its entries in the log, or repeats them.
+ * Append the proposals that a follower has forwarded.  There is no answer: the
+ * follower sees its entries in the log, or repeats them.
  */
 void
 proposals_receive(RaftNode *node, const EngineMessage *m)

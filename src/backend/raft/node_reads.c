@@ -4,7 +4,7 @@
  *
  * A read needs an index up to which the log holds every write that was
  * acknowledged before the read began (Raft thesis, section 6.4).  The leader
- * gets it from a round to the voters (readround.h); a sole voter's round ends
+ * gets it from a round to the voters (read_round.c); a sole voter's round ends
  * where it begins.  A follower asks the leader, for which the question is one
  * more read.  One question at a time serves all reads that came before it:
  *

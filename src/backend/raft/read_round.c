@@ -33,6 +33,9 @@ read_round_note(ReadRound *round, const EngineMessage *result)
 	round->answers[round->nanswers++] = result->from;
 }
 
+/*
+ * Has a majority of the voters answered?  This member counts if it is a voter.
+ */
 bool
 read_round_is_done(const ReadRound *round, uint64_t own_id,
 				   const EngineMember *members, uint32_t n)
@@ -52,6 +55,10 @@ read_round_is_done(const ReadRound *round, uint64_t own_id,
 	return nanswers > nvoters / 2;
 }
 
+/*
+ * Confirm a leader's round.  Returns false, and gives no answer, if the terms
+ * differ.
+ */
 bool
 read_round_answer(const EngineMessage *question, uint64_t own_id,
 				  uint64_t own_term, EngineMessage *result)

@@ -86,6 +86,7 @@ static void record_encode(SegmentChain *chain, const LogEntry *entry,
 						  uint32_t left, Buf *out);
 static uint32_t crc_of(const uint8_t *data, size_t len, uint32_t seed);
 
+/* Also sets header->crc, which begins the chain of the records' checksums. */
 void
 segment_header_encode(SegmentHeader *header, uint8_t out[SEGMENT_HEADER_BYTES])
 {
@@ -110,6 +111,9 @@ segment_header_encode(SegmentHeader *header, uint8_t out[SEGMENT_HEADER_BYTES])
 	buf_free(&buf);
 }
 
+/*
+ * Decode and check a header.  *why is meaningful only if the result is false.
+ */
 bool
 segment_header_decode(Bytes file, SegmentHeader *header, const char **why)
 {
@@ -173,6 +177,10 @@ segment_batch_encode(SegmentChain *chain, const LogEntry *entries, uint32_t n,
 		record_encode(chain, &entries[i], n - 1 - i, out);
 }
 
+/*
+ * Call fn, unless it is NULL, for each sound record.  *scan tells where and how
+ * the records end.
+ */
 void
 segment_scan(Bytes file, const SegmentHeader *header,
 			 void (*fn) (void *arg, const LogEntry *entry), void *arg,
@@ -210,6 +218,10 @@ segment_scan(Bytes file, const SegmentHeader *header,
 	judge_end(file, scan);
 }
 
+/*
+ * Read the record at chain->offset from a part of the file, and advance the
+ * chain.  Returns false if the part has no whole, sound record there.
+ */
 bool
 segment_next(Bytes part, uint64_t part_offset, SegmentChain *chain,
 			 LogEntry *entry)

@@ -51,6 +51,10 @@ static int	read_newest(int fd, Vote *vote, uint32_t *nsound);
 static bool slot_decode(Bytes slot, uint64_t position, Vote *vote);
 static int	slot_write(int fd, const Vote *vote);
 
+/*
+ * Create the vote file durably; the file must not exist.  Returns 0 or an
+ * errno.
+ */
 int
 vote_create(const char *dir, uint64_t term, uint64_t voted_for)
 {
@@ -70,6 +74,10 @@ vote_create(const char *dir, uint64_t term, uint64_t voted_for)
 	return rc;
 }
 
+/*
+ * Read the newest sound copy of term and vote.  A missing file is an error,
+ * because a member could otherwise vote twice.
+ */
 bool
 vote_load(const char *dir, uint64_t *term, uint64_t *voted_for, char *error,
 		  size_t error_size)
@@ -179,6 +187,10 @@ read_newest(int fd, Vote *vote, uint32_t *nsound)
 	return 0;
 }
 
+/*
+ * Decode one copy.  Returns false if the copy is damaged or belongs in the
+ * other slot.
+ */
 static bool
 slot_decode(Bytes slot, uint64_t position, Vote *vote)
 {
@@ -188,6 +200,7 @@ slot_decode(Bytes slot, uint64_t position, Vote *vote)
 	uint32_t	zero;
 	uint32_t	crc;
 
+	Assert(position < 2);
 	return cursor_get_u64(&cur, &magic) && cursor_get_u32(&cur, &version) &&
 		cursor_get_u32(&cur, &zero) && cursor_get_u64(&cur, &vote->sequence) &&
 		cursor_get_u64(&cur, &vote->term) &&

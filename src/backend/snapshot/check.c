@@ -16,6 +16,10 @@
 #include "mvcc/kvrecord.h"
 #include "snapshot/check.h"
 
+/*
+ * Returns NULL if the record is well formed, otherwise the reason.  Changes
+ * nothing.
+ */
 const char *
 snapshot_check_record(const SnapRecord *record, const SnapMeta *meta)
 {

@@ -36,6 +36,7 @@ static bool get_end(SnapReader *r, Bytes payload);
 static bool get_record(SnapReader *r, SnapRecord *record);
 static bool refuse_file(SnapReader *r, const uint8_t *at, const char *error);
 
+/* Returns NULL for a table that snapshot files do not contain. */
 const char *
 snaptable_name(uint32_t table)
 {
@@ -58,6 +59,7 @@ snaptable_name(uint32_t table)
 
 /* ---- writing ---- */
 
+/* Append the preamble and the block that describes the snapshot. */
 void
 snapwriter_begin(SnapWriter *w, const SnapMeta *meta, MemContext *mcx, Buf *out)
 {
@@ -136,6 +138,10 @@ block_crc(const uint8_t *header, Bytes payload)
 
 /* ---- reading ---- */
 
+/*
+ * Check the preamble and read r->meta.  The reader borrows the file.  The
+ * SHA-256 at the end is not checked here.
+ */
 bool
 snapreader_open(SnapReader *r, Bytes file)
 {
@@ -211,6 +217,10 @@ take_block(SnapReader *r, uint8_t *kind, Bytes *payload)
 	return true;
 }
 
+/*
+ * Decode the first block.  Returns false if its size or its numbers are
+ * impossible.
+ */
 static bool
 get_meta(SnapReader *r, Bytes payload)
 {
@@ -236,6 +246,10 @@ get_meta(SnapReader *r, Bytes payload)
 	return true;
 }
 
+/*
+ * Check the last block: the number of records, the padding, and that nothing
+ * follows.
+ */
 static bool
 get_end(SnapReader *r, Bytes payload)
 {

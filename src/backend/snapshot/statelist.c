@@ -56,6 +56,10 @@ static void list_versions(StateList *list, const StoreVersion *v);
 static void list_compacted(StateList *list, const StoreVersion *v);
 static int	compare_versions(const void *a, const void *b);
 
+/*
+ * Number the records of a version.  Keys and values are not copied: the list
+ * points to them in the store.
+ */
 StateList *
 statelist_create(const StoreVersion *v)
 {
@@ -102,6 +106,7 @@ statelist_head(const StateList *list)
 	return &list->head;
 }
 
+/* Append the record with this number, in the format of statewire.h. */
 void
 statelist_put_record(StateList *list, uint64_t position, Buf *out)
 {
@@ -177,6 +182,7 @@ put_logins(const StoreVersion *v, Buf *out)
 	buf_free(&value);
 }
 
+/* Append a record for each member in a tree of current or removed members. */
 static void
 put_member_tree(const CowTree *tree, Buf *out)
 {

@@ -62,6 +62,7 @@ statewire_end(Buf *out)
 	return buf_bytes(out);
 }
 
+/* Verify the checksum and decode a frame.  The body borrows from `encoded`. */
 bool
 statewire_decode(Bytes encoded, StateFrame *frame)
 {

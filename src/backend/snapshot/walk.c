@@ -175,6 +175,10 @@ put_role(SnapshotWalk *walk, SnapRecord *record)
 	return true;
 }
 
+/*
+ * Make the record of the next user; false after the last.  Without a list of
+ * password hashes, a checksum stands in for the hash.
+ */
 static bool
 put_user(SnapshotWalk *walk, SnapRecord *record)
 {

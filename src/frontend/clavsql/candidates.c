@@ -127,6 +127,7 @@ add_words(const char *offers, Bytes word, Candidates *candidates)
 	add(candidates, item);
 }
 
+/* Add the names that complete the word from one source, such as @keys. */
 static void
 add_source(Session *session, const char *name, size_t len, Bytes word,
 		   Candidates *candidates)
@@ -261,12 +262,17 @@ name_to_type(MemContext *mcx, const char *name)
 	return quote(mcx, name, '"', true);
 }
 
+/*
+ * Quote a text, doubling the marks inside.  The closing mark is added only if
+ * is_closed is set.
+ */
 static char *
 quote(MemContext *mcx, const char *text, char mark, bool is_closed)
 {
 	char	   *quoted = mcx_alloc(mcx, 2 * strlen(text) + 3);
 	char	   *to = quoted;
 
+	Assert(mark != '\0');
 	*to++ = mark;
 	for (; *text != '\0'; text++)
 	{
@@ -280,7 +286,7 @@ quote(MemContext *mcx, const char *text, char mark, bool is_closed)
 	return quoted;
 }
 
-/* What is typed so far of a string: 'it''s becomes it's. */
+/* Unquote an unfinished string: 'it''s becomes it's. */
 static const char *
 unquote(MemContext *mcx, Bytes word)
 {

@@ -55,6 +55,9 @@ static void greet(Session *session);
 static int	exit_status(const Session *session);
 static void fail_usage(const char *format, const char *what) NORETURN;
 
+/*
+ * Connect, then read statements from the terminal or run those of the options.
+ */
 int
 main(int argc, char **argv)
 {
@@ -98,6 +101,10 @@ main(int argc, char **argv)
 
 /* ---- options ---- */
 
+/*
+ * Read the command line, and open the password and output files.  Exits on
+ * wrong usage.
+ */
 static void
 read_options(int argc, char **argv, Options *options, Session *session)
 {
@@ -153,6 +160,7 @@ read_options(int argc, char **argv, Options *options, Session *session)
 	}
 }
 
+/* Handle one result of getopt_long(). */
 static void
 read_option(int c, Options *options, Session *session)
 {
@@ -228,7 +236,7 @@ read_option(int c, Options *options, Session *session)
 	}
 }
 
-/* It may have a password, which every user of the machine could read. */
+/* The argument may contain a password, which every user of the machine could read. */
 static void
 take_connection(Target *target, char *argument)
 {

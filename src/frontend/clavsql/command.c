@@ -81,6 +81,10 @@ static void toggle_format(Session *session, Format format);
 static void say(Session *session, const char *text);
 static char *ask_new_password(Session *session, const char *user);
 
+/*
+ * Run a backslash command.  A command that repeats a statement takes the
+ * unfinished one, if there is any.
+ */
 void
 command_run(Session *session, const char *line, Buf *statement)
 {
@@ -92,6 +96,7 @@ command_run(Session *session, const char *line, Buf *statement)
 	char	   *argument = xcalloc(1, rest_len + 1);
 	const Command *command;
 
+	Assert(line[0] == '\\');
 	/* psql allows a semicolon, and fingers add one */
 	while (rest_len > 0 && (isspace((unsigned char) rest[rest_len - 1]) ||
 							rest[rest_len - 1] == ';'))
@@ -279,6 +284,9 @@ run_again(Session *session, const char *argument UNUSED)
 		(void) query_run(session, (char *) session->last.data);
 }
 
+/*
+ * \watch: repeat the last statement until it fails or the user presses Ctrl-C.
+ */
 static void
 run_watch(Session *session, const char *argument)
 {
@@ -314,6 +322,10 @@ run_watch(Session *session, const char *argument)
 
 /* ---- the connection ---- */
 
+/*
+ * Connect again, as another user if one is named.  After a failure the old
+ * connection stays.
+ */
 static void
 run_connect(Session *session, const char *argument)
 {
@@ -414,6 +426,7 @@ ask_new_password(Session *session, const char *user)
 	return NULL;
 }
 
+/* Print the user, address, encryption and server version of the connection. */
 static void
 run_connection_info(Session *session, const char *argument UNUSED)
 {

@@ -38,6 +38,10 @@ static bool is_word(uint8_t c);
 static bool matches(const char *pattern, const Words *words, uint32_t first);
 static bool word_matches(const char *pattern, size_t len, Bytes word);
 
+/*
+ * The offers of the first rule that fits the text before the cursor, or "".
+ * *word_begin is set to the start of the word being typed.
+ */
 const char *
 complete_offers(Bytes text, size_t *word_begin)
 {
@@ -109,12 +113,17 @@ is_word(uint8_t c)
 
 /* ---- rules ---- */
 
+/*
+ * Do the words from `first` on match the pattern? "..." stands for any number
+ * of words.
+ */
 static bool
 matches(const char *pattern, const Words *words, uint32_t first)
 {
 	size_t		len = strcspn(pattern, " ");
 	const char *rest = pattern + len + strspn(pattern + len, " ");
 
+	Assert(first <= words->n);
 	if (len == 0)
 		return first == words->n;
 	if (len == 3 && memcmp(pattern, "...", 3) == 0)

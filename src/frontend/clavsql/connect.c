@@ -47,6 +47,10 @@ static PGconn *try_once(const Target *target, const char *socket_dir);
 static bool ask_password(Target *target, const PGconn *conn);
 static void explain_failure(const Target *target, const PGconn *conn);
 
+/*
+ * Take defaults from the CLAVIGER_ variables, and unset variables that are
+ * meant for PostgreSQL.
+ */
 void
 connect_read_environment(Target *target)
 {
@@ -66,6 +70,10 @@ connect_read_environment(Target *target)
 		unsetenv(postgresql_only[i]);
 }
 
+/*
+ * Connect, and ask for a password if the server wants one.  On failure, prints
+ * the reason and returns NULL.
+ */
 PGconn *
 connect_open(Target *target)
 {
@@ -110,6 +118,10 @@ environment(const char *name)
 	return value == NULL || value[0] == '\0' ? NULL : value;
 }
 
+/*
+ * Make one attempt to connect.  Later parameters override earlier ones.  The
+ * caller checks the status.
+ */
 static PGconn *
 try_once(const Target *target, const char *socket_dir)
 {

@@ -24,6 +24,7 @@ describe_tables(Session *session, const char *argument)
 					   " AND starts_with(c.relname, %s) ORDER BY 1", argument);
 }
 
+/* \d: list the columns of a table, or all tables if none is named. */
 void
 describe_table(Session *session, const char *argument)
 {

@@ -47,12 +47,17 @@ static unsigned char insert_candidates(EditLine *edit, Bytes word,
 static size_t common_length(const Candidates *candidates);
 static void show_candidates(const Candidates *candidates);
 
+/*
+ * Set up libedit and load the history.  The editor keeps the pointer to the
+ * unfinished statement, for completion.
+ */
 Editor *
 editor_open(Session *session, const Buf *statement)
 {
 	Editor	   *editor = xcalloc(1, sizeof(*editor));
 	HistEvent	event;
 
+	Assert(session->is_interactive);
 	editor->session = session;
 	editor->statement = statement;
 	editor->edit = el_init("clavsql", stdin, stdout, stderr);
@@ -88,6 +93,7 @@ editor_close(Editor *editor)
 	free(editor);
 }
 
+/* Read one line.  *line is replaced only if the result is EDITOR_LINE. */
 EditorEnd
 editor_read(Editor *editor, const char *prompt, Buf *line)
 {
@@ -176,6 +182,7 @@ add_to_history(void *arg, const char *statement)
 
 /* ---- completion ---- */
 
+/* The callback of libedit for the Tab key. */
 static unsigned char
 complete(EditLine *edit, int c UNUSED)
 {
@@ -250,6 +257,7 @@ common_length(const Candidates *candidates)
 	return len;
 }
 
+/* Print the candidates in as many columns as the terminal has room for. */
 static void
 show_candidates(const Candidates *candidates)
 {
@@ -257,6 +265,7 @@ show_candidates(const Candidates *candidates)
 	size_t		width = 0;
 	size_t		per_line;
 
+	Assert(candidates->n > 0);
 	for (uint32_t i = 0; i < candidates->n; i++)
 		width = size_max(width, strlen(candidates->items[i]) + 2);
 	(void) ioctl(STDOUT_FILENO, TIOCGWINSZ, &size);

@@ -80,6 +80,10 @@ help_print_usage(FILE *out)
 		  out);
 }
 
+/*
+ * \h: explain the statements that match the name, or list all if the name is
+ * empty.
+ */
 void
 help_print_statement(FILE *out, const char *name)
 {

@@ -27,6 +27,10 @@
 static FILE *open_file(const char *mode, int flags);
 static void shorten(FILE *file);
 
+/*
+ * Call fn for each saved statement, oldest first.  A file that has grown too
+ * long is shortened.
+ */
 void
 history_file_load(void (*fn) (void *arg, const char *statement), void *arg)
 {
@@ -56,6 +60,10 @@ history_file_load(void (*fn) (void *arg, const char *statement), void *arg)
 	fclose(file);
 }
 
+/*
+ * Append a statement as one line.  Very long statements are left out, and
+ * errors are ignored.
+ */
 void
 history_file_add(const char *statement)
 {

@@ -42,6 +42,10 @@ static void drop(Input *input, size_t len);
 static bool goes_on(const Input *input);
 static void make_prompt(const Input *input, char *out, size_t out_size);
 
+/*
+ * Run a script; "-" is stdin.  Returns false only if the script cannot be
+ * started.
+ */
 bool
 input_run_file(Session *session, const char *path)
 {
@@ -90,6 +94,10 @@ input_run_text(Session *session, const char *text)
 	input_finish(&input);
 }
 
+/*
+ * Read and run statements until the user quits.  Ctrl-C discards the unfinished
+ * statement.
+ */
 void
 input_run_terminal(Session *session)
 {
@@ -167,6 +175,7 @@ input_end(Input *input)
 	buf_free(&input->text);
 }
 
+/* Run the first len bytes of the input as a statement, and remove them. */
 static void
 run_statement(Input *input, size_t len)
 {
@@ -174,6 +183,7 @@ run_statement(Input *input, size_t len)
 	const char *text = (const char *) input->text.data;
 	size_t		begin = 0;
 
+	Assert(len <= input->text.len);
 	session->line = input->line;
 	for (; begin < len && isspace((unsigned char) text[begin]); begin++)
 		session->line += text[begin] == '\n';

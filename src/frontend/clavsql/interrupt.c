@@ -44,6 +44,10 @@ interrupt_take(void)
 	return was_interrupted;
 }
 
+/*
+ * Wait until fd is readable.  Returns false after Ctrl-C or the timeout.
+ * Either argument may be -1 for none.
+ */
 bool
 interrupt_wait(int fd, int timeout_ms)
 {

@@ -17,12 +17,14 @@
 static unsigned distance(const char *a, const char *b);
 static bool same_letter(char a, char b);
 
+/* The name that is most like the typed one.  The list ends with NULL. */
 const char *
 nearest_name(const char *typed, const char *const *names)
 {
 	const char *best = names[0];
 	unsigned	least = UINT_MAX;
 
+	Assert(names[0] != NULL);
 	for (; *names != NULL; names++)
 	{
 		size_t		len = size_min(strlen(typed), strlen(*names));

@@ -20,6 +20,10 @@
 
 static bool read_line(int fd, char *line, bool is_terminal);
 
+/*
+ * Read a password from the terminal without echo.  The caller wipes and frees
+ * it.  Returns NULL on failure.
+ */
 char *
 password_ask(const char *prompt)
 {
@@ -50,6 +54,10 @@ close_terminal:
 	return password;
 }
 
+/*
+ * The first line of a file; the caller wipes and frees it.  On failure, prints
+ * the reason and returns NULL.
+ */
 char *
 password_read_file(const char *path)
 {

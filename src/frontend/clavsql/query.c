@@ -30,6 +30,10 @@ static void copy_out(Session *session);
 static void show_error(Session *session, const char *message);
 static void check_connection(Session *session);
 
+/*
+ * Send a statement and print its results, connecting first if needed.  Returns
+ * false if the statement fails.
+ */
 bool
 query_run(Session *session, const char *statement)
 {
@@ -83,6 +87,10 @@ query_print(Session *session, const char *format,...)
 	return is_done;
 }
 
+/*
+ * Run a query for clavsql's own use.  Returns rows for the caller to PQclear(),
+ * or NULL on error.
+ */
 PGresult *
 query_ask(Session *session, const char *format,...)
 {
@@ -139,6 +147,10 @@ make_query(PGconn *conn, const char *format, va_list args)
 
 /* ---- waiting ---- */
 
+/*
+ * Like PQgetResult(), but Ctrl-C cancels the statement.  If cancelling does not
+ * help, session->conn is closed and set to NULL.
+ */
 static PGresult *
 next_result(Session *session)
 {

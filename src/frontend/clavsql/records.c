@@ -27,6 +27,9 @@ static void put_separator(Buf *line, uint32_t column, const Style *style);
 static void put_value(Buf *line, Bytes text, const Style *style);
 static void flush_line(FILE *out, Buf *line, const Style *style);
 
+/*
+ * Print the opening bracket of JSON, or the line with the names of the columns.
+ */
 void
 records_begin(FILE *out, const Rowset *rows, const Style *style)
 {
@@ -49,6 +52,7 @@ records_begin(FILE *out, const Rowset *rows, const Style *style)
 	buf_free(&line);
 }
 
+/* Print one part of an answer. nbefore rows have been printed already. */
 void
 records_print(FILE *out, const Rowset *rows, const Style *style,
 			  uint64_t nbefore)
@@ -108,6 +112,7 @@ put_json_row(Buf *line, const Rowset *rows, uint32_t row)
 	buf_put_u8(line, '}');
 }
 
+/* Append a cell as the JSON type that fits its column, or else as a string. */
 static void
 put_json_value(Buf *line, const Cell *cell, ValueKind kind)
 {
@@ -198,8 +203,9 @@ put_json_string(Buf *line, Bytes text)
 }
 
 /*
- * Copy text into JSON.  What a terminal must not get is written as \u, which
- * means the same.  Text that is JSON already has them in strings only.
+ * Copy text into JSON.  A character that is unsafe for a terminal is written as
+ * \u, which means the same.  Text that is JSON already has them in strings
+ * only.
  */
 static void
 put_json_chars(Buf *line, Bytes text, bool is_string)
@@ -248,6 +254,7 @@ put_value(Buf *line, Bytes text, const Style *style)
 		buf_append(line, text.data, text.len);
 }
 
+/* Append a CSV field.  An empty text gets quotes, to tell it from NULL. */
 static void
 put_csv_value(Buf *line, Bytes text)
 {
@@ -270,6 +277,10 @@ put_csv_value(Buf *line, Bytes text)
 	buf_put_u8(line, '"');
 }
 
+/*
+ * Print the line and empty the buffer.  Control characters are escaped for a
+ * terminal.
+ */
 static void
 flush_line(FILE *out, Buf *line, const Style *style)
 {

@@ -47,6 +47,7 @@ result_comes_in_parts(const Session *session)
 	return session->style.format >= FORMAT_UNALIGNED && !is_for_people(session);
 }
 
+/* Print an answer, or one part of it, in the session's format. */
 void
 result_print(Session *session, Answer *answer, const PGresult *result,
 			 bool is_last)
@@ -79,6 +80,9 @@ result_print(Session *session, Answer *answer, const PGresult *result,
 
 /* ---- from libpq's result ---- */
 
+/*
+ * The names and cells borrow from the result.  The caller calls rowset_free().
+ */
 static Rowset
 rowset_create(const PGresult *result)
 {
@@ -111,6 +115,7 @@ rowset_free(Rowset *rows)
 	free((void *) rows->cells);
 }
 
+/* Decide from a column's type how its values are printed. */
 static ValueKind
 kind_of_type(Oid type)
 {

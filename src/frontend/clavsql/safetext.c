@@ -28,6 +28,10 @@ safetext_set_locale(void)
 		setlocale(LC_CTYPE, "C.UTF-8");
 }
 
+/*
+ * Append the text with unprintable characters escaped.  Returns its width in
+ * columns.
+ */
 size_t
 safetext_put(Buf *out, Bytes text, SafeLines lines)
 {
@@ -60,6 +64,7 @@ safetext_put(Buf *out, Bytes text, SafeLines lines)
 	return width;
 }
 
+/* The width of the text in columns, with unprintable characters escaped. */
 size_t
 safetext_width(Bytes text)
 {
@@ -90,12 +95,17 @@ safetext_print(FILE *out, const char *text)
 	buf_free(&safe);
 }
 
+/*
+ * Decode the character at pos and return its length in bytes.  *columns is -1
+ * if the character must be escaped.
+ */
 size_t
 safetext_next(Bytes text, size_t pos, uint32_t *code, int *columns)
 {
 	const uint8_t *p = text.data + pos;
 	size_t		n = utf8_sequence(p, text.len - pos);
 
+	Assert(pos < text.len);
 	*code = p[0];
 	*columns = -1;
 	if (n == 0)

@@ -24,6 +24,10 @@ static bool is_escape_string(Bytes text, size_t quote);
 static bool is_word(uint8_t c);
 static bool begins_with(Bytes text, size_t pos, const char *what);
 
+/*
+ * Advance past the next semicolon, or up to the next backslash, outside quotes
+ * and comments.  After SPLIT_UNFINISHED, call again with more text appended.
+ */
 SplitEnd
 split_next(Splitter *splitter, Bytes text)
 {
@@ -104,7 +108,7 @@ read_quoted(Splitter *splitter, Bytes text, char quote)
 		splitter->pos = size_min(splitter->pos + 1, text.len);
 	else if (c == quote && splitter->inside == INSIDE_ESCAPE_STRING &&
 			 begins_with(text, splitter->pos, "'"))
-		splitter->pos++;		/* what follows still has escapes */
+		splitter->pos++;		/* the rest of the string still has escapes */
 	else if (c == quote)
 		splitter->inside = INSIDE_NOTHING;
 }
@@ -124,9 +128,11 @@ read_dollar(Splitter *splitter, Bytes text)
 	splitter->inside = INSIDE_NOTHING;
 }
 
+/* Take one step inside a block comment.  Such comments nest. */
 static void
 read_comment(Splitter *splitter, Bytes text)
 {
+	Assert(splitter->inside == INSIDE_COMMENT && splitter->depth > 0);
 	if (begins_with(text, splitter->pos, "/*"))
 	{
 		splitter->depth++;

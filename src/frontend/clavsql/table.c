@@ -34,6 +34,7 @@ static Bytes cell_text(const Cell *cell, const Style *style);
 static void flush_line(FILE *out, Buf *line);
 static bool is_stopped(FILE *out);
 
+/* Print the rows in aligned columns. */
 void
 table_print(FILE *out, const Rowset *rows, const Style *style)
 {
@@ -59,6 +60,7 @@ table_print(FILE *out, const Rowset *rows, const Style *style)
 	free(widths);
 }
 
+/* Print each row as a block with one line for each column. */
 void
 table_print_expanded(FILE *out, const Rowset *rows, const Style *style)
 {

@@ -81,6 +81,10 @@ host_set_report(HostReportFn report)
 	send_report = report;
 }
 
+/*
+ * Pass a question to the module, report its answer, and wipe the copies of the
+ * credentials.
+ */
 ClavResult
 host_answer(const ClavModule *module, const ModuleQuestion *question)
 {
@@ -90,6 +94,7 @@ host_answer(const ClavModule *module, const ModuleQuestion *question)
 	Buf			roles;
 	ClavResult	result;
 
+	Assert(module != NULL);
 	mcx = mcx_create(NULL, "question");
 	if (question->call == MODULE_LIMIT)
 	{
@@ -131,7 +136,7 @@ host_answer(const ClavModule *module, const ModuleQuestion *question)
 	send_report(&report);
 	secret_wipe(login.password, strlen(login.password));
 	secret_wipe(login.token, strlen(login.token));
-	/* it may be a token */
+	/* the name may be a token */
 	secret_wipe(login.user, strlen(login.user));
 	mcx_destroy(mcx);
 	return result;

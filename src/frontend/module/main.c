@@ -72,6 +72,10 @@ static void print_limits(Bytes limits);
 static void describe(const ClavModule *module);
 static int	usage(void);
 
+/*
+ * Load a module, then serve the server, describe the module, or try it with the
+ * arguments.
+ */
 int
 main(int argc, char **argv)
 {
@@ -356,6 +360,7 @@ report_to_person(const ModuleReport *report)
 	}
 }
 
+/* Print user, roles and expiry for a person who tries the module. */
 static void
 print_grant(const ModuleReport *report)
 {
@@ -374,6 +379,7 @@ print_grant(const ModuleReport *report)
 		printf(", until %" PRId64, report->expires_s);
 }
 
+/* Print a line for each range that the module allows or denies. */
 static void
 print_limits(Bytes limits)
 {

@@ -33,6 +33,10 @@ static bool parse_bool(const char *text, int64_t *number);
 static Value *find(Bytes name);
 static const Value *get(const char *name);
 
+/*
+ * Check the options against the module's settings, and fill in defaults.  Logs
+ * the first mistake and returns false.
+ */
 bool
 settings_take(const ClavModule *module, Bytes list)
 {

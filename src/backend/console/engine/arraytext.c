@@ -15,6 +15,10 @@ static bool is_null_word(Bytes element);
 static Bytes read_quoted(ArrayReader *reader);
 static Bytes read_plain(ArrayReader *reader);
 
+/*
+ * Append an element; a null pointer stands for NULL.  The buffer must hold
+ * nothing but this array.
+ */
 void
 arraytext_add(Buf *out, const Bytes *element)
 {
@@ -54,11 +58,16 @@ arraytext_open(ArrayReader *reader, Bytes text)
 		reader->text.pos++;
 }
 
+/*
+ * Read the next element; its data is NULL for SQL's NULL.  Returns false at the
+ * end.
+ */
 bool
 arraytext_next(ArrayReader *reader, Bytes *element)
 {
 	Cursor	   *text = &reader->text;
 
+	Assert(text->pos <= text->end);
 	while (reader->is_vector && text->pos < text->end && *text->pos == ' ')
 		text->pos++;
 	if (text->pos == text->end || (!reader->is_vector && *text->pos == '}'))
@@ -71,7 +80,7 @@ arraytext_next(ArrayReader *reader, Bytes *element)
 		if (is_null_word(*element))
 			*element = BYTES_EMPTY;
 	}
-	/* the comma, or what stands in its place */
+	/* the comma, or another separator */
 	if (text->pos < text->end && *text->pos != '}')
 		text->pos++;
 	return true;
@@ -103,11 +112,15 @@ is_null_word(Bytes element)
 	return element.len == 4 && strncasecmp((const char *) element.data, "NULL", 4) == 0;
 }
 
+/*
+ * Read an element in double quotes.  The result is valid until the next call.
+ */
 static Bytes
 read_quoted(ArrayReader *reader)
 {
 	Cursor	   *text = &reader->text;
 
+	Assert(text->pos < text->end && *text->pos == '"');
 	reader->element.len = 0;
 	/* so that the data of an empty element is not NULL */
 	(void) buf_reserve(&reader->element, 1);

@@ -1,9 +1,11 @@
 /*
  * catalogue.c
- *	  PostgreSQL's catalogue: its tables as sources of rows, and the types that it knows.
+ *	  PostgreSQL's catalogue: its tables as sources of rows, and the types that
+ *	  it knows.
  *
- * cataloguelist.h has the columns.  The rows come from catalogue_tables.c, which describes
- * all tables, and catalogue_server.c, which describes users, roles and the server.
+ * cataloguelist.h has the columns.  The rows come from catalogue_tables.c,
+ * which describes all tables, and catalogue_server.c, which describes users,
+ * roles and the server.
  */
 #include "server.h"
 
@@ -90,6 +92,7 @@ catalogue_no_row(RowScan *scan, RowValue *row)
 	return ROW_END;
 }
 
+/* Set numbers to 0, booleans to false, and "char" columns to the empty text. */
 void
 catalogue_clear_row(const RowScan *scan, RowValue *row)
 {
@@ -141,9 +144,9 @@ catalogue_find_type(uint32_t oid)
 }
 
 /*
- * The place in the list of names gives the oid: even numbers for users, odd ones for roles.
- * Another name may have it in a later version, but no two have the same at one time, as it
- * could be with a hash.
+ * The place in the list of names gives the oid: even numbers for users, odd
+ * ones for roles.  Another name may have it in a later version, but no two have
+ * the same at one time, as it could be with a hash.
  */
 uint32_t
 catalogue_user_oid(const StoreVersion *v, Bytes name)
@@ -157,6 +160,10 @@ catalogue_role_oid(const StoreVersion *v, Bytes name)
 	return FIRST_PERSON + 1 + 2 * (uint32_t) cowtree_living_below(&v->roles, name);
 }
 
+/*
+ * The name for an oid, or an empty text.  Users have even oids and roles odd
+ * ones, in the order of their names.
+ */
 Bytes
 catalogue_person(const StoreVersion *v, int64_t oid, bool *is_user)
 {

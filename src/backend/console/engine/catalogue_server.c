@@ -1,10 +1,11 @@
 /*
  * catalogue_server.c
- *	  What the catalogue says of the server: the database, users and roles, settings, sessions.
+ *	  What the catalogue says of the server: the database, users and roles,
+ *	  settings, sessions.
  *
- * PostgreSQL has one list of users and roles, and clients read it as pg_roles.  Here both
- * are in it, and rolcanlogin tells them apart.  Everyone sees what the tables users, roles
- * and settings show him.
+ * PostgreSQL has one list of users and roles, and clients read it as pg_roles.
+ * Here both are in it, and rolcanlogin tells them apart.  A reader sees as much
+ * as in the tables users, roles and settings.
  */
 #include "server.h"
 
@@ -52,6 +53,7 @@ static const CowItem *next_item(CatalogueScan *s, const CowTree *tree);
 
 /* ---- the database ---- */
 
+/* The only row of pg_database. */
 RowStep
 catalogue_database(RowScan *scan, RowValue *row)
 {
@@ -75,6 +77,7 @@ catalogue_database(RowScan *scan, RowValue *row)
 	return ROW_FOUND;
 }
 
+/* The only row of pg_tablespace. */
 RowStep
 catalogue_tablespace(RowScan *scan, RowValue *row)
 {
@@ -123,6 +126,7 @@ catalogue_roles(RowScan *scan, RowValue *row)
 	return ROW_FOUND;
 }
 
+/* The next row of pg_user. */
 RowStep
 catalogue_user(RowScan *scan, RowValue *row)
 {
@@ -141,7 +145,7 @@ catalogue_user(RowScan *scan, RowValue *row)
 	return ROW_FOUND;
 }
 
-/* Row j of a user is his role j.  A role that does not exist has no oid. */
+/* Row j of a user is that user's role j.  A role that does not exist has no oid. */
 RowStep
 catalogue_auth_members(RowScan *scan, RowValue *row)
 {
@@ -178,6 +182,7 @@ catalogue_auth_members(RowScan *scan, RowValue *row)
 
 /* ---- settings and sessions ---- */
 
+/* Fill a row of pg_settings, with secrets masked. */
 static void
 put_setting(RowScan *scan, RowValue *row, const GucInfo *info)
 {
@@ -195,8 +200,8 @@ put_setting(RowScan *scan, RowValue *row, const GucInfo *info)
 }
 
 /*
- * Those of PostgreSQL are for everyone, because drivers need them; ours are those of the
- * table settings.
+ * Those of PostgreSQL are for everyone, because drivers need them; ours are
+ * those of the table settings.
  */
 RowStep
 catalogue_settings(RowScan *scan, RowValue *row)
@@ -225,6 +230,10 @@ catalogue_settings(RowScan *scan, RowValue *row)
 	return ROW_FOUND;
 }
 
+/*
+ * The value of a setting, without secrets.  NULL if the name is unknown or the
+ * reader may not see the setting.
+ */
 const char *
 catalogue_setting(const RowView *view, const char *name, MemContext *mcx)
 {
@@ -255,7 +264,7 @@ catalogue_stat_activity(RowScan *scan, RowValue *row)
 	RowValue	session[SESSION_COLUMNS] = {0};
 	RowStep		step;
 
-	/* it uses the state of this scan */
+	/* the table sessions uses the state of this scan */
 	Assert(table_sessions.state_bytes <= scan->source->state_bytes);
 	step = table_sessions.next(scan, session);
 	if (step != ROW_FOUND)

@@ -2,9 +2,9 @@
  * catalogue_tables.c
  *	  What the catalogue says of tables: their names, columns, types and comments.
  *
- * All of it is made from the descriptions of the tables (tables_get()), while it is read.
- * The tables are shown as views, because clients ask no questions about indexes and
- * constraints of views.
+ * All of it is made from the descriptions of the tables (tables_get()), while
+ * it is read.  The tables are shown as views, because clients ask no questions
+ * about indexes and constraints of views.
  */
 #include "server.h"
 
@@ -19,6 +19,7 @@ static const RowSource *next_column(CatalogueScan *s, const RowScan *scan);
 
 /* ---- pg_catalog ---- */
 
+/* The next row of pg_namespace. */
 RowStep
 catalogue_namespace(RowScan *scan, RowValue *row)
 {
@@ -34,6 +35,7 @@ catalogue_namespace(RowScan *scan, RowValue *row)
 	return ROW_FOUND;
 }
 
+/* The next row of pg_class.  Every table appears as a view. */
 RowStep
 catalogue_class(RowScan *scan, RowValue *row)
 {
@@ -59,6 +61,7 @@ catalogue_class(RowScan *scan, RowValue *row)
 	return ROW_FOUND;
 }
 
+/* The next row of pg_attribute: one column of a table. */
 RowStep
 catalogue_attribute(RowScan *scan, RowValue *row)
 {
@@ -90,6 +93,7 @@ catalogue_attribute(RowScan *scan, RowValue *row)
 	return ROW_FOUND;
 }
 
+/* The next row of pg_type. */
 RowStep
 catalogue_type_rows(RowScan *scan, RowValue *row)
 {
@@ -149,6 +153,7 @@ catalogue_description(RowScan *scan, RowValue *row)
 	return ROW_END;
 }
 
+/* The next row of pg_views. */
 RowStep
 catalogue_views(RowScan *scan, RowValue *row)
 {
@@ -166,6 +171,7 @@ catalogue_views(RowScan *scan, RowValue *row)
 
 /* ---- information_schema ---- */
 
+/* The next row of information_schema.schemata. */
 RowStep
 catalogue_info_schemata(RowScan *scan, RowValue *row)
 {
@@ -180,6 +186,7 @@ catalogue_info_schemata(RowScan *scan, RowValue *row)
 	return ROW_FOUND;
 }
 
+/* The next row of information_schema.tables. */
 RowStep
 catalogue_info_tables(RowScan *scan, RowValue *row)
 {
@@ -198,6 +205,7 @@ catalogue_info_tables(RowScan *scan, RowValue *row)
 	return ROW_FOUND;
 }
 
+/* The next row of information_schema.columns. */
 RowStep
 catalogue_info_columns(RowScan *scan, RowValue *row)
 {
@@ -239,8 +247,8 @@ is_wanted(const RowScan *scan, uint32_t oid)
 }
 
 /*
- * Go to the next column of all tables.  Returns its table, or NULL at the end; s->j is the
- * number of the column, from 1.
+ * Go to the next column of all tables.  Returns its table, or NULL at the end;
+ * s->j is the number of the column, from 1.
  */
 static const RowSource *
 next_column(CatalogueScan *s, const RowScan *scan)

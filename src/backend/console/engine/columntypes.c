@@ -46,6 +46,7 @@ columntypes_prepare(void)
 	sql_column_hook = find;
 }
 
+/* List the columns of all tables in `columns`. */
 static void
 collect(void)
 {

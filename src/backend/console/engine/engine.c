@@ -7,11 +7,12 @@
  *	engine_next()       sqlite3_step() on the stack of fiber.c, so that it can pause
  *	engine_end()        sqlite3_reset(), releases the version
  *
- * SQLite opens no file: the database is in memory, and so are its temporary tables.  What
- * it reads from the system at its first use, it reads in engine_prepare_process().
+ * SQLite opens no file: the database is in memory, and so are its temporary
+ * tables.  What it reads from the system at its first use, it reads in
+ * engine_prepare_process().
  *
- * A process serves one connection.  So the limit on SQLite's memory, which is one for the
- * process, is the limit of the connection.
+ * A process serves one connection.  So the limit on SQLite's memory, which is
+ * one for the process, is the limit of the connection.
  */
 #include "server.h"
 
@@ -40,9 +41,9 @@
 /*
  * engine_next() returns about then.
  *
- * XXX SQLite does not look at the time while it sorts in memory.  With a million rows, that
- * takes up to half a second, in which the connection answers nothing; other connections
- * have their own processes.
+ * XXX SQLite does not look at the time while it sorts in memory.  With a
+ * million rows, that takes up to half a second, in which the connection answers
+ * nothing; other connections have their own processes.
  */
 #define SLICE_US 10000
 /* about 20 us */
@@ -71,7 +72,7 @@ struct EngineQuery
 	bool		reads_tokens;
 	bool		reads_keys;
 	bool		is_running;
-	bool		is_expired;		/* it runs, but has lost its version */
+	bool		is_expired;		/* the query runs, but has lost its version */
 	LIST_ENTRY(EngineQuery) link;	/* in holders, unless it is expired */
 	int64_t		end_ms;			/* of its time to hold the version */
 	StoreHold	hold;
@@ -95,6 +96,7 @@ static bool put_value(Buf *out, sqlite3_stmt *stmt, int i, PgType type);
 static void put_number(Buf *out, int64_t number);
 static void put_real(Buf *out, double real);
 
+/* Set up the fiber and SQLite, while the process may still open files. */
 void
 engine_prepare_process(void)
 {
@@ -109,6 +111,7 @@ engine_prepare_process(void)
 	columntypes_prepare();
 }
 
+/* Open an SQLite database in memory with all tables.  Returns NULL on error. */
 Engine *
 engine_open(ConsoleError *error)
 {
@@ -135,6 +138,10 @@ engine_close(Engine *engine)
 	free(engine);
 }
 
+/*
+ * Compile a query, and complete the statement's list of columns.  Returns NULL
+ * on error.
+ */
 EngineQuery *
 engine_prepare(Engine *engine, Statement *statement, MemContext *mcx, ConsoleError *error)
 {
@@ -142,6 +149,7 @@ engine_prepare(Engine *engine, Statement *statement, MemContext *mcx, ConsoleErr
 	sqlite3_stmt *stmt = NULL;
 	int			rc;
 
+	Assert(statement->sqlite != NULL);
 	Assert(!fiber_is_paused());
 	engine->reads_tokens = false;
 	engine->reads_keys = false;
@@ -174,12 +182,17 @@ engine_reads_keys(const EngineQuery *query)
 	return query->reads_keys;
 }
 
+/*
+ * Bind the parameters, and hold the current version of the store for at most
+ * snapshot_max_age.
+ */
 bool
 engine_begin(EngineQuery *query, const EngineReader *reader, const ConsoleValue *parameters,
 			 uint32_t n, ConsoleError *error)
 {
 	Engine	   *engine = query->engine;
 
+	Assert(n == 0 || parameters != NULL);
 	Assert(!query->is_running);
 	if (!bind(query, parameters, n, error))
 		return false;
@@ -196,6 +209,10 @@ engine_begin(EngineQuery *query, const EngineReader *reader, const ConsoleValue 
 	return true;
 }
 
+/*
+ * Compute the next row, which is valid until the next call.  ENGINE_PAUSE means
+ * that the time slice is used up: call again.
+ */
 EngineStep
 engine_next(EngineQuery *query, const ConsoleValue **values, ConsoleError *error)
 {
@@ -238,6 +255,10 @@ engine_end(EngineQuery *query)
 	query->is_running = false;
 }
 
+/*
+ * Release the versions that queries have held for too long.  These queries fail
+ * at their next step.
+ */
 void
 engine_expire(Engine *engine, int64_t now_ms)
 {
@@ -256,6 +277,7 @@ engine_expire(Engine *engine, int64_t now_ms)
 	}
 }
 
+/* The time for the next engine_expire(), or -1 if no query holds a version. */
 int64_t
 engine_next_expiry_ms(const Engine *engine)
 {
@@ -286,6 +308,7 @@ engine_forget(EngineQuery *query)
 
 /* ---- setting up ---- */
 
+/* Give a new SQLite connection its limits, functions, tables and authorizer. */
 static bool
 set_up(Engine *engine)
 {
@@ -305,7 +328,10 @@ set_up(Engine *engine)
 		rc = functions_register(db, &engine->view);
 	for (uint32_t i = 0; rc == SQLITE_OK && (source = tables_get(i)) != NULL; i++)
 		rc = rowsource_register(db, source, &engine->view);
-	/* these tables declare themselves at their first use, which the authorizer would refuse */
+	/*
+	 * these tables declare themselves at their first use, which the authorizer
+	 * would refuse
+	 */
 	if (rc == SQLITE_OK)
 		rc = sqlite3_exec(db, "SELECT 1 FROM json_each('[]'), json_tree('[]')", NULL, NULL, NULL);
 	if (rc == SQLITE_OK)
@@ -314,6 +340,9 @@ set_up(Engine *engine)
 	return rc == SQLITE_OK;
 }
 
+/*
+ * Turn off the features of SQLite that a client must not use, and limit sizes.
+ */
 static void
 set_limits(sqlite3 *db)
 {
@@ -332,8 +361,8 @@ set_limits(sqlite3 *db)
 }
 
 /*
- * The grammar lets only queries through.  This is the second lock: whatever SQLite has
- * understood, it may only read our tables and call functions.
+ * The grammar lets only queries through.  This is the second lock: whatever
+ * SQLite has understood, it may only read our tables and call functions.
  */
 static int
 authorize_action(void *arg, int action, const char *a, const char *b, const char *database,
@@ -352,7 +381,10 @@ authorize_action(void *arg, int action, const char *a, const char *b, const char
 			engine->reads_tokens |= strcmp(a, "tokens") == 0;
 			engine->reads_keys |= strcmp(a, "keys") == 0 || strcmp(a, "history") == 0 ||
 				strcmp(a, "lease_keys") == 0;
-			/* of many tables it is an address in shared memory, which would help an attacker */
+			/*
+			 * of many tables it is an address in shared memory, which would
+			 * help an attacker
+			 */
 			return strcmp(b, "ROWID") == 0 || strncmp(a, "sqlite_", 7) == 0 || strncmp(a, "pragma_", 7) == 0 ?
 				SQLITE_DENY : SQLITE_OK;
 		case SQLITE_FUNCTION:
@@ -394,6 +426,10 @@ complete_columns(EngineQuery *query, Statement *statement, MemContext *mcx)
 	query->offsets = mcx_alloc0(mcx, (n + 1) * sizeof(*query->offsets));
 }
 
+/*
+ * The type that clients are told for a result column; text if SQLite knows
+ * none.
+ */
 static PgType
 type_of_column(sqlite3_stmt *stmt, int i)
 {
@@ -437,9 +473,11 @@ bind(EngineQuery *query, const ConsoleValue *parameters, uint32_t n, ConsoleErro
 
 /* ---- rows ---- */
 
+/* Stop a query, even a paused one, and release its version of the store. */
 static void
 let_go(EngineQuery *query)
 {
+	Assert(!query->is_expired);
 	query->engine->view = &query->view;
 	if (query->engine->paused == query)
 	{
@@ -465,8 +503,8 @@ step(void *arg)
 }
 
 /*
- * Texts are SQLite's own memory, which is good until the next step.  What has to be written
- * in another form goes to query->text, which may move while it grows.  So its pointers are
+ * Texts are SQLite's own memory, which is good until the next step.  Converted
+ * values go to query->text, which may move while it grows.  So its pointers are
  * set last.
  */
 static void
@@ -497,7 +535,10 @@ read_row(EngineQuery *query)
 	}
 }
 
-/* Write a value in PostgreSQL's form.  False: it is a text, and nothing was written. */
+/*
+ * Write a value in PostgreSQL's form.  False: it is a text, and nothing was
+ * written.
+ */
 static bool
 put_value(Buf *out, sqlite3_stmt *stmt, int i, PgType type)
 {

@@ -2,8 +2,9 @@
  * engineerror.c
  *	  Errors of SQLite in PostgreSQL's words.
  *
- * Clients decide by the SQLSTATE, and people know the texts.  SQLite has a code of its own
- * for few errors; the others are recognised by the beginning of the text.
+ * Clients decide by the SQLSTATE, and people know the texts.  SQLite has a code
+ * of its own for few errors; the others are recognised by the beginning of the
+ * text.
  */
 #include "server.h"
 
@@ -50,6 +51,7 @@ static const Phrase phrases[] = {
 
 static bool fail_by_code(int rc, ConsoleError *error);
 
+/* Fill *error from SQLite's last error.  Always returns false. */
 bool
 engine_fail(sqlite3 *db, int rc, ConsoleError *error)
 {
@@ -66,7 +68,10 @@ engine_fail(sqlite3 *db, int rc, ConsoleError *error)
 		if (strncmp(text, phrase->sqlite, len) != 0)
 			continue;
 		snprintf(rest, sizeof(rest), "%s", text + len);
-		/* "UNION do not have the same number of result columns", "near "x": syntax error" */
+		/*
+		 * "UNION do not have the same number of result columns", "near "x":
+		 * syntax error"
+		 */
 		if (strstr(rest, " do not have") != NULL)
 			*strstr(rest, " do not have") = '\0';
 		if (strstr(rest, ": syntax error") != NULL)

@@ -7,15 +7,16 @@
  *	     '---- fn has returned ---------'                              |
  *	     '---- the time is over ---------------------------------------'
  *
- * The stack is made once and stays until the process ends.  Below it is a page that cannot
- * be accessed, so that an overflow is a SIGSEGV and not a write into other memory.
+ * The stack is made once and stays until the process ends.  Below it is a page
+ * that cannot be accessed, so that an overflow is a SIGSEGV and not a write
+ * into other memory.
  *
- * swapcontext() makes a system call to keep the signal mask, which is the same on both
- * sides.  That takes 1.5 us, twice for each row of a query, and more than all the rest of
- * the row.  So it is used for the first switch only, and after that GCC's
- * __builtin_setjmp(): it keeps the two registers that make a stack, and the compiler saves
- * the others.  The library's longjmp() refuses to go to another stack if _FORTIFY_SOURCE is
- * set.
+ * swapcontext() makes a system call to keep the signal mask, which is the same
+ * on both sides.  That takes 1.5 us, twice for each row of a query, and more
+ * than all the rest of the row.  So it is used for the first switch only, and
+ * after that GCC's __builtin_setjmp(): it keeps the two registers that make a
+ * stack, and the compiler saves the others.  The library's longjmp() refuses to
+ * go to another stack if _FORTIFY_SOURCE is set.
  */
 #include "server.h"
 
@@ -33,7 +34,10 @@
 /* this layer and below */
 #include "fiber.h"
 
-/* clang has the builtins on some processors only, and AddressSanitizer follows swapcontext() */
+/*
+ * clang has the builtins on some processors only, and AddressSanitizer follows
+ * swapcontext()
+ */
 #if defined(__clang__) || defined(__SANITIZE_ADDRESS__)
 #define HAS_FAST_SWITCH 0
 #else
@@ -66,6 +70,9 @@ static void loop(void);
 static void switch_sides(Side *from, Side *to);
 static void note_arrival(void *fake_stack, Side *from);
 
+/*
+ * Map the fiber's stack with a guard page below it.  Further calls do nothing.
+ */
 bool
 fiber_prepare(void)
 {
@@ -91,9 +98,14 @@ fiber_prepare(void)
 	return true;
 }
 
+/*
+ * Start or continue fn on the fiber.  Returns true if fn has returned, false if
+ * it has paused.
+ */
 bool
 fiber_run(void (*fn) (void *arg), void *arg, int64_t slice_us)
 {
+	Assert(fn != NULL);
 	Assert(inside.stack != NULL && !is_inside);
 	Assert(!is_paused || (work == fn && work_arg == arg));
 	work = fn;

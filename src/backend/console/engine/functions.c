@@ -32,6 +32,10 @@ static const Function functions[] = {
 #include "console/sqlfunctionlist.h"
 };
 
+/*
+ * Register all functions.  They read *view at each call.  Returns a result code
+ * of SQLite.
+ */
 int
 functions_register(sqlite3 *db, const RowView *const *view)
 {
@@ -91,6 +95,10 @@ fn_give_text(sqlite3_context *context, Bytes text)
 						  SQLITE_TRANSIENT, SQLITE_UTF8);
 }
 
+/*
+ * Append to a function's result.  Beyond SQLite's limit, frees the buffer, sets
+ * the error and returns false.
+ */
 bool
 fn_append(sqlite3_context *context, Buf *out, Bytes text)
 {

@@ -2,8 +2,9 @@
  * functions_array.c
  *	  Arrays and sets.
  *
- * An array is a text in PostgreSQL's form (arraytext.h).  A function that returns a set
- * returns an array of its rows, which the grammar takes apart with json_each().
+ * An array is a text in PostgreSQL's form (arraytext.h).  A function that
+ * returns a set returns an array of its rows, which the grammar takes apart
+ * with json_each().
  */
 #include "server.h"
 
@@ -52,6 +53,7 @@ fn_pg_array_cat(sqlite3_context *context, int n, sqlite3_value **args)
 	fn_give(context, &out);
 }
 
+/* Add the value of one row to array_agg(). */
 void
 fn_array_agg_step(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -78,6 +80,7 @@ fn_array_agg_final(sqlite3_context *context)
 	fn_give(context, out);
 }
 
+/* string_to_array(text, separator) */
 void
 fn_string_to_array(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -85,6 +88,7 @@ fn_string_to_array(sqlite3_context *context, int n, sqlite3_value **args)
 	Bytes		separator = fn_text(args[1]);
 	Buf			out;
 
+	Assert(n >= 2);
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
 	buf_init(&out, NULL);
@@ -139,6 +143,9 @@ fn_parse_ident(sqlite3_context *context, int n, sqlite3_value **args)
 
 /* ---- reading arrays ---- */
 
+/*
+ * pg_json(array): the array as JSON, so that json_each() can list its elements.
+ */
 void
 fn_pg_json(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -146,6 +153,7 @@ fn_pg_json(sqlite3_context *context, int n, sqlite3_value **args)
 	Bytes		element;
 	Buf			out;
 
+	Assert(n >= 1);
 	if (fn_is_null(args[0]))
 		return;
 	buf_init(&out, NULL);
@@ -241,6 +249,7 @@ compare_elements(const void *a, const void *b)
 	return x_is_number != y_is_number ? y_is_number - x_is_number : bytes_compare(*x, *y);
 }
 
+/* array_to_string(array, separator); NULL elements are left out. */
 void
 fn_array_to_string(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -251,6 +260,7 @@ fn_array_to_string(sqlite3_context *context, int n, sqlite3_value **args)
 	bool		is_first = true;
 	bool		is_good = true;
 
+	Assert(n >= 2);
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
 	buf_init(&out, NULL);
@@ -306,6 +316,10 @@ fn__pg_expandarray(sqlite3_context *context, int n, sqlite3_value **args)
 
 /* ---- sets ---- */
 
+/*
+ * generate_series(first, last [, step]): the result is an array of at most
+ * MAX_ROWS numbers.
+ */
 void
 fn_generate_series(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -454,6 +468,7 @@ is_json_number(Bytes element)
 	return true;
 }
 
+/* Set the function's result to an array of these words. */
 static void
 give_words(sqlite3_context *context, const char *const *words, size_t n)
 {

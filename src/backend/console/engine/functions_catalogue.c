@@ -2,8 +2,8 @@
  * functions_catalogue.c
  *	  What the catalogue knows: names of oids, comments, settings, the server.
  *
- * Clients call these functions for each row of a catalogue query.  So they look into the
- * descriptions themselves, and run no query.
+ * Clients call these functions for each row of a catalogue query.  So they look
+ * into the descriptions themselves, and run no query.
  */
 #include "server.h"
 
@@ -87,6 +87,7 @@ fn_to_regclass(sqlite3_context *context, int n, sqlite3_value **args)
 		sqlite3_result_int64(context, table->oid);
 }
 
+/* The cast to regclass: from the name of a table to its oid. */
 void
 fn_pg_regclass_in(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -158,6 +159,7 @@ fn_to_regtype(sqlite3_context *context, int n, sqlite3_value **args)
 		sqlite3_result_int64(context, type->oid);
 }
 
+/* The cast to regtype: from the name of a type to its oid. */
 void
 fn_pg_regtype_in(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -209,6 +211,9 @@ fn_pg_regproc_in(sqlite3_context *context, int n, sqlite3_value **args)
 			(const char *) name.data);
 }
 
+/*
+ * The name of a function's oid.  Only the input functions of types are known.
+ */
 void
 fn_pg_regproc_out(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -228,6 +233,7 @@ fn_pg_regproc_out(sqlite3_context *context, int n, sqlite3_value **args)
 
 static const char *const schemas[] = {"pg_catalog", "public", "information_schema"};
 
+/* The cast to regnamespace: from the name of a schema to its oid. */
 void
 fn_pg_regnamespace_in(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -259,6 +265,10 @@ fn_pg_regnamespace_out(sqlite3_context *context, int n, sqlite3_value **args)
 	give_name_or_number(context, args[0], name);
 }
 
+/*
+ * The cast to regrole.  A user or role that the reader may not see counts as
+ * missing.
+ */
 void
 fn_pg_regrole_in(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -308,6 +318,7 @@ fn_pg_encoding_to_char(sqlite3_context *context, int n, sqlite3_value **args)
 	sqlite3_result_text(context, sqlite3_value_int(args[0]) == 6 ? "UTF8" : "", -1, SQLITE_STATIC);
 }
 
+/* current_setting(name [, missing_ok]) */
 void
 fn_current_setting(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -326,7 +337,7 @@ fn_current_setting(sqlite3_context *context, int n, sqlite3_value **args)
 	mcx_destroy(mcx);
 }
 
-/* Clients set what is the case anyway, and read the result. */
+/* Clients set values that are in force already, and read the result. */
 void
 fn_set_config(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -434,7 +445,7 @@ find_type(Bytes name)
 	return bytes_equal_cstr(name, "int") ? catalogue_find_type(PG_INT4) : NULL;
 }
 
-/* An oid stays what it is, also as text; so does NULL.  False: it is a name. */
+/* An oid passes unchanged, also as text; so does NULL.  False: it is a name. */
 static bool
 pass_number(sqlite3_context *context, sqlite3_value *value)
 {

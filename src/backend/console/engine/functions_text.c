@@ -29,9 +29,9 @@ static void free_regexp(void *regexp);
 /* ---- comparing ---- */
 
 /*
- * Does the text match the pattern of a LIKE?  After a mismatch, the last % takes one
- * character more.  Such a search can be long, so it rests now and then; if the query ends
- * meanwhile, the result is false.
+ * Does the text match the pattern of a LIKE?  After a mismatch, the last %
+ * takes one character more.  Such a search can be long, so it rests now and
+ * then; if the query ends meanwhile, the result is false.
  */
 static bool
 is_like(Bytes pattern, Bytes text)
@@ -75,8 +75,8 @@ is_like(Bytes pattern, Bytes text)
 }
 
 /*
- * SQLite writes "text LIKE pattern" as like(pattern, text).  Keys that are not text match
- * by their bytes.
+ * SQLite writes "text LIKE pattern" as like(pattern, text).  Keys that are not
+ * text match by their bytes.
  */
 void
 fn_like(sqlite3_context *context, int n, sqlite3_value **args)
@@ -91,8 +91,8 @@ fn_like(sqlite3_context *context, int n, sqlite3_value **args)
 }
 
 /*
- * "text ~ pattern" is regexp(pattern, text).  SQLite keeps the compiled pattern as long as
- * it is the same.
+ * "text ~ pattern" is regexp(pattern, text).  SQLite keeps the compiled pattern
+ * as long as it is the same.
  */
 void
 fn_regexp(sqlite3_context *context, int n, sqlite3_value **args)
@@ -129,8 +129,9 @@ fn_starts_with(sqlite3_context *context, int n, sqlite3_value **args)
 /* ---- searching ---- */
 
 /*
- * SQLite has these functions, too, but there they take time in proportion to the product of both lengths: hours for
- * two long texts, in which nothing ends the statement.
+ * SQLite has these functions, too, but there they take time in proportion to
+ * the product of both lengths: hours for two long texts, in which nothing ends
+ * the statement.
  */
 
 static const uint8_t *
@@ -154,6 +155,7 @@ fn_strpos(sqlite3_context *context, int n, sqlite3_value **args)
 						 1 + (int64_t) count_characters(bytes_make(text.data, (size_t) (found - text.data))));
 }
 
+/* replace(text, part, replacement) */
 void
 fn_replace(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -163,6 +165,7 @@ fn_replace(sqlite3_context *context, int n, sqlite3_value **args)
 	const uint8_t *found;
 	Buf			out;
 
+	Assert(n == 3);
 	if (fn_is_null(args[0]) || fn_is_null(args[1]) || fn_is_null(args[2]))
 		return;
 	buf_init(&out, NULL);
@@ -229,6 +232,7 @@ fn_rtrim(sqlite3_context *context, int n, sqlite3_value **args)
 
 /* ---- quoting ---- */
 
+/* quote_ident(name).  Keywords get no quotes. */
 void
 fn_quote_ident(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -317,6 +321,7 @@ fn_right(sqlite3_context *context, int n, sqlite3_value **args)
 	fn_give_text(context, bytes_make(text.data + begin, text.len - begin));
 }
 
+/* split_part(text, separator, position); the first position is 1. */
 void
 fn_split_part(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -324,6 +329,7 @@ fn_split_part(sqlite3_context *context, int n, sqlite3_value **args)
 	Bytes		separator = fn_text(args[1]);
 	int64_t		part = sqlite3_value_int64(args[2]);
 
+	Assert(n == 3);
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
 	if (part < 1)
@@ -376,6 +382,7 @@ fn_octet_length(sqlite3_context *context, int n, sqlite3_value **args)
 	buf_free(&buf);
 }
 
+/* convert_from(bytes, encoding); the encoding is always UTF-8. */
 void
 fn_convert_from(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -393,6 +400,7 @@ fn_convert_from(sqlite3_context *context, int n, sqlite3_value **args)
 	buf_free(&buf);
 }
 
+/* encode(bytes, format), for hex and base64. */
 void
 fn_encode(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -400,6 +408,7 @@ fn_encode(sqlite3_context *context, int n, sqlite3_value **args)
 	Buf			out;
 	Bytes		bytes;
 
+	Assert(n == 2);
 	if (fn_is_null(args[0]))
 		return;
 	buf_init(&buf, NULL);
@@ -425,6 +434,7 @@ fn_encode(sqlite3_context *context, int n, sqlite3_value **args)
 	buf_free(&out);
 }
 
+/* decode(text, format), for hex and base64. */
 void
 fn_decode(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -432,6 +442,7 @@ fn_decode(sqlite3_context *context, int n, sqlite3_value **args)
 	Buf			bytes;
 	Buf			out;
 
+	Assert(n == 2);
 	if (fn_is_null(args[0]))
 		return;
 	buf_init(&bytes, NULL);

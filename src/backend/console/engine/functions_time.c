@@ -47,6 +47,7 @@ fn_to_timestamp(sqlite3_context *context, int n, sqlite3_value **args)
 		give_time(context, clip_to_ms(sqlite3_value_double(args[0])));
 }
 
+/* The cast to interval.  The result is a number of seconds. */
 void
 fn_pg_interval(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -104,6 +105,7 @@ fn_extract(sqlite3_context *context, int n, sqlite3_value **args)
 		fn_fail(context, "invalid input syntax: there is no unit \"%.50s\"", field);
 }
 
+/* date_trunc(unit, time), in UTC. */
 void
 fn_date_trunc(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -114,6 +116,7 @@ fn_date_trunc(sqlite3_context *context, int n, sqlite3_value **args)
 	struct tm	tm;
 	size_t		unit = 0;
 
+	Assert(n >= 2);
 	if (field == NULL || !get_time(context, args[1], &realtime_ms))
 		return;
 	while (unit < lengthof(units) && strcasecmp(units[unit], field) != 0)
@@ -146,6 +149,7 @@ fn_date_trunc(sqlite3_context *context, int n, sqlite3_value **args)
 
 /* ---- parts ---- */
 
+/* One field of a time in UTC.  Returns false for an unknown field. */
 static bool
 extract_of_time(const char *field, int64_t realtime_ms, double *result)
 {

@@ -15,6 +15,10 @@ static bool begins_hex(Bytes text);
 static int	compare_digits(Bytes a, Bytes b);
 static int	compare(void *unused, int a_bytes, const void *a, int b_bytes, const void *b);
 
+/*
+ * Can the bytes be shown as they are?  They must be UTF-8 without zero bytes,
+ * and must not look like the hex form.
+ */
 bool
 keytext_is_plain(Bytes bytes)
 {
@@ -31,6 +35,7 @@ keytext_is_plain(Bytes bytes)
 	return true;
 }
 
+/* Append \x and two hex digits for each byte. */
 void
 keytext_put_hex(Buf *out, Bytes bytes)
 {
@@ -47,6 +52,10 @@ keytext_put_hex(Buf *out, Bytes bytes)
 	out->len += 2 + 2 * bytes.len;
 }
 
+/*
+ * Decode a text of the form \x6162 into buf.  Any other text is returned as it
+ * is.
+ */
 Bytes
 keytext_bytes(Bytes text, Buf *buf)
 {
@@ -69,6 +78,7 @@ keytext_bytes(Bytes text, Buf *buf)
 	return buf_bytes(buf);
 }
 
+/* Append the bytes as a string constant of SQL. */
 void
 keytext_put_constant(Buf *out, Bytes bytes)
 {
@@ -87,6 +97,7 @@ keytext_put_constant(Buf *out, Bytes bytes)
 	buf_put_u8(out, '\'');
 }
 
+/* Append a range as GRANT writes it, such as PREFIX '/app/'. */
 void
 keytext_put_range(Buf *out, const KeyRange *range)
 {
@@ -146,6 +157,7 @@ compare(void *unused, int a_bytes, const void *a, int b_bytes, const void *b)
 	return bytes_compare(left, right);
 }
 
+/* Compare two texts by the bytes that they stand for. */
 static int
 compare_digits(Bytes a, Bytes b)
 {

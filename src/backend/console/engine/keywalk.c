@@ -26,11 +26,16 @@ static void merge(RangeList *list);
 static int	compare_begins(const void *a, const void *b);
 static void seek(KeyWalk *walk, const RowScan *scan);
 
+/*
+ * Choose the ranges to walk.  Unless walk->sees_all is set, the caller must
+ * still check the right to each key.
+ */
 void
 keywalk_begin(KeyWalk *walk, RowScan *scan, bool has_deleted)
 {
 	RangeList	list = {.mcx = scan_memory(scan)};
 
+	Assert(scan->view != NULL);
 	walk->has_deleted = has_deleted;
 	walk->sees_all = row_access_keys(scan->view, &scan->keys);
 
@@ -50,6 +55,7 @@ keywalk_begin(KeyWalk *walk, RowScan *scan, bool has_deleted)
 	seek(walk, scan);
 }
 
+/* The next key in ascending order, or NULL at the end. */
 const KvVersion *
 keywalk_next(KeyWalk *walk, const RowScan *scan)
 {
@@ -69,7 +75,10 @@ keywalk_next(KeyWalk *walk, const RowScan *scan)
 	return NULL;
 }
 
-/* What the reader's roles let him read.  authorize() still decides about each key. */
+/*
+ * Add the ranges that the reader's roles may read.  authorize() still decides
+ * about each key.
+ */
 static void
 add_readable(RangeList *list, const RowScan *scan)
 {
@@ -86,6 +95,7 @@ add_readable(RangeList *list, const RowScan *scan)
 		add_role(list, scan, name);
 }
 
+/* Add the parts of the scan's range that this role may read. */
 static void
 add_role(RangeList *list, const RowScan *scan, Bytes name)
 {
@@ -107,7 +117,7 @@ add_role(RangeList *list, const RowScan *scan, Bytes name)
 	}
 }
 
-/* They overlap. */
+/* Cut a range down to its part within `to`.  The two must overlap. */
 static void
 clip(KeyRange *range, const KeyRange *to)
 {

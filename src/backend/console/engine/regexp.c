@@ -2,16 +2,17 @@
  * regexp.c
  *	  Regular expressions for PostgreSQL's operator ~.
  *
- * The pattern becomes a program for a machine that is in many states at once (Thompson's
- * construction).  The machine takes the text character by character, and goes from the set
- * of its states to the next set:
+ * The pattern becomes a program for a machine that is in many states at once
+ * (Thompson's construction).  The machine takes the text character by
+ * character, and goes from the set of its states to the next set:
  *
  *	a(b|c)*		0 CHAR a   1 SPLIT 2, 7   2 SPLIT 3, 5   3 CHAR b   4 JUMP 6   5 CHAR c   6 JUMP 1   7 MATCH
  *
- * No state is in a set twice.  So a character costs at most as many steps as the program is long.
+ * No state is in a set twice.  So a character costs at most as many steps as
+ * the program is long.
  *
- * A repetition {n,m} is the same piece m times.  The parser therefore reads the piece again
- * and again; the limit on the program also limits this work.
+ * A repetition {n,m} is the same piece m times.  The parser therefore reads the
+ * piece again and again; the limit on the program also limits this work.
  */
 #include "server.h"
 
@@ -104,6 +105,10 @@ static void fail(Parser *p, const char *problem);
 static void add_state(Regexp *r, StateSet *set, uint32_t state, bool is_begin, bool is_end);
 static bool takes(const Regexp *r, const Op *op, uint32_t c);
 
+/*
+ * Returns NULL, with a static text in *problem, if the pattern is invalid or
+ * too complex.
+ */
 Regexp *
 regexp_compile(Bytes pattern, const char **problem)
 {
@@ -131,6 +136,11 @@ regexp_free(Regexp *regexp)
 
 /* ---- the machine ---- */
 
+/*
+ * Does the pattern match anywhere in the text?  All states advance together, so
+ * the time is linear in the text.  Also returns false if the query is
+ * cancelled.
+ */
 bool
 regexp_matches(Regexp *r, Bytes text)
 {
@@ -266,7 +276,7 @@ parse_sequence(Parser *p)
 }
 
 /*
- * A piece and what stands behind it: * + ? {2,3}, and ? for the non-greedy form, which
+ * A piece and its quantifier: * + ? {2,3}, and ? for the non-greedy form, which
  * finds the same texts.
  */
 static void
@@ -346,11 +356,13 @@ parse_number(Parser *p, uint32_t *n)
 	return p->pos > begin;
 }
 
+/* Compile one character, class, anchor or group, without its quantifier. */
 static void
 parse_piece(Parser *p)
 {
 	uint32_t	c;
 
+	Assert(p->pos < p->end);
 	/* empty pieces add nothing to the program, but take time */
 	if (++p->npieces > MAX_PIECES)
 	{
@@ -389,9 +401,11 @@ parse_piece(Parser *p)
 	}
 }
 
+/* Compile (...) or (?:...).  Groups capture nothing. */
 static void
 parse_group(Parser *p)
 {
+	Assert(*p->pos == '(');
 	p->pos++;
 	if (p->end - p->pos >= 2 && p->pos[0] == '?')
 	{
@@ -486,6 +500,7 @@ add_letter_class(Parser *p, uint8_t letter)
 	return ranges[0] != '\0';
 }
 
+/* Compile a class such as \d, or an escaped character. */
 static void
 parse_escape(Parser *p)
 {
@@ -493,6 +508,7 @@ parse_escape(Parser *p)
 	uint8_t		c = p->end - p->pos >= 2 ? p->pos[1] : 0;
 	bool		is_upper = c == 'D' || c == 'S' || c == 'W';
 
+	Assert(*p->pos == '\\');
 	if (c == 0 || (c >= '1' && c <= '9'))
 		fail(p, c == 0 ? "invalid escape \\ sequence" : "back references are not supported");
 	else if (add_letter_class(p, is_upper ? c | 0x20 : c))

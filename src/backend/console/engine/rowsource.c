@@ -7,11 +7,11 @@
  *	              xNext                                          --> source->next()
  *	              xColumn                                        --> a value of the current row
  *
- * A condition only narrows the scan.  SQLite checks it again, so a RowSource may give too
- * many rows, but never too few.
+ * A condition only narrows the scan.  SQLite checks it again, so a RowSource
+ * may give too many rows, but never too few.
  *
- * The module has no xCreate.  So the tables exist without a schema, under each name of a
- * schema that a query may use.
+ * The module has no xCreate.  So the tables exist without a schema, under each
+ * name of a schema that a query may use.
  */
 #include "server.h"
 
@@ -75,8 +75,8 @@ typedef struct TableCursor
 } TableCursor;
 
 /*
- * The first word decides how SQLite compares; see "Determination Of Column Affinity" in its
- * documentation.
+ * The first word decides how SQLite compares; see "Determination Of Column
+ * Affinity" in its documentation.
  */
 static const struct
 {
@@ -186,6 +186,7 @@ declaration_of(PgType type)
 	return "TEXT text";
 }
 
+/* SQLite's xConnect: declare the columns of the source. */
 static int
 table_connect(sqlite3 *db, void *binding, int argc, const char *const *argv,
 			  sqlite3_vtab **table, char **error)
@@ -221,6 +222,10 @@ table_disconnect(sqlite3_vtab *table)
 	return SQLITE_OK;
 }
 
+/*
+ * SQLite's xBestIndex: choose the conditions that narrow a scan.  The plan has
+ * one letter for each.  SQLite still checks them on every row.
+ */
 static int
 table_plan(sqlite3_vtab *table, sqlite3_index_info *info)
 {
@@ -280,6 +285,7 @@ plan_letter(const RowSource *source, int column, unsigned char op)
 
 /* ---- scans ---- */
 
+/* SQLite's xOpen.  The scan starts in cursor_filter(). */
 static int
 cursor_open(sqlite3_vtab *table, sqlite3_vtab_cursor **cursor)
 {
@@ -313,6 +319,10 @@ cursor_close(sqlite3_vtab_cursor *cursor)
 	return SQLITE_OK;
 }
 
+/*
+ * SQLite's xFilter: start a scan with the plan of table_plan(), and go to the
+ * first row.
+ */
 static int
 cursor_filter(sqlite3_vtab_cursor *cursor, int unused, const char *plan, int nvalues,
 			  sqlite3_value **values)
@@ -320,6 +330,7 @@ cursor_filter(sqlite3_vtab_cursor *cursor, int unused, const char *plan, int nva
 	TableCursor *c = (TableCursor *) cursor;
 	const RowSource *source = c->scan.source;
 
+	Assert(nvalues <= PLAN_MAX_CONDITIONS);
 	c->scan.view = *((const Table *) cursor->pVtab)->binding->view;
 	if (c->scan.view == NULL)
 		return SQLITE_MISUSE;
@@ -347,12 +358,14 @@ cursor_filter(sqlite3_vtab_cursor *cursor, int unused, const char *plan, int nva
 	return cursor_next(cursor);
 }
 
+/* SQLite's xNext: go to the next row that the reader may see. */
 static int
 cursor_next(sqlite3_vtab_cursor *cursor)
 {
 	TableCursor *c = (TableCursor *) cursor;
 	const RowSource *source = c->scan.source;
 
+	Assert(c->scan.view != NULL);
 	for (;;)
 	{
 		memset(c->row, 0, source->ncolumns * sizeof(*c->row));
@@ -368,7 +381,10 @@ cursor_next(sqlite3_vtab_cursor *cursor)
 				c->is_over = true;
 				return SQLITE_OK;
 			case ROW_HIDDEN:
-				/* SQLite does not see this loop, so its progress handler is not called */
+				/*
+				 * SQLite does not see this loop, so its progress handler is not
+				 * called
+				 */
 				if (c->nrows % HIDDEN_ROWS_AT_ONCE == 0 && !fiber_rest())
 					return SQLITE_INTERRUPT;
 		}
@@ -411,6 +427,10 @@ cursor_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid)
 
 /* ---- conditions ---- */
 
+/*
+ * Narrow the scan by one condition of the plan, if the type of the value allows
+ * that.
+ */
 static void
 narrow(TableCursor *cursor, char letter, sqlite3_value *value)
 {
@@ -463,7 +483,10 @@ raise_begin(TableCursor *cursor, Bytes bytes)
 	buf_append(&cursor->begin, bytes.data, bytes.len);
 }
 
-/* is_included: the range ends behind these bytes, which is at the same bytes with a zero byte */
+/*
+ * is_included: the range ends behind these bytes, which is at the same bytes
+ * with a zero byte
+ */
 static void
 lower_end(TableCursor *cursor, Bytes bytes, bool is_included)
 {
@@ -514,6 +537,7 @@ narrow_number(RowScan *scan, char letter, int64_t number)
 
 /* ---- values ---- */
 
+/* SQLite's xColumn.  The column after the last one is the hidden tableoid. */
 static int
 cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column)
 {
@@ -521,6 +545,7 @@ cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column)
 	const RowValue *value = &c->row[column];
 	char		time[TIMETEXT_BYTES];
 
+	Assert(column <= (int) c->scan.source->ncolumns);
 	if (column == (int) c->scan.source->ncolumns)
 	{
 		sqlite3_result_int64(context, c->scan.source->oid);

@@ -2,8 +2,9 @@
  * tables_access.c
  *	  Who was let in, and who was refused: tokens, denials.
  *
- * Backends do not know the idle time of tokens.  So the list comes from the authenticator before the query begins
- * (portal.c), and for administrators only.
+ * Backends do not know the idle time of tokens.  So the list comes from the
+ * authenticator before the query begins (portal.c), and for administrators
+ * only.
  */
 #include "server.h"
 
@@ -28,6 +29,10 @@ typedef struct TokensScan
 	char		fingerprint[TOKEN_HASH_BYTES * 2 + 1];
 } TokensScan;
 
+/*
+ * The next row of tokens, from the list that was fetched before the query
+ * began.
+ */
 static RowStep
 tokens_next(RowScan *scan, RowValue *row)
 {
@@ -76,6 +81,7 @@ typedef struct DenialsScan
 	Denial		denial;
 } DenialsScan;
 
+/* The word that the table denials shows for a missing right. */
 static const char *
 wanted(uint32_t need)
 {
@@ -97,6 +103,7 @@ wanted(uint32_t need)
 	}
 }
 
+/* The refused range as text, or NULL if the denial was not about keys. */
 static RowValue
 keys_of(RowScan *scan, const Denial *denial)
 {
@@ -114,6 +121,9 @@ keys_of(RowScan *scan, const Denial *denial)
 	return row_text(buf_bytes(&text));
 }
 
+/*
+ * The next row of denials.  Only a reader who may see the user sees the keys.
+ */
 static RowStep
 denied_next(RowScan *scan, RowValue *row)
 {

@@ -2,8 +2,9 @@
  * tables_auth.c
  *	  Who may do what: users, roles, memberships, permissions, effective_permissions.
  *
- * Nobody finds a password hash here, nor a token.  Tokens have no table: the cache that
- * knows them is hidden from the processes that serve clients (token_seal()).
+ * Nobody finds a password hash here, nor a token.  Tokens have no table: the
+ * cache that knows them is hidden from the processes that serve clients
+ * (token_seal()).
  */
 #include "server.h"
 
@@ -25,7 +26,7 @@ typedef struct AuthScan
 
 	/* next_user() */
 	bool		has_user;
-	bool		is_last;		/* it is the reader, who is not stored */
+	bool		is_last;		/* the user is the reader, who is not stored */
 	Bytes		user;
 	RoleNameCursor names;		/* the rest of the user's roles */
 
@@ -47,6 +48,10 @@ static void put_permission(RowScan *scan, RowValue *row, uint32_t type, const Ke
 
 /* ---- users ---- */
 
+/*
+ * The next row of users.  The row names the scheme of the password hash, never
+ * the hash.
+ */
 static RowStep
 users_next(RowScan *scan, RowValue *row)
 {
@@ -136,6 +141,7 @@ const RowSource table_roles = {
 
 /* ---- memberships ---- */
 
+/* The next row of memberships: one role of a user. */
 static RowStep
 memberships_next(RowScan *scan, RowValue *row)
 {
@@ -169,6 +175,7 @@ const RowSource table_memberships = {
 
 /* ---- permissions ---- */
 
+/* The next row of permissions: one grant of a role. */
 static RowStep
 permissions_next(RowScan *scan, RowValue *row)
 {
@@ -224,6 +231,7 @@ put_root(RowScan *scan, RowValue *row)
 	return ROW_FOUND;
 }
 
+/* The next row of effective_permissions: one grant of one role of a user. */
 static RowStep
 effective_next(RowScan *scan, RowValue *row)
 {
@@ -270,8 +278,8 @@ const RowSource table_effective_permissions = {
 /*
  * Go to the next user or role.  False: there is none in the range that is asked for.
  *
- * Only an administrator's query looks for a name.  Others go over all names, so that the time of a query does not
- * tell which names exist.
+ * Only an administrator's query looks for a name.  Others go over all names, so
+ * that the time of a query does not tell which names exist.
  */
 static bool
 next_item(RowScan *scan, const CowTree *tree)
@@ -286,9 +294,9 @@ next_item(RowScan *scan, const CowTree *tree)
 }
 
 /*
- * Go to the next user, and begin with his roles: none, if the reader may not see them.  A
- * module may have given the reader other roles than the stored ones, and the reader need
- * not be stored at all (IDENTITY_GRANT).
+ * Go to the next user, and begin with that user's roles: none, if the reader
+ * may not see them.  A module may have given the reader other roles than the
+ * stored ones, and the reader need not be stored at all (IDENTITY_GRANT).
  */
 static bool
 next_user(RowScan *scan)

@@ -1,6 +1,7 @@
 /*
  * tables_board.c
- *	  What processes show of themselves on their boards (storage/ipc/board.h): watches, log.
+ *	  What processes show of themselves on their boards (storage/ipc/board.h):
+ *	  watches, log.
  */
 #include "server.h"
 
@@ -23,6 +24,9 @@ typedef struct WatchesScan
 	WatchboardEntry entry;
 } WatchesScan;
 
+/*
+ * The next row of watches.  Only a reader who may see the user sees the keys.
+ */
 static RowStep
 watches_next(RowScan *scan, RowValue *row)
 {
@@ -80,6 +84,7 @@ typedef struct LogScan
 	LogboardLine line;
 } LogScan;
 
+/* The next row of log, for readers who may observe the server. */
 static RowStep
 log_next(RowScan *scan, RowValue *row)
 {

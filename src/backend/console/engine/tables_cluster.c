@@ -2,7 +2,8 @@
  * tables_cluster.c
  *	  The cluster and what its data takes: members, alarms, storage, metrics, calls.
  *
- * metrics has the counters of /metrics.  Its gauges are columns of members and storage.
+ * metrics has the counters of /metrics.  Its gauges are columns of members and
+ * storage.
  */
 #include "server.h"
 
@@ -56,6 +57,10 @@ put_progress(RowValue *row, const MemberStatus *member)
 	row[3] = row_number((int64_t) member_lag(member));
 }
 
+/*
+ * The next row of members.  Only this member's row has the term and the
+ * positions of its log.
+ */
 static RowStep
 members_next(RowScan *scan, RowValue *row)
 {
@@ -144,6 +149,7 @@ const RowSource table_alarms = {
 
 /* ---- storage ---- */
 
+/* The only row of storage. */
 static RowStep
 storage_next(RowScan *scan, RowValue *row)
 {
@@ -222,6 +228,10 @@ put_histogram(RowScan *scan, RowValue *row, uint32_t i)
 	row[2] = row_literal(info->help);
 }
 
+/*
+ * The next row of metrics: counters first, then histograms, then the counters
+ * of modules.
+ */
 static RowStep
 metrics_next(RowScan *scan, RowValue *row)
 {
@@ -276,6 +286,7 @@ static const struct
 #undef RPC
 };
 
+/* The next row of calls: the totals of one RPC. */
 static RowStep
 calls_next(RowScan *scan, RowValue *row)
 {
@@ -331,6 +342,10 @@ typedef struct CallHistoryScan
 	CallPeriod	period;
 } CallHistoryScan;
 
+/*
+ * The next row of call_history: one RPC in one period, unless no call ended in
+ * that period.
+ */
 static RowStep
 call_history_next(RowScan *scan, RowValue *row)
 {

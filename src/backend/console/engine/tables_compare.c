@@ -46,6 +46,10 @@ put_comparison(RowScan *scan, RowValue *row, const Round *round, uint32_t i)
 	row[7] = row_literal(results[round_table_standing(round, member, table)]);
 }
 
+/*
+ * The next row of comparisons: the latest round first, then the last round that
+ * found a difference.
+ */
 static RowStep
 comparisons_next(RowScan *scan, RowValue *row)
 {

@@ -2,12 +2,13 @@
  * tables_keys.c
  *	  The tables keys and history.
  *
- * keys is read in the order of the index, from the first key that the query can want to the
- * last one.  So a lookup takes O(log n), and a query with LIMIT ends after a few keys.
+ * keys is read in the order of the index, from the first key that the query can
+ * want to the last one.  So a lookup takes O(log n), and a query with LIMIT
+ * ends after a few keys.
  *
- * history has every version that is kept.  A compaction removes versions in place: at or
- * below the compacted revision, only the newest version of a key may be read
- * (mvcc/compact.c).
+ * history has every version that is kept.  A compaction removes versions in
+ * place: at or below the compacted revision, only the newest version of a key
+ * may be read (mvcc/compact.c).
  */
 #include "server.h"
 
@@ -25,6 +26,7 @@ keys_begin(RowScan *scan)
 	keywalk_begin(scan->state, scan, false);
 }
 
+/* The next row of keys.  Key and value point into the store. */
 static RowStep
 keys_next(RowScan *scan, RowValue *row)
 {
@@ -106,6 +108,7 @@ history_find(RowScan *scan)
 	return kv;
 }
 
+/* The next row of history: one put or deletion. */
 static RowStep
 history_next(RowScan *scan, RowValue *row)
 {

@@ -2,7 +2,8 @@
  * tables_lease.c
  *	  The tables leases and lease_keys.
  *
- * A lease is shown to users who may read all keys that are attached to it, as in etcd's API.
+ * A lease is shown to users who may read all keys that are attached to it, as
+ * in etcd's API.
  */
 #include "server.h"
 
@@ -64,6 +65,7 @@ is_leader(void)
 
 /* ---- leases ---- */
 
+/* The next row of leases.  Only the leader shows the remaining time. */
 static RowStep
 leases_next(RowScan *scan, RowValue *row)
 {
@@ -105,6 +107,7 @@ const RowSource table_leases = {
 
 /* ---- lease_keys ---- */
 
+/* The next row of lease_keys: one key of a lease that the reader may see. */
 static RowStep
 lease_keys_next_row(RowScan *scan, RowValue *row)
 {

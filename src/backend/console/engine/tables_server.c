@@ -2,7 +2,7 @@
  * tables_server.c
  *	  This server: sessions, processes, settings, host_rules, modules.
  *
- * A user sees his own sessions.  The role clav_status opens the rest.
+ * Users see their own sessions.  The role clav_status opens the rest.
  */
 #include "server.h"
 
@@ -72,7 +72,10 @@ next_slot(ServerScan *s, uint32_t *state)
 	return NULL;
 }
 
-/* Is it the user's own?  A name that may have been cut can be that of another user. */
+/*
+ * Is it the user's own?  A name that may have been cut can be that of another
+ * user.
+ */
 static bool
 may_see_session(const RowView *view, int i, const ProcSlot *slot)
 {
@@ -93,6 +96,10 @@ name_of(const char *const *names, size_t n, uint32_t i)
 	return row_literal(i < n ? names[i] : NULL);
 }
 
+/*
+ * The next row of sessions.  The slot's process goes on writing, so the columns
+ * may be from different moments.
+ */
 static RowStep
 sessions_next(RowScan *scan, RowValue *row)
 {
@@ -159,6 +166,10 @@ const RowSource table_sessions = {
 	.next = sessions_next,
 };
 
+/*
+ * The next row of processes, with the time for which the process has held a
+ * version of the store.
+ */
 static RowStep
 processes_next(RowScan *scan, RowValue *row)
 {
@@ -204,6 +215,7 @@ const RowSource table_processes = {
 
 /* ---- settings ---- */
 
+/* The next row of settings, with secrets masked. */
 static RowStep
 settings_next(RowScan *scan, RowValue *row)
 {
@@ -245,6 +257,7 @@ const RowSource table_settings = {
 
 /* ---- host rules and modules ---- */
 
+/* The next row of host_rules, with secrets masked. */
 static RowStep
 host_rules_next(RowScan *scan, RowValue *row)
 {
@@ -277,6 +290,7 @@ const RowSource table_host_rules = {
 	.next = host_rules_next,
 };
 
+/* The next row of modules, with secret options masked. */
 static RowStep
 modules_next(RowScan *scan, RowValue *row)
 {
@@ -338,7 +352,10 @@ slot_text(RowScan *scan, const char *text, size_t size)
 		.bytes = bytes_make(mcx_strndup(row_memory(scan), text, len), len)};
 }
 
-/* Is this the name of an option whose value is a secret, and not the name of a file with it? */
+/*
+ * Is this the name of an option whose value is a secret, and not the name of a
+ * file with it?
+ */
 static bool
 is_secret(const char *name, size_t len)
 {
@@ -357,8 +374,9 @@ is_secret(const char *name, size_t len)
 }
 
 /*
- * Our own modules take secrets from files, but others may not.  A quote can stand anywhere in a word, also before the
- * name, and a value goes on to the next space outside quotes.
+ * Our own modules take secrets from files, but others may not.  A quote can
+ * stand anywhere in a word, also before the name, and a value goes on to the
+ * next space outside quotes.
  */
 Bytes
 tables_without_secrets(MemContext *mcx, Bytes text)

@@ -26,6 +26,10 @@ static void skip_blanks(Cursor *cur);
 static bool take(Cursor *cur, char c);
 static double unit_seconds(Bytes unit);
 
+/*
+ * Write a time in UTC with a fixed width, so that texts sort like times.  Times
+ * out of range are clamped.
+ */
 void
 timetext_write(int64_t realtime_ms, char text[TIMETEXT_BYTES])
 {
@@ -46,6 +50,10 @@ timetext_write(int64_t realtime_ms, char text[TIMETEXT_BYTES])
 			 (unsigned) tm.tm_min % 100, (unsigned) tm.tm_sec % 100, (unsigned) ms % 1000);
 }
 
+/*
+ * Parse a date with optional time and zone, or a word such as "today".  The
+ * default zone is UTC.
+ */
 bool
 timetext_read(Bytes text, int64_t now_ms, int64_t *realtime_ms)
 {
@@ -76,6 +84,7 @@ timetext_read(Bytes text, int64_t now_ms, int64_t *realtime_ms)
 	return cursor_left(&cur) == 0;
 }
 
+/* Parse an interval such as "1 day 02:30:00" or "-1.5 hours". */
 bool
 timetext_read_interval(Bytes text, double *seconds)
 {
@@ -131,6 +140,7 @@ timetext_read_interval(Bytes text, double *seconds)
 
 /* ---- parts ---- */
 
+/* Recognize now, epoch, today, tomorrow and yesterday. */
 static bool
 read_word(Bytes text, int64_t now_ms, int64_t *realtime_ms)
 {

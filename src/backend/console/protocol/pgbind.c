@@ -7,7 +7,8 @@
  *	values                  number; for each its length (-1: null) and its bytes
  *	formats of the columns  number, codes
  *
- * The whole message is checked first, then the values are read once more with their types.
+ * The whole message is checked first, then the values are read once more with
+ * their types.
  */
 #include "server.h"
 
@@ -20,6 +21,10 @@ static bool get_formats(Cursor *cur, PgFormats *formats);
 static bool get_value(Cursor *cur, bool *is_null, Bytes *value);
 static bool read_value(PgBind *bind, uint16_t i, PgType type, Bytes raw, ConsoleError *error);
 
+/*
+ * Check the layout of a Bind message.  *bind borrows from body; the values are
+ * converted later.
+ */
 bool
 pgbind_parse(Bytes body, PgBind *bind, ConsoleError *error)
 {
@@ -67,12 +72,17 @@ get_value(Cursor *cur, bool *is_null, Bytes *value)
 	return *is_null || cursor_get_raw(cur, len, value);
 }
 
+/*
+ * Convert the parameters to text, after pgbind_parse().  The caller calls
+ * pgbind_free() even after a failure.
+ */
 bool
 pgbind_read_values(PgBind *bind, const PgType *types, ConsoleError *error)
 {
 	Cursor		cur = bind->raw_values;
 	size_t		at = 0;
 
+	Assert(bind->values == NULL);
 	bind->values = xcalloc(bind->nvalues + 1u, sizeof(*bind->values));
 	buf_init(&bind->texts, NULL);
 	/* so much that it does not grow, which could leave copies of a secret */

@@ -52,6 +52,7 @@ pgcopy_put_header(Buf *out, const ConsoleColumn *columns, uint32_t n, bool is_cs
 	buf_put_u8(out, '\n');
 }
 
+/* Append a value with the backslash escapes of COPY's text format. */
 static void
 put_text(Buf *out, Bytes value)
 {
@@ -71,7 +72,10 @@ put_text(Buf *out, Bytes value)
 	buf_append(out, value.data + done, value.len - done);
 }
 
-/* The letter that stands for a character behind a backslash; 0: the character stands for itself. */
+/*
+ * The letter that stands for a character behind a backslash; 0: the character
+ * stands for itself.
+ */
 static char
 escape_letter(uint8_t c)
 {
@@ -82,6 +86,7 @@ escape_letter(uint8_t c)
 	return at == NULL ? '\0' : letters[at - specials];
 }
 
+/* Append a CSV field. is_alone says that the row has no other field. */
 static void
 put_csv(Buf *out, Bytes value, bool is_alone)
 {

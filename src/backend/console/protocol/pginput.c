@@ -37,11 +37,16 @@ pginput_bytes(const PgInput *input)
 		bytes_make(input->data + input->begin, input->end - input->begin);
 }
 
+/*
+ * Consume and wipe n bytes.  Bytes that have not arrived yet are skipped when
+ * they do.
+ */
 void
 pginput_take(PgInput *input, size_t n)
 {
 	size_t		here = size_min(n, input->end - input->begin);
 
+	Assert(input->begin <= input->end && input->end <= input->cap);
 	Assert(input->to_skip == 0);
 	input->to_skip = n - here;
 	if (here > 0)

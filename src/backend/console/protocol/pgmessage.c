@@ -50,6 +50,7 @@ pgmessage_get_text(Cursor *cur, const char **text)
 	return true;
 }
 
+/* Fail unless the text is UTF-8 without zero bytes. */
 bool
 pgmessage_check_text(Bytes text, ConsoleError *error)
 {
@@ -98,6 +99,7 @@ pgmessage_parameter_status(Buf *out, const char *name, const char *value)
 	pgmessage_end(out, begin);
 }
 
+/* Append an ErrorResponse, or a NoticeResponse for a warning. */
 void
 pgmessage_error(Buf *out, const char *severity, const ConsoleError *error)
 {
@@ -130,8 +132,9 @@ put_field(Buf *out, char type, const char *text)
 }
 
 /*
- * With a question mark for each byte that is not UTF-8: a key may have any bytes, and a text that was too long for its
- * buffer may end within a character.  Some drivers fail over such a text.
+ * With a question mark for each byte that is not UTF-8: a key may have any
+ * bytes, and a text that was too long for its buffer may end within a
+ * character.  Some drivers fail over such a text.
  */
 static void
 put_clean_text(Buf *out, const char *text)
@@ -168,8 +171,8 @@ pgmessage_complete(Buf *out, const char *tag)
 }
 
 /*
- * Table and number of a column are 0: it is not one that a client could change.  The type modifier -1 means that there
- * is none.
+ * Table and number of a column are 0: it is not one that a client could change.
+ * The type modifier -1 means that there is none.
  */
 void
 pgmessage_columns(Buf *out, const ConsoleColumn *columns, uint32_t n,

@@ -1,8 +1,10 @@
 /*
  * pgnames.c
- *	  Prepared statements and portals that the client has made by the protocol, by name.
+ *	  Prepared statements and portals that the client has made by the protocol,
+ *	  by name.
  *
- * They are found by a search through the list, the newest first: a driver uses some dozens.
+ * They are found by a search through the list, the newest first: a driver uses
+ * some dozens.
  */
 #include "server.h"
 
@@ -83,11 +85,13 @@ admit(PgNames *names, const char *name, size_t bytes, bool is_many, ConsoleError
 	return false;
 }
 
+/* Take ownership of a statement under an unused name. */
 PgStatement *
 pgnames_add_statement(PgNames *names, const char *name, size_t bytes, Prepared *prepared)
 {
 	PgStatement *statement = xcalloc(1, sizeof(*statement));
 
+	Assert(prepared != NULL);
 	Assert(pgnames_statement(names, name) == NULL);
 	statement->name = copy_name(name);
 	statement->bytes = bytes;
@@ -98,6 +102,10 @@ pgnames_add_statement(PgNames *names, const char *name, size_t bytes, Prepared *
 	return statement;
 }
 
+/*
+ * Take ownership of a portal under an unused name.  `bytes` counts against the
+ * session's limit.
+ */
 PgPortal *
 pgnames_add_portal(PgNames *names, const char *name, size_t bytes, const Prepared *prepared,
 				   Portal *portal)
@@ -106,6 +114,7 @@ pgnames_add_portal(PgNames *names, const char *name, size_t bytes, const Prepare
 	uint32_t	ncolumns = execute_columns(prepared, &columns);
 	PgPortal   *added = xcalloc(1, sizeof(*added) + ncolumns * sizeof(added->is_binary[0]));
 
+	Assert(portal != NULL);
 	Assert(pgnames_portal(names, name) == NULL);
 	added->name = copy_name(name);
 	added->bytes = bytes;

@@ -2,7 +2,8 @@
  * pgquery.c
  *	  Queries of a session that is logged in: what each message does.
  *
- * A message that has to wait is given again, and the fields of PgQuery know how far it came:
+ * A message that has to wait is given again, and the fields of PgQuery know how
+ * far it came:
  *
  *	Query      text_at, text_end: where the statement that runs stands; running: its portal, an unnamed one
  *	Execute    running: the portal
@@ -92,8 +93,9 @@ pgquery_destroy(PgQuery *q)
 }
 
 /*
- * Query, Parse, Bind, Describe, Execute, Close, Flush, Sync, FunctionCall, and what belongs to COPY ... FROM STDIN: a
- * client may have sent such data before it learns that the statement has failed.
+ * Query, Parse, Bind, Describe, Execute, Close, Flush, Sync, FunctionCall, and
+ * what belongs to COPY ... FROM STDIN: a client may have sent such data before
+ * it learns that the statement has failed.
  */
 bool
 pgquery_knows(char type)
@@ -101,6 +103,10 @@ pgquery_knows(char type)
 	return type != '\0' && strchr("QPBDECHSFdcf", type) != NULL;
 }
 
+/*
+ * Work on one message.  The caller passes the same message again until the
+ * result is EXECUTE_DONE.  Errors go to the client.
+ */
 ExecuteResult
 pgquery_step(PgQuery *q, char type, Bytes body)
 {
@@ -127,6 +133,10 @@ pgquery_is_running(const PgQuery *q)
 	return q->running != NULL || q->is_in_text;
 }
 
+/*
+ * Report that a message has failed.  In the extended protocol, messages are
+ * then skipped until Sync.
+ */
 void
 pgquery_refuse(PgQuery *q, char type, const ConsoleError *error)
 {
@@ -155,7 +165,7 @@ pgquery_cancel(PgQuery *q, const char *reason)
 		execute_cancel(q->session);
 }
 
-/* Without a transaction nothing goes on, and what a portal holds is let go. */
+/* Portals end here unless a transaction is open. */
 void
 pgquery_ready(PgQuery *q)
 {
@@ -174,6 +184,10 @@ pgquery_ready(PgQuery *q)
 	pgmessage_ready(q->out, transaction);
 }
 
+/*
+ * Drop a prepared statement, or all if name is NULL.  Returns false for an
+ * unknown name.
+ */
 bool
 pgquery_deallocate(PgQuery *q, const char *name)
 {
@@ -198,6 +212,7 @@ end_message(PgQuery *q)
 	q->cancel_reason = NULL;
 }
 
+/* Call the handler for the type of a message. */
 static ExecuteResult
 handle(PgQuery *q, char type, Bytes body, ConsoleError *error)
 {
@@ -238,7 +253,10 @@ handle(PgQuery *q, char type, Bytes body, ConsoleError *error)
 
 /* ---- the simple protocol ---- */
 
-/* One statement in each call, so that the caller can look at other events between them. */
+/*
+ * One statement in each call, so that the caller can look at other events
+ * between them.
+ */
 static ExecuteResult
 handle_query(PgQuery *q, Bytes body, ConsoleError *error)
 {
@@ -255,7 +273,7 @@ handle_query(PgQuery *q, Bytes body, ConsoleError *error)
 	if (result != EXECUTE_DONE)
 		return result;
 
-	/* what stands behind the last semicolon is an empty statement */
+	/* the text after the last semicolon is an empty statement */
 	q->has_answered |= execute_tag(q->running->portal)[0] != '\0';
 	pgnames_drop_portal(&q->names, q->running);
 	q->running = NULL;
@@ -268,6 +286,7 @@ handle_query(PgQuery *q, Bytes body, ConsoleError *error)
 	return EXECUTE_DONE;
 }
 
+/* Check the text of a Query message, and start at its first statement. */
 static bool
 begin_text(PgQuery *q, Bytes body, ConsoleError *error)
 {
@@ -361,6 +380,7 @@ handle_parse(PgQuery *q, Cursor body, ConsoleError *error)
 	return true;
 }
 
+/* Bind: make a portal from a prepared statement and its parameters. */
 static bool
 handle_bind(PgQuery *q, Bytes body, ConsoleError *error)
 {
@@ -389,6 +409,7 @@ handle_bind(PgQuery *q, Bytes body, ConsoleError *error)
 	return is_done;
 }
 
+/* Create the portal of a Bind message, and note the format of each column. */
 static bool
 add_portal(PgQuery *q, const PgBind *bind, Prepared *prepared, size_t bytes,
 		   ConsoleError *error)
@@ -426,6 +447,10 @@ fail_unbound(const char *name, ConsoleError *error)
 	return console_fail(error, "34000", "portal \"%s\" does not exist", name);
 }
 
+/*
+ * Describe: send the columns of a statement, portal or cursor, and the
+ * parameters of a statement.
+ */
 static bool
 handle_describe(PgQuery *q, Cursor body, ConsoleError *error)
 {
@@ -509,6 +534,7 @@ get_kind_and_name(Cursor body, uint8_t *kind, const char **name, ConsoleError *e
 	return pgmessage_check_text(bytes_from_cstr(*name), error);
 }
 
+/* Execute: run a portal up to the client's limit of rows. */
 static ExecuteResult
 handle_execute(PgQuery *q, Cursor body, ConsoleError *error)
 {
@@ -549,7 +575,10 @@ portal_to_run(PgQuery *q, Cursor body, uint32_t *max_rows, ConsoleError *error)
 		(void) console_fail(error, "55000", "portal \"%s\" cannot be run", name);
 		return NULL;
 	}
-	/* PostgreSQL, too, takes a negative number for "all", and copies all in any case */
+	/*
+	 * PostgreSQL, too, takes a negative number for "all", and copies all in any
+	 * case
+	 */
 	if (*max_rows > INT32_MAX || portal->is_copy)
 		*max_rows = 0;
 	return portal;
@@ -557,7 +586,10 @@ portal_to_run(PgQuery *q, Cursor body, uint32_t *max_rows, ConsoleError *error)
 
 /* ---- rows ---- */
 
-/* Go on with the portal that runs.  EXECUTE_DONE: its end has been told, except that of an empty statement. */
+/*
+ * Go on with the portal that runs.  EXECUTE_DONE: its end has been told, except
+ * that of an empty statement.
+ */
 static ExecuteResult
 run(PgQuery *q, uint32_t max_rows, ConsoleError *error)
 {
@@ -614,12 +646,14 @@ has_room(PgQuery *q)
 	return q->nrows++ == 0 || q->out->len < PGQUERY_OUTPUT_BYTES;
 }
 
+/* Append a CopyData message.  Returns false if the output is full. */
 static bool
 put_copy_row(void *arg, const ConsoleValue *values, uint32_t n)
 {
 	PgQuery    *q = arg;
 	size_t		begin;
 
+	Assert(q->running->is_copy);
 	if (!has_room(q))
 		return false;
 	begin = pgmessage_begin(q->out, 'd');
@@ -628,6 +662,10 @@ put_copy_row(void *arg, const ConsoleValue *values, uint32_t n)
 	return true;
 }
 
+/*
+ * Append a DataRow.  Returns false if the output is full, or with q->row_error
+ * set if a value has no binary form.
+ */
 static bool
 put_row(void *arg, const ConsoleValue *values, uint32_t n)
 {

@@ -7,11 +7,14 @@
  *	   '--user--> LOGIN --needs a password--> PASSWORD --> LOGIN
  *	                '--accepted--> READY --Terminate, shutdown, nonsense--> OVER
  *
- * Input is collected by pg_session_receive(), and all work is done by pg_session_pull(), which the event loop calls
- * after each event.  What a message does when the session is READY is in pgquery.c.  A message stays in the input
- * until it is carried out: a statement that waits is called again with it.
+ * Input is collected by pg_session_receive(), and all work is done by
+ * pg_session_pull(), which the event loop calls after each event.  pgquery.c
+ * handles the messages of a session that is READY.  A message stays in the
+ * input until it is carried out: a statement that waits is called again with
+ * it.
  *
- * pg_session_pull() stops in the middle when there is enough to send, and for these reasons (Wait):
+ * pg_session_pull() stops in the middle when there is enough to send, and for
+ * these reasons (Wait):
  *
  *	WAIT_RESUME   another process has to answer; ends with resume()
  *	WAIT_TURN     the loop has to look at its other events; ends with the next pg_session_on_timer()
@@ -71,7 +74,7 @@ struct PgSession
 	PgInput		input;
 	size_t		missing;		/* length of the message that is not complete; 0: none */
 	Buf			output;
-	Buf			sending;		/* what the last pull gave away */
+	Buf			sending;		/* the bytes of the last pull */
 
 	char	   *user;
 	ConsoleSession *console;
@@ -90,7 +93,7 @@ typedef struct Message
 	Bytes		body;
 } Message;
 
-/* what a client is told once; the others differ from session to session */
+/* the parameters that are the same for all sessions */
 static const char *const fixed_parameters[][2] = {
 	/* clients choose their queries of the catalogue by the major version */
 	{"server_version", "15.0 (Claviger)"},
@@ -128,6 +131,7 @@ static void end_with_error(PgSession *session, const ConsoleError *error);
 static void resume(void *arg);
 static bool deallocate(void *arg, const char *name);
 
+/* Create a session, which has handshake_timeout to log in. */
 PgSession *
 pg_session_create(MemContext *mcx, const PgConn *conn)
 {
@@ -176,6 +180,10 @@ pg_session_wants_input(const PgSession *session)
 		pginput_bytes(&session->input).len < size_max(session->missing, ahead);
 }
 
+/*
+ * Advance the session and return the bytes to send.  They are valid until the
+ * next call.
+ */
 Bytes
 pg_session_pull(PgSession *session)
 {
@@ -214,6 +222,7 @@ pg_session_cancel(PgSession *session)
 	session->wait = WAIT_NONE;
 }
 
+/* The time for the next pg_session_on_timer(), or -1. */
 int64_t
 pg_session_next_timer_ms(const PgSession *session)
 {
@@ -230,6 +239,10 @@ pg_session_next_timer_ms(const PgSession *session)
 		session->statement_end_ms : timer_ms;
 }
 
+/*
+ * Let a paused query continue, and enforce the time limits of login and
+ * statement.
+ */
 void
 pg_session_on_timer(PgSession *session, int64_t now_ms)
 {
@@ -301,6 +314,7 @@ step(PgSession *session)
 
 /* ---- before the login ---- */
 
+/* Handle one startup packet.  Returns false if more input is needed. */
 static bool
 step_startup(PgSession *session)
 {
@@ -328,6 +342,10 @@ step_startup(PgSession *session)
 	return true;
 }
 
+/*
+ * Act on a startup packet: a new session, a cancel request, or a request for
+ * encryption.
+ */
 static void
 begin_startup(PgSession *session, const PgStartup *startup)
 {
@@ -340,7 +358,7 @@ begin_startup(PgSession *session, const PgStartup *startup)
 			begin_session(session, startup);
 			break;
 		case PGSTARTUP_CANCEL:
-			/* never answered, so that nobody can try keys by it */
+			/* never answered, so that a client cannot test cancel keys */
 			session->conn.cancel(startup->pid, startup->cancel_key);
 			end(session);
 			break;
@@ -358,11 +376,16 @@ begin_startup(PgSession *session, const PgStartup *startup)
 	}
 }
 
+/*
+ * Open the console session for a startup packet, unless required TLS or a
+ * required certificate is missing.
+ */
 static void
 begin_session(PgSession *session, const PgStartup *startup)
 {
 	ExecuteOps	ops = {.resume = resume,.deallocate = deallocate,.arg = session};
 
+	Assert(session->console == NULL);
 	if (session->conn.lacks_certificate || session->conn.lacks_tls)
 	{
 		refuse_clear(session);
@@ -375,7 +398,10 @@ begin_session(PgSession *session, const PgStartup *startup)
 	session->phase = PHASE_LOGIN;
 }
 
-/* Not before the client has asked for a session: psql sends a CancelRequest in clear. */
+/*
+ * Not before the client has asked for a session: psql sends a CancelRequest in
+ * clear.
+ */
 static void
 refuse_clear(PgSession *session)
 {
@@ -397,12 +423,17 @@ set_option(void *arg, const char *name, const char *value)
 
 /* ---- login ---- */
 
+/*
+ * Advance the login: wait, ask for a password, greet the client, or end the
+ * session.  Always returns true.
+ */
 static bool
 login(PgSession *session, const char *password)
 {
 	LoginDemand demand;
 	ConsoleError error;
 
+	Assert(session->console != NULL && !session->has_succeeded);
 	switch (execute_login(session->console, session->user, password, &demand, &error))
 	{
 		case EXECUTE_PENDING:
@@ -422,6 +453,10 @@ login(PgSession *session, const char *password)
 	return true;
 }
 
+/*
+ * Ask for the password in clear, but only over TLS or a local connection.
+ * Otherwise end the session.
+ */
 static void
 ask_password(PgSession *session)
 {
@@ -472,12 +507,14 @@ step_password(PgSession *session)
 	return true;
 }
 
+/* Complete the login: send the parameters, the cancel key and ReadyForQuery. */
 static void
 greet(PgSession *session)
 {
 	Buf		   *out = &session->output;
 	size_t		begin;
 
+	Assert(session->query == NULL);
 	pgmessage_authentication(out, 0);
 	for (size_t i = 0; i < lengthof(fixed_parameters); i++)
 		pgmessage_parameter_status(out, fixed_parameters[i][0], fixed_parameters[i][1]);
@@ -496,12 +533,17 @@ greet(PgSession *session)
 
 /* ---- messages ---- */
 
+/*
+ * Work on the first message of the input, which stays there until it is done.
+ * Returns false if more input is needed.
+ */
 static bool
 step_message(PgSession *session)
 {
 	Message		message;
 	ExecuteResult result;
 
+	Assert(session->phase == PHASE_READY && session->query != NULL);
 	if (!get_head(session, &message))
 		return false;
 	if (message.type == 'X')
@@ -568,6 +610,9 @@ get_head(PgSession *session, Message *message)
 	return true;
 }
 
+/*
+ * Point to the body in the input.  Returns false if the message is incomplete.
+ */
 static bool
 get_body(PgSession *session, Message *message)
 {
@@ -587,7 +632,8 @@ get_body(PgSession *session, Message *message)
 /* ---- statement_timeout ---- */
 
 /*
- * The statement was not done at once, so it needs the limit.  One limit holds for all statements of a text.
+ * The statement was not done at once, so it needs the limit.  One limit holds
+ * for all statements of a text.
  */
 static void
 limit_statement(PgSession *session)
@@ -598,7 +644,10 @@ limit_statement(PgSession *session)
 		session->statement_end_ms = clock_coarse_ms() + limit_ms;
 }
 
-/* A time as PostgreSQL writes it: a number of ms, or with a unit.  0: none, or not a time. */
+/*
+ * A time as PostgreSQL writes it: a number of ms, or with a unit.  0: none, or
+ * not a time.
+ */
 static int64_t
 parse_ms(const char *text)
 {

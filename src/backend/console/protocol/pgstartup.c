@@ -29,6 +29,9 @@ static void read_options(const char *options, PgSettingFn fn, void *arg);
 static char *next_word(char **text);
 static void read_assignment(char *text, PgSettingFn fn, void *arg);
 
+/*
+ * Parse a packet without its length field.  *startup borrows from the packet.
+ */
 bool
 pgstartup_parse(Bytes packet, PgStartup *startup, ConsoleError *error)
 {
@@ -65,6 +68,10 @@ pgstartup_parse(Bytes packet, PgStartup *startup, ConsoleError *error)
 	return parse_parameters(startup, error);
 }
 
+/*
+ * Check the pairs of name and value, find the user, and count the protocol
+ * extensions.
+ */
 static bool
 parse_parameters(PgStartup *startup, ConsoleError *error)
 {
@@ -72,6 +79,7 @@ parse_parameters(PgStartup *startup, ConsoleError *error)
 	const char *name;
 	const char *value;
 
+	Assert(startup->kind == PGSTARTUP_SESSION);
 	for (;;)
 	{
 		if (!pgmessage_get_text(&cur, &name) ||
@@ -105,6 +113,10 @@ is_utf8(const char *text)
 	return pgmessage_check_text(bytes_from_cstr(text), &ignored);
 }
 
+/*
+ * Append NegotiateProtocolVersion if the client wants a newer version or
+ * extensions.
+ */
 void
 pgstartup_negotiate(const PgStartup *startup, Buf *out)
 {
@@ -127,8 +139,9 @@ pgstartup_negotiate(const PgStartup *startup, Buf *out)
 /* ---- settings ---- */
 
 /*
- * The encoding is left out: there is only UTF-8, and the client is told so.  So are values that are not valid in it,
- * because a driver may take a setting such as application_name from anywhere.
+ * The encoding is left out: there is only UTF-8, and the client is told so.  So
+ * are values that are not valid in it, because a driver may take a setting such
+ * as application_name from anywhere.
  */
 void
 pgstartup_settings(const PgStartup *startup, PgSettingFn fn, void *arg)
@@ -171,7 +184,10 @@ read_options(const char *options, PgSettingFn fn, void *arg)
 	mcx_destroy(mcx);
 }
 
-/* The next word, in place; a backslash takes away the meaning of a blank.  NULL: no more. */
+/*
+ * The next word, in place; a backslash takes away the meaning of a blank.
+ * NULL: no more.
+ */
 static char *
 next_word(char **text)
 {
@@ -192,6 +208,7 @@ next_word(char **text)
 	return word;
 }
 
+/* Split name=value in place and pass both to fn.  Other texts are ignored. */
 static void
 read_assignment(char *text, PgSettingFn fn, void *arg)
 {

@@ -2,8 +2,9 @@
  * pgtypes.c
  *	  Binary forms of PostgreSQL's types, from and to their texts.
  *
- * The rest of the console knows values as text only.  Drivers that ask for binary columns, or send binary
- * parameters, get them here.  All numbers are big-endian.
+ * The rest of the console knows values as text only.  Drivers that ask for
+ * binary columns, or send binary parameters, get them here.  All numbers are
+ * big-endian.
  *
  *	bool         1 byte
  *	int2, int4, int8, oid, float8
@@ -200,7 +201,10 @@ oid_to_binary(Bytes text, Buf *out)
 	return true;
 }
 
-/* The length tells which of the three it is: clients send the smallest type that will do. */
+/*
+ * The length tells which of the three it is: clients send the smallest type
+ * that will do.
+ */
 static bool
 int_to_text(Bytes binary, Buf *out)
 {
@@ -275,7 +279,10 @@ float8_to_text(Bytes binary, Buf *out)
 	return true;
 }
 
-/* Copy the text of a number and end it with a zero byte.  False if it is too long, or empty. */
+/*
+ * Copy the text of a number and end it with a zero byte.  False if it is too
+ * long, or empty.
+ */
 static bool
 number_text(Bytes text, char *copy)
 {
@@ -351,6 +358,9 @@ parse_time(const char *text, int64_t *usec)
 	return true;
 }
 
+/*
+ * The binary form counts microseconds.  Only the years 1 to 9999 are accepted.
+ */
 static bool
 timestamp_to_text(Bytes binary, Buf *out)
 {
@@ -390,8 +400,9 @@ timestamp_to_text(Bytes binary, Buf *out)
 }
 
 /*
- * Days since 2000-01-01 in the Gregorian calendar.  The year is counted from March, so that the leap day is its last
- * day and the months before it follow the pattern (153 * m + 2) / 5.
+ * Days since 2000-01-01 in the Gregorian calendar.  The year is counted from
+ * March, so that the leap day is its last day and the months before it follow
+ * the pattern (153 * m + 2) / 5.
  */
 static int64_t
 days_from_date(int64_t year, int month, int day)
@@ -402,6 +413,10 @@ days_from_date(int64_t year, int month, int day)
 	return y * 365 + y / 4 - y / 100 + y / 400 + (153 * m + 2) / 5 + day - 1 - EPOCH_DAYS;
 }
 
+/*
+ * Convert days since PostgreSQL's epoch to a Gregorian date.  The computation
+ * uses years that begin in March.
+ */
 static void
 date_from_days(int64_t days, int64_t *year, int *month, int *day)
 {
@@ -456,6 +471,10 @@ bytea_to_text(Bytes binary, Buf *out)
 
 /* ---- text[] ---- */
 
+/*
+ * Convert a text array of one dimension.  After a failure the caller discards
+ * the output.
+ */
 static bool
 array_to_binary(Bytes text, Buf *out)
 {
@@ -524,6 +543,7 @@ next_element(Cursor *text, Buf *element, bool *is_null)
 	return element->len > 0;
 }
 
+/* Convert an array of strings with at most one dimension. */
 static bool
 array_to_text(Bytes binary, Buf *out)
 {
@@ -579,8 +599,9 @@ put_element(Buf *out, Bytes element)
 /* ---- numeric ---- */
 
 /*
- * The digits go into groups of four, counted from the point: 12345.678 is 1 2345 . 6780.  Zeros are put before and behind
- * to fill the first and the last group.
+ * The digits go into groups of four, counted from the point: 12345.678 is 1
+ * 2345 . 6780.  Zeros are put before and behind to fill the first and the last
+ * group.
  */
 static bool
 numeric_to_binary(Bytes text, Buf *out)
@@ -641,6 +662,10 @@ is_zero(const char *group)
 	return memcmp(group, "0000", NUMERIC_BASE_DIGITS) == 0;
 }
 
+/*
+ * The binary form has a count, a weight, a sign and a scale, then groups of
+ * four decimal digits.
+ */
 static bool
 numeric_to_text(Bytes binary, Buf *out)
 {

@@ -88,6 +88,10 @@ expr_list(Parser *p, ExprList *list, Expr *item)
 	return expr_list_join(p, list, &(ExprList) {item, item, 1});
 }
 
+/*
+ * Link the items of `more` to the end of the list, which is created if it is
+ * NULL.
+ */
 ExprList *
 expr_list_join(Parser *p, ExprList *list, const ExprList *more)
 {
@@ -141,6 +145,10 @@ expr_list_text(Parser *p, const ExprList *list)
 	return text;
 }
 
+/*
+ * Create an expression.  The operands a and b may be NULL; they serve only to
+ * limit the depth.
+ */
 Expr *
 expr_make(Parser *p, uint32_t at, PgType type, Binding binding, Text text, const Expr *a,
 		  const Expr *b)
@@ -179,6 +187,10 @@ expr_string(Parser *p, uint32_t at, Bytes string)
 	return e;
 }
 
+/*
+ * A numeric constant, with the first of int4, int8 and numeric that can hold
+ * it.
+ */
 Expr *
 expr_number(Parser *p, uint32_t at, const char *number)
 {
@@ -197,6 +209,9 @@ expr_number(Parser *p, uint32_t at, const char *number)
 	return e;
 }
 
+/*
+ * The parameter $number.  Extends the statement's list of parameters as needed.
+ */
 Expr *
 expr_parameter(Parser *p, uint32_t at, uint32_t number)
 {
@@ -227,6 +242,7 @@ expr_literal(Parser *p, uint32_t at, PgType type, const char *name, const char *
 	return e;
 }
 
+/* A reference to a column; table may be NULL. */
 Expr *
 expr_column(Parser *p, uint32_t at, const char *table, const char *column)
 {
@@ -270,6 +286,9 @@ expr_session_word(Parser *p, uint32_t at, const char *word)
 
 /* ---- operators ---- */
 
+/*
+ * Translate `a name b`, with parentheses where SQLite's precedence needs them.
+ */
 Expr *
 expr_binary(Parser *p, Expr *a, uint32_t at, const char *name, Expr *b)
 {
@@ -278,6 +297,7 @@ expr_binary(Parser *p, Expr *a, uint32_t at, const char *name, Expr *b)
 	Binding		left;
 	Expr	   *e;
 
+	Assert(a != NULL && b != NULL);
 	if (op == NULL)
 	{
 		parser_fail(p, at, "42883", "operator does not exist: %.32s", name);
@@ -414,6 +434,7 @@ expr_in(Parser *p, Expr *e, ExprList *list, bool is_negated)
 							   expr_text(p, e, BIND_LESS), expr_list_text(p, list)), e, list->first);
 }
 
+/* Translate `= ANY (array)` to IN, and `<> ALL (array)` to NOT IN. */
 Expr *
 expr_any(Parser *p, Expr *a, uint32_t at, const char *name, Expr *array, bool is_all)
 {
@@ -465,8 +486,8 @@ expr_match(Parser *p, Expr *e, PgType type, bool is_certain)
 }
 
 /*
- * The engine binds each parameter as a text.  Beside a column SQLite would make a number
- * of it, but not elsewhere.
+ * The engine binds each parameter as a text.  Beside a column SQLite would make
+ * a number of it, but not elsewhere.
  */
 static void
 match_parameter(Parser *p, Expr *e, PgType type)
@@ -492,6 +513,10 @@ match_parameter(Parser *p, Expr *e, PgType type)
 	e->type = type;
 }
 
+/*
+ * Give a string constant the type that its context expects.  A mismatch is an
+ * error only if is_certain is set.
+ */
 static void
 match_string(Parser *p, Expr *e, PgType type, bool is_certain)
 {
@@ -560,6 +585,10 @@ expr_type_named(Parser *p, uint32_t at, const char *name)
 	return type;
 }
 
+/*
+ * Translate a cast into SQLite's CAST, a conversion function, or just a change
+ * of the noted type.
+ */
 Expr *
 expr_cast(Parser *p, Expr *e, PgType type)
 {

@@ -18,6 +18,7 @@ static PgType match_all(Parser *p, ExprList *list);
 static bool returns_set(const char *name);
 static Expr *deepest(const ExprList *list);
 
+/* Translate a function call, and derive the type of its result. */
 Expr *
 expr_call(Parser *p, const Call *call)
 {
@@ -41,7 +42,10 @@ expr_call(Parser *p, const Call *call)
 	if (strcmp(function->name, "sum") == 0 && sqltype_kind(type) == SQL_KIND_INTEGER)
 		type = PG_INT8;
 
-	/* With one argument, max() is an aggregate for SQLite, and coalesce() an error. */
+	/*
+	 * With one argument, max() is an aggregate for SQLite, and coalesce() an
+	 * error.
+	 */
 	if (function->nargs < 0 && function->type == PG_UNKNOWN && nargs == 1)
 		e = expr_make(p, call->at, type, BIND_WHOLE,
 					  text_fill(p, "(@)", expr_list_text(p, call->arguments)),
@@ -175,6 +179,7 @@ deepest(const ExprList *list)
 	return found;
 }
 
+/* A call with those of the three arguments that are not NULL. */
 Expr *
 expr_call_simple(Parser *p, uint32_t at, const char *name, Expr *a, Expr *b, Expr *c)
 {
@@ -199,6 +204,9 @@ expr_when(Parser *p, CaseExpr *parts, Expr *condition, Expr *result)
 	return parts;
 }
 
+/*
+ * Translate CASE, with or without a subject, and give all its results one type.
+ */
 Expr *
 expr_case(Parser *p, uint32_t at, const CaseExpr *parts)
 {
@@ -207,6 +215,7 @@ expr_case(Parser *p, uint32_t at, const CaseExpr *parts)
 	Expr	   *condition = parts->conditions->first;
 	Expr	   *e;
 
+	Assert(parts->conditions->n == parts->results->n);
 	if (parts->otherwise != NULL && type == PG_UNKNOWN)
 	{
 		type = expr_type(parts->otherwise);
@@ -242,6 +251,7 @@ expr_case(Parser *p, uint32_t at, const CaseExpr *parts)
 	return e;
 }
 
+/* Translate ARRAY[...]; elements is NULL for an empty array. */
 Expr *
 expr_array(Parser *p, uint32_t at, ExprList *elements)
 {

@@ -34,6 +34,7 @@ parser_spend(Parser *p, size_t steps)
 		parser_fail(p, p->token_at, "54001", "statement is too long or too deeply nested");
 }
 
+/* Record an error at a byte offset.  Only the first error is kept. */
 void
 parser_fail(Parser *p, size_t at, const char *sqlstate, const char *format,...)
 {
@@ -91,6 +92,7 @@ text_bytes(Parser *p, Bytes bytes)
 	return (Text) {piece, piece};
 }
 
+/* A name in double quotes, for SQLite. */
 Text
 text_name(Parser *p, const char *name)
 {
@@ -108,6 +110,10 @@ text_name(Parser *p, const char *name)
 	return text_literal(p, quoted);
 }
 
+/*
+ * A string constant for SQLite.  Bytes that are not text are written as \x and
+ * hex digits.
+ */
 Text
 text_string(Parser *p, Bytes string)
 {
@@ -151,6 +157,10 @@ is_text(Bytes string)
 	return true;
 }
 
+/*
+ * Replace each @ in the format with the next of the n texts.  The result
+ * borrows from the format.
+ */
 Text
 text_fill_array(Parser *p, const char *format, const Text *texts, size_t n)
 {
@@ -231,6 +241,7 @@ length_of(Text text)
 	return len;
 }
 
+/* Write the text and a zero byte to out, which must be large enough. */
 static const char *
 copy_pieces(Text text, char *out)
 {

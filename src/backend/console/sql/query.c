@@ -62,6 +62,7 @@ static Text wrapped(Parser *p, const Query *query, bool always);
 static void add_outputs(Parser *p, const char *table, const Query *query, const NameList *names);
 static void show_objects(const Query *query);
 
+/* Append a name to the list, which is created if it is NULL. */
 NameList *
 name_list(Parser *p, NameList *list, const char *name)
 {
@@ -90,6 +91,7 @@ make(Parser *p, Scope *outer, uint32_t max_outputs)
 	return query;
 }
 
+/* Assemble a SELECT up to its HAVING clause; query_tail() adds the rest. */
 Query *
 query_select(Parser *p, const SelectParts *parts)
 {
@@ -99,6 +101,7 @@ query_select(Parser *p, const SelectParts *parts)
 	Text		from = parts->from;
 	Text		text;
 
+	Assert(p->scope != NULL);
 	if (list->n > MAX_COLUMNS)
 		parser_fail(p, list->first->at, "54011", "a query can have at most %d columns",
 					MAX_COLUMNS);
@@ -118,8 +121,8 @@ query_select(Parser *p, const SelectParts *parts)
 }
 
 /*
- * SQLite could tell the names behind *, but not the types of columns that are expressions
- * of a sub-select.  So they are listed if the text shows them.
+ * SQLite could tell the names behind *, but not the types of columns that are
+ * expressions of a sub-select.  So they are listed if the text shows them.
  */
 static ExprList *
 without_stars(Parser *p, const ExprList *columns)
@@ -185,6 +188,7 @@ empty_piece(Parser *p, Text *text)
 	return text->first;
 }
 
+/* Translate VALUES.  The columns are named column1, column2 and so on. */
 Query *
 query_values(Parser *p, ExprList *rows)
 {
@@ -192,6 +196,7 @@ query_values(Parser *p, ExprList *rows)
 	Query	   *query = make(p, p->scope, first->n);
 	Text		text = {NULL, NULL};
 
+	Assert(rows->n > 0);
 	for (Expr *row = rows->first; row != NULL; row = row->next)
 	{
 		if (row->row->n != first->n)
@@ -223,13 +228,15 @@ query_table(Parser *p, uint32_t at, const char *schema, const char *name)
 	return query;
 }
 
-/* ---- several, and what follows ---- */
+/* ---- combinations, ORDER BY and LIMIT ---- */
 
+/* Join b to a with UNION, INTERSECT or EXCEPT.  Returns a. */
 Query *
 query_combine(Parser *p, Query *a, const char *what, Query *b)
 {
 	bool		is_several = b->last != b;
 
+	Assert(a != b);
 	a->text = text_fill(p, "@ @ @", wrapped(p, a, false), text_literal(p, what),
 						wrapped(p, b, is_several));
 	a->is_simple = true;
@@ -247,6 +254,7 @@ wrapped(Parser *p, const Query *query, bool always)
 		text_fill(p, "SELECT * FROM (@)", query->text);
 }
 
+/* Add ORDER BY, LIMIT and OFFSET.  SQLite accepts OFFSET only after a LIMIT. */
 void
 query_tail(Parser *p, Query *query, const QueryTail *tail)
 {
@@ -365,6 +373,7 @@ query_as_value(Parser *p, uint32_t at, Query *query)
 	return e;
 }
 
+/* Translate ARRAY(SELECT ...). */
 Expr *
 query_as_array(Parser *p, uint32_t at, Query *query)
 {
@@ -410,6 +419,10 @@ query_any(Parser *p, Expr *e, uint32_t at, const char *name, Query *query, bool 
 
 /* ---- in FROM ---- */
 
+/*
+ * Translate a name in FROM, of a table or of a WITH query, and add it to the
+ * scope.
+ */
 Text
 from_table(Parser *p, uint32_t at, const char *schema, const char *name, const Alias *alias)
 {
@@ -509,6 +522,10 @@ name_list_text(Parser *p, const NameList *names)
 
 /* ---- the result ---- */
 
+/*
+ * Store the text and the columns of the outermost query in the statement.  If a
+ * * remains, the engine finds the columns later.
+ */
 void
 query_finish(Parser *p, Query *query)
 {

@@ -132,6 +132,10 @@ lower(uint8_t c)
 	return (char) (c >= 'A' && c <= 'Z' ? c | 32 : c);
 }
 
+/*
+ * Find the first mention of `name` or `table.name`, for the position of an
+ * error.
+ */
 bool
 scan_find_name(Bytes text, const char *name, size_t *at)
 {
@@ -158,6 +162,7 @@ scan_find_name(Bytes text, const char *name, size_t *at)
 	return false;
 }
 
+/* Is the token this name?  An unquoted word is compared in lower case. */
 static bool
 is_name(Bytes text, const Raw *raw, const char *name, size_t len)
 {
@@ -174,6 +179,7 @@ is_name(Bytes text, const Raw *raw, const char *name, size_t len)
 	return true;
 }
 
+/* The length of the first statement, including its semicolon. */
 size_t
 scan_first_length(Bytes text)
 {
@@ -191,6 +197,10 @@ scan_first_length(Bytes text)
 	}
 }
 
+/*
+ * Read the first n tokens in lower case; a token that is not a word gives an
+ * empty text.  Returns the offset of the first token.
+ */
 size_t
 scan_words(Bytes text, ScanWord *words, size_t n)
 {
@@ -215,6 +225,7 @@ scan_words(Bytes text, ScanWord *words, size_t n)
 
 /* ---- where tokens begin and end ---- */
 
+/* Find the kind and the bounds of the next token, without decoding it. */
 static Raw
 scan_raw(Bytes text, size_t at)
 {
@@ -318,7 +329,7 @@ skip_comment(Bytes text, size_t at)
 	return 0;
 }
 
-/* Behind the quote that ends what begins with the quote at this place; 0: none does. */
+/* The offset after the quote that closes the one at `at`, or 0 if there is none. */
 static size_t
 quoted_end(Bytes text, size_t at, bool has_escapes)
 {
@@ -366,11 +377,13 @@ scan_dollar(Bytes text, Raw raw)
 	return raw;
 }
 
+/* The offset after a number, including its fraction and exponent. */
 static size_t
 number_end(Bytes text, size_t at)
 {
 	size_t		exponent;
 
+	Assert(at < text.len);
 	while (is_digit(byte_at(text, at)))
 		at++;
 	if (byte_at(text, at) == '.')
@@ -390,7 +403,7 @@ number_end(Bytes text, size_t at)
 
 /*
  * A comment ends an operator.  An operator that SQL has, too, does not end in a
- * sign, so that "a=-1" is what it looks like.
+ * sign, so that "a=-1" compares a with -1.
  */
 static size_t
 operator_end(Bytes text, size_t at)
@@ -478,6 +491,7 @@ grammar_lex(GRAMMAR_STYPE *value, GRAMMAR_LTYPE *location, Parser *p)
 	return token;
 }
 
+/* The token of an unquoted word.  Its value is the word in lower case. */
 static int
 lex_word(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 {
@@ -485,6 +499,7 @@ lex_word(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 	char	   *name = parser_alloc(p, len + 1);
 	int			token;
 
+	Assert(raw->kind == RAW_WORD);
 	for (size_t i = 0; i < len; i++)
 		name[i] = lower(p->text.data[raw->begin + i]);
 	value->name = name;
@@ -495,6 +510,10 @@ lex_word(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 	return token;
 }
 
+/*
+ * The token of a word: a keyword if the word is one at this place, otherwise
+ * NAME.
+ */
 static int
 find_word(Parser *p, const Raw *raw, const char *name)
 {
@@ -560,12 +579,17 @@ lex_parameter(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 	return PARAMETER;
 }
 
+/*
+ * The token of an operator.  Operators that the grammar does not name are
+ * OPERATOR_NAME.
+ */
 static int
 lex_operator(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 {
 	size_t		len = raw->end - raw->begin;
 	char	   *name = parser_alloc(p, len + 1);
 
+	Assert(raw->kind == RAW_OPERATOR);
 	memcpy(name, p->text.data + raw->begin, len);
 	value->name = name;
 	if (len == 1 && strchr("+-*/%^<>=", *name) != NULL)
@@ -652,8 +676,8 @@ unescape(Parser *p, const Raw *raw)
 }
 
 /*
- * What follows a backslash.  Returns where the text goes on.  A sequence is never
- * shorter than its bytes.
+ * Decode the sequence after a backslash.  Returns where the text goes on.  A
+ * sequence is never shorter than its bytes.
  */
 static size_t
 escape_sequence(Parser *p, size_t at, size_t end, uint8_t **out)

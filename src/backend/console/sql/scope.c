@@ -33,12 +33,17 @@ scope_outer(const Scope *scope)
 	return scope->outer;
 }
 
+/*
+ * Leave a scope and resolve the columns that it mentions.  Unresolved columns
+ * pass to the outer scope.
+ */
 void
 scope_close(Parser *p)
 {
 	Scope	   *scope = p->scope;
 	Column	   *next;
 
+	Assert(scope != NULL);
 	for (Column *column = scope->mentioned; column != NULL; column = next)
 	{
 		const Source *source = scope->sources;
@@ -63,9 +68,14 @@ scope_close(Parser *p)
 	p->scope = scope->outer;
 }
 
+/*
+ * Give a column the type of its source.  An element of a set is renamed to the
+ * column `value` of json_each().
+ */
 static void
 settle(Parser *p, Column *column, const Source *source)
 {
+	Assert(column->piece != NULL);
 	if (source->type != PG_UNKNOWN)
 	{
 		column->type = source->type;
@@ -81,12 +91,17 @@ settle(Parser *p, Column *column, const Source *source)
 	}
 }
 
+/*
+ * Note a reference to a column, and set *text.  The type is a guess until
+ * scope_close(), because FROM may come later.
+ */
 Column *
 scope_mention(Parser *p, const char *table, const char *name, Text *text)
 {
 	Column	   *column = parser_alloc(p, sizeof(*column));
 	Text		quoted = text_name(p, name);
 
+	Assert(p->scope != NULL);
 	if (table != NULL)
 		quoted = text_fill(p, "@.@", text_name(p, table), quoted);
 	*text = text_literal(p, text_join(p, quoted));
@@ -123,6 +138,10 @@ scope_add_unknown(Parser *p)
 	p->scope->has_unknown = true;
 }
 
+/*
+ * The columns that `table.*` stands for, or `*` if table is NULL.  Returns NULL
+ * if SQLite must expand the star.
+ */
 const Source *
 scope_columns(Parser *p, const char *table)
 {

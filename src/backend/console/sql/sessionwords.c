@@ -1,6 +1,7 @@
 /*
  * sessionwords.c
- *	  Statements about the session: SET, SHOW, transactions, cursors, and the options of COPY.
+ *	  Statements about the session: SET, SHOW, transactions, cursors, and the
+ *	  options of COPY.
  *
  * PostgreSQL has many words for these that stand in no other statement.  They are
  * no keywords here: the grammar gives lists of names, and this file knows which of
@@ -45,11 +46,13 @@ statement_transaction(Parser *p, StatementKind kind, const char *tag, uint32_t a
 	statement_check_words(p, at, modes, TRANSACTION_WORDS);
 }
 
+/* SET with a value; `words` are the words before the value. */
 void
 statement_set(Parser *p, uint32_t at, const NameList *words, Bytes value)
 {
 	const char *name = words->items[words->n - 1];
 
+	Assert(words->n > 0);
 	if (words->n == 2 && begin_with(words, "time zone"))
 		name = "timezone";
 	else if (words->n == 1 && strcmp(name, "names") == 0)
@@ -62,6 +65,9 @@ statement_set(Parser *p, uint32_t at, const NameList *words, Bytes value)
 		statement_value(p, value);
 }
 
+/*
+ * The forms of SET without a name and a value: transaction modes and TIME ZONE.
+ */
 void
 statement_set_words(Parser *p, uint32_t at, const NameList *words)
 {
@@ -85,11 +91,13 @@ statement_set_words(Parser *p, uint32_t at, const NameList *words)
 		sqlhint_syntax_error(p);
 }
 
+/* SHOW, including the settings whose names have several words. */
 void
 statement_show(Parser *p, uint32_t at, const NameList *words)
 {
 	const char *name = words->items[0];
 
+	Assert(words->n > 0);
 	if (words->n == 3 && begin_with(words, "transaction isolation level"))
 		name = "transaction_isolation";
 	else if (words->n == 2 && begin_with(words, "time zone"))
@@ -131,6 +139,7 @@ joined(Parser *p, const NameList *words, uint32_t from)
 	return bytes_from_cstr(text_join(p, text));
 }
 
+/* FETCH; a count of NULL means all rows. */
 void
 statement_fetch(Parser *p, uint32_t at, const char *direction, const char *count,
 				const char *cursor)

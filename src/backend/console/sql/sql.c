@@ -34,6 +34,10 @@ sql_name_position(Bytes text, const char *name, bool *is_quoted)
 	return parser_position(text, at);
 }
 
+/*
+ * Parse one statement into mcx.  `types` has the parameter types that the
+ * client has declared.  Returns NULL on error.
+ */
 Statement *
 sql_parse(Bytes text, const PgType *types, uint32_t ntypes, MemContext *mcx, ConsoleError *error)
 {
@@ -47,6 +51,7 @@ sql_parse(Bytes text, const PgType *types, uint32_t ntypes, MemContext *mcx, Con
 		.ntypes = ntypes,
 	};
 
+	Assert(ntypes == 0 || types != NULL);
 	*error = (ConsoleError) {.position = 0};
 	p.statement = mcx_alloc0(mcx, sizeof(*p.statement));
 	p.statement->name = "";
@@ -66,6 +71,7 @@ sql_parse(Bytes text, const PgType *types, uint32_t ntypes, MemContext *mcx, Con
 	return parser_has_failed(&p) ? NULL : p.statement;
 }
 
+/* Check that the statement is not too long, and is UTF-8 without zero bytes. */
 static bool
 is_valid_text(Parser *p)
 {

@@ -95,6 +95,10 @@ static const Hint forms[] = {
 
 static const Hint *find(const Hint *hints, size_t n, const ScanWord *words);
 
+/*
+ * Fail with a hint if the first words are those of an SQL statement that the
+ * console lacks.
+ */
 void
 sqlhint_refuse_foreign(Parser *p)
 {
@@ -128,6 +132,10 @@ find(const Hint *hints, size_t n, const ScanWord *words)
 	return NULL;
 }
 
+/*
+ * Report a syntax error, with the form of the statement as a hint.  The message
+ * never quotes a string or a password.
+ */
 void
 sqlhint_syntax_error(Parser *p)
 {

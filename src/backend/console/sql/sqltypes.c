@@ -69,6 +69,7 @@ SqlColumn	(*sql_column_hook) (const char *name);
 
 static const ObjectType *object_type(PgType type);
 
+/* Find a function by its name and number of arguments, or return NULL. */
 const SqlFunction *
 sql_function(const char *name, uint32_t nargs)
 {
@@ -110,6 +111,7 @@ sqltype_name(PgType type)
 	return "text";
 }
 
+/* The group of types that are converted and compared alike. */
 SqlKind
 sqltype_kind(PgType type)
 {

@@ -1,6 +1,7 @@
 /*
  * statement.c
- *	  The parts of statements that are no queries: checked, and put into the Statement.
+ *	  The parts of statements that are no queries: checked, and put into the
+ *	  Statement.
  */
 #include "server.h"
 
@@ -95,6 +96,7 @@ statement_password(Parser *p, uint32_t at, Bytes password)
 	check_login(p, at);
 }
 
+/* Does the password look like one of PostgreSQL's SCRAM or MD5 hashes? */
 static bool
 is_verifier(Bytes password)
 {
@@ -126,6 +128,7 @@ check_login(Parser *p, uint32_t at)
 						 "A user without a password can log in with a certificate only.");
 }
 
+/* Turn the names of privileges into the bits ACCESS_READ and ACCESS_WRITE. */
 void
 statement_access(Parser *p, uint32_t at, const NameList *names)
 {
@@ -168,6 +171,7 @@ statement_key(Parser *p, uint32_t at, Bytes key)
 	};
 }
 
+/* Set the statement's range to all keys with this prefix. */
 void
 statement_prefix(Parser *p, Bytes string)
 {

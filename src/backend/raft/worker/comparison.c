@@ -70,6 +70,10 @@ static bool awaits_report(int64_t now_ms);
 static void raise_alarm(int64_t now_ms);
 static void propose(LogOp *op, int64_t now_ms);
 
+/*
+ * Take a finished hash, and propose an alarm or a comparison if one is due.
+ * Thread: consensus.
+ */
 void
 comparison_turn(void)
 {
@@ -144,6 +148,7 @@ spread_news(void)
 	findings_publish(&current.round);
 }
 
+/* Send the current round to its other members. */
 static void
 send_round(void)
 {
@@ -160,6 +165,7 @@ send_round(void)
 	buf_free(&frame);
 }
 
+/* Update the counters, at most once each for a round. */
 static void
 count_round(void)
 {

@@ -101,12 +101,17 @@ static void end_turn(void);
 static void answer(const NodeAnswer *a);
 static uint64_t now_ms(void);
 
+/*
+ * Start the node and carry out its first update.  The log and apply threads
+ * must be running.
+ */
 void
 consensus_init(const ConsensusStart *start)
 {
 	NodeUpdate	update;
 	char		error[1024];
 
+	Assert(start->node != NULL);
 	state.node = start->node;
 	me.log_dir = start->log_dir;
 	me.death_fd = start->death_fd;
@@ -123,11 +128,16 @@ consensus_init(const ConsensusStart *start)
 	submission_init();
 }
 
+/*
+ * The main loop of the consensus thread.  Returns after a stop, with the peer
+ * connections closed.
+ */
 void
 consensus_run(void)
 {
 	bool		has_more = true;
 
+	Assert(state.node != NULL);
 	/* as the other threads, for top and perf */
 	(void) pthread_setname_np(pthread_self(), "clav consensus");
 	while (!may_end())
@@ -260,6 +270,7 @@ sleep_ms(void)
 	return deadline > now ? (int) (deadline - now) : 0;
 }
 
+/* SIGHUP reloads the settings; any other signal begins the stop. */
 static void
 read_signals(void)
 {
@@ -465,6 +476,7 @@ take_state(const NodeUpdate *update)
 	me.wants_applied = update->wants_applied;
 }
 
+/* Publish, count and log a change of leader. */
 static void
 report_leader(const NodeUpdate *update)
 {
@@ -518,6 +530,10 @@ end_turn(void)
 							 state.is_stopping || me.wants_applied);
 }
 
+/*
+ * Pass the outcome of a read or a failed proposal to its backend.  The worker's
+ * own first read advances its start instead.
+ */
 static void
 answer(const NodeAnswer *a)
 {

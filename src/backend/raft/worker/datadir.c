@@ -47,6 +47,10 @@ static bool is_expected(const char *name);
 static void check_contents(const char *data_dir);
 static void check_marker(const char *data_dir);
 
+/*
+ * Create the directory and its parents.  Returns false if it exists already; a
+ * failure is FATAL.
+ */
 bool
 raft_create_data_dir(const char *data_dir)
 {
@@ -99,6 +103,10 @@ raft_check_data_dir_owner(const char *data_dir)
 						data_dir, (unsigned) st.st_uid);
 }
 
+/*
+ * Lock the directory, and write this process's id to the lock file.  FATAL if
+ * another server has the lock.
+ */
 void
 raft_lock_data_dir(const char *data_dir)
 {
@@ -128,6 +136,10 @@ raft_lock_data_dir(const char *data_dir)
 	close_to_others(data_dir);
 }
 
+/*
+ * Returns false if the directory can be initialised.  FATAL if it can be
+ * neither used nor initialised.
+ */
 bool
 raft_data_dir_is_initialised(const char *data_dir)
 {
@@ -170,6 +182,7 @@ datadir_has(const char *dir, const char *name)
 	return lstat(path, &st) == 0;
 }
 
+/* Create a file durably.  Returns 0 or an errno. */
 int
 datadir_touch(const char *dir, const char *name)
 {

@@ -90,6 +90,7 @@ firstmembers_cluster_id(const FirstMembers *first, Bytes origin)
 	return hash_ids(ids, first->n, origin);
 }
 
+/* Derive a member's id from its sorted peer URLs and the cluster token. */
 uint64_t
 raft_member_id(const char *peer_urls, const char *token)
 {
@@ -140,6 +141,7 @@ read_pairs(MemContext *mcx, FirstMembers *first)
 	}
 }
 
+/* Add a URL to the member of this name, which is created if it is new. */
 static void
 add_url(MemContext *mcx, FirstMembers *first, const char *name, const char *url)
 {
@@ -180,6 +182,7 @@ check_url(const char *setting, const char *url)
 						"%s: \"%s\" is not a peer URL", setting, url);
 }
 
+/* Derive one id from the ids of the members, in any order, and from origin. */
 static uint64_t
 hash_ids(const uint64_t *ids, uint32_t n, Bytes origin)
 {

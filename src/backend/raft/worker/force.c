@@ -94,6 +94,7 @@ read_log(const LogOptions *options, const PersistMeta *meta, ApplyState *apply)
 	return last_index;
 }
 
+/* Apply one entry of the log, unless the tables contain it already. */
 static void
 apply_now(void *arg, const LogEntry *entry)
 {

@@ -54,6 +54,10 @@ static void begin_round(Round *round, const StoreVersion *v);
 static bool may_go_on(void);
 static void drop(StoreHold *hold);
 
+/*
+ * Hold the current version for the hash thread, which starts at the first call.
+ * A version that still waits is dropped.
+ */
 void
 hashthread_submit(void)
 {
@@ -138,6 +142,9 @@ next_version(void)
 	return hold;
 }
 
+/*
+ * Hash a version, and wake the consensus thread for the result.  Thread: hash.
+ */
 static void
 hash_version(const StoreVersion *v)
 {
@@ -173,6 +180,10 @@ begin_round(Round *round, const StoreVersion *v)
 		round_add_member(round, members[i].id, members[i].role == MEMBER_VOTER);
 }
 
+/*
+ * Hashing ends early at a stop, for a newer version, or if the held version
+ * keeps too much memory.
+ */
 static bool
 may_go_on(void)
 {

@@ -62,6 +62,10 @@ static int	put_member(const FirstMember *member, const TableOps *ops,
 					   TableEnv *env);
 static void make_log(const char *data_dir, uint64_t cluster_id);
 
+/*
+ * Fill an empty directory: with the first state of a new cluster, or by joining
+ * an existing one.
+ */
 void
 raft_initialise_data_dir(const char *data_dir)
 {
@@ -133,6 +137,9 @@ end_data_dir(const char *data_dir, const char *progress_file)
 				   strerror(errno));
 }
 
+/*
+ * Write and sync a file; the caller syncs the directory.  A failure is FATAL.
+ */
 static void
 write_file(const char *dir, const char *name, const char *text)
 {

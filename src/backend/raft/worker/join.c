@@ -40,7 +40,7 @@
 #define REPLACE_HINT "Remove the member (etcdctl member remove), add it again " \
 	"(etcdctl member add), and start it with initial-cluster-state \"existing\"."
 
-/* what one member has answered */
+/* the answer of one member */
 typedef struct View
 {
 	const char *urls;			/* of that member */
@@ -256,6 +256,10 @@ ask_all(const FirstMembers *first, MemContext *mcx, Survey *survey)
 	}
 }
 
+/*
+ * Ask one member for its list of members.  Adds a view to the survey, or sets
+ * survey->error.
+ */
 static void
 ask(const char *urls, MemContext *mcx, Survey *survey)
 {

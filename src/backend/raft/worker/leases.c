@@ -151,6 +151,7 @@ take_over(void)
 	store_unpin();
 }
 
+/* If the entry concerns a lease, remember that until the entry is applied. */
 static void
 note_entry(const RaftEntry *entry)
 {

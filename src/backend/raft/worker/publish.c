@@ -25,6 +25,10 @@ raft_worker_set_client_urls(const char *urls)
 	client_urls = urls;
 }
 
+/*
+ * Make the entry that publishes name and URLs; the caller owns it.  Returns
+ * NULL if the store has them already.
+ */
 RaftEntry *
 publish_entry(const StoreVersion *v, uint64_t member_id)
 {

@@ -54,6 +54,10 @@ static Mark read_mark(void);
 static void add_other_members(Mark *mark);
 static bool pause_unless_stopped(void);
 
+/*
+ * If the tables are marked as different, fetch another member's state and start
+ * the worker over.  Returns only if there is no mark.
+ */
 void
 repair_if_marked(void)
 {
@@ -152,6 +156,7 @@ read_mark(void)
 	return mark;
 }
 
+/* Add the other members as sources for the repair, as far as there is room. */
 static void
 add_other_members(Mark *mark)
 {

@@ -70,6 +70,7 @@ static void send_from_disk(void);
 static void send_piece(Backlog *backlog, const LogEntry *entries, uint32_t n);
 static bool send_message(const EngineMessage *m);
 
+/* Give the peer station its callbacks. */
 void
 replicate_init(void)
 {
@@ -95,6 +96,7 @@ replicate_send(const EngineMessage *m)
 		send_message(m);
 }
 
+/* Send queued frames and backlogs, as far as the sockets take them. */
 void
 replicate_flush(void)
 {
@@ -116,6 +118,11 @@ replicate_is_paused(void)
 	return paused != 0;
 }
 
+/*
+ * How many entries before this checkpoint must stay in the log?  A connected
+ * member that lags is covered for KEPT_CHECKPOINTS.  Call once for each
+ * checkpoint.
+ */
 uint32_t
 replicate_entries_to_keep(uint64_t index)
 {
@@ -164,6 +171,10 @@ on_connected(uint64_t id)
 	comparison_on_connected();
 }
 
+/*
+ * Decode and check a frame, and pass it to the node.  Returns false if the
+ * frame is invalid.
+ */
 static bool
 take_message(uint64_t from, Bytes frame)
 {

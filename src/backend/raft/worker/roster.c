@@ -110,6 +110,10 @@ roster_turn(void)
 	store_unpin();
 }
 
+/*
+ * Publish the members' progress as the leader reports it; other senders are
+ * ignored.  Returns false if the frame is malformed.
+ */
 bool
 roster_take_progress(uint64_t from, Bytes frame)
 {
@@ -200,6 +204,10 @@ add_or_promote(const StoreVersion *v)
 	return false;
 }
 
+/*
+ * Take one removed member out of the raft configuration.  A removed leader goes
+ * last, and hands over first.
+ */
 static void
 remove_one(const StoreVersion *v)
 {
@@ -242,6 +250,9 @@ is_caught_up(uint64_t id)
 		engine_is_caught_up(node_engine(consensus->node), id);
 }
 
+/*
+ * Tell all members, including this one, how much of the log each of them has.
+ */
 static void
 send_progress(void)
 {
@@ -327,6 +338,7 @@ state_of(uint64_t id)
 
 /* ---- what other processes see ---- */
 
+/* Update the members in RaftStatus, which the other processes read. */
 static void
 show_members(const StoreVersion *v)
 {
@@ -348,12 +360,17 @@ show_members(const StoreVersion *v)
 		show_member(&applied.members[i]);
 }
 
+/*
+ * Update one member's status.  The id is written last, so that readers do not
+ * find a half-filled new entry.
+ */
 static void
 show_member(const EngineMember *member)
 {
 	MemberStatus *status = find_status(member->id);
 	PeerState	state = state_of(member->id);
 
+	Assert(member->id != 0);
 	if (status == NULL)
 	{
 		status = find_status(0);

@@ -78,6 +78,10 @@ swap_abandon(const char *data_dir)
 	(void) remove_dir(data_dir, PART_DIR);
 }
 
+/*
+ * Install a completely fetched state, if there is one.  Runs before the tables
+ * are opened, and completes a swap that a crash has interrupted.
+ */
 void
 swap_tables(const char *data_dir)
 {

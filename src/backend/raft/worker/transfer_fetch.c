@@ -51,8 +51,8 @@ typedef enum Outcome
 {
 	FETCH_OK,
 	FETCH_WAIT,					/* the sender is not ready */
-	FETCH_BROKEN,				/* what was written can be continued */
-	FETCH_SPOILED,				/* it cannot */
+	FETCH_BROKEN,				/* the new tables can be continued */
+	FETCH_SPOILED,				/* the fetch must begin again */
 	FETCH_DISK_FAILED			/* likewise */
 } Outcome;
 
@@ -159,6 +159,10 @@ transfer_fetch_now(uint64_t from, uint64_t min_index)
 	return is_fetched;
 }
 
+/*
+ * Fetch a state into new tables, with retries.  Blocks.  After a failure the
+ * partial tables are removed.
+ */
 bool
 transfer_fetch_from(const char *data_dir, const TransferSource *source)
 {
@@ -351,6 +355,10 @@ open_tables(Fetch *f, const StateFrame *head)
 	return disk_outcome(f, rc);
 }
 
+/*
+ * Write the records of a frame, which must continue exactly where the previous
+ * frame ended.
+ */
 static Outcome
 take_records(Fetch *f, const StateFrame *frame)
 {
@@ -376,6 +384,7 @@ take_records(Fetch *f, const StateFrame *frame)
 	return outcome;
 }
 
+/* Check one record and write it to the new tables. */
 static Outcome
 take_record(Fetch *f, const SnapRecord *record)
 {
@@ -385,6 +394,7 @@ take_record(Fetch *f, const SnapRecord *record)
 	};
 	const char *problem = snapshot_check_record(record, &meta);
 
+	Assert(f->position < f->head.nrecords);
 	if (problem != NULL)
 		return fail(f, FETCH_SPOILED, "record %" PRIu64 ": %s", f->position,
 					problem);

@@ -238,6 +238,10 @@ send_members(Sender *s)
 	(void) peer_call_send(s->call, statewire_end(&s->frame));
 }
 
+/*
+ * Send the head and the records from the requested position on, and wait for
+ * the receiver's confirmation.
+ */
 static void
 send_state(Sender *s)
 {
@@ -341,6 +345,10 @@ claim_offer(const Sender *s, uint64_t index)
 	return place;
 }
 
+/*
+ * List the records of the current version, and make the offer available to
+ * senders.
+ */
 static void
 open_offer(Offer *offer)
 {

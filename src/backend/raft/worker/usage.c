@@ -45,7 +45,7 @@ usage_start(void)
 	rc = pthread_create(&thread, NULL, usage_main, NULL);
 	if (rc != 0)
 		elog_fatal("could not start the usage thread: %s", strerror(rc));
-	/* it ends with the process */
+	/* the thread ends with the process */
 	pthread_detach(thread);
 }
 
@@ -80,6 +80,10 @@ publish(void)
 	publish_memory(usage);
 }
 
+/*
+ * Publish the sizes from /proc/self/statm.  After a failure the old values
+ * stay.
+ */
 static void
 publish_memory(ProcessUsage *usage)
 {

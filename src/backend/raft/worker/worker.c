@@ -64,6 +64,10 @@ raft_worker_set_death_fd(int fd)
 	death_fd = fd;
 }
 
+/*
+ * Load tables and log, start the threads, and run the consensus loop.  Does not
+ * return.
+ */
 void
 RaftWorkerMain(int slot)
 {
@@ -146,6 +150,10 @@ exit_at_once(int signo)
 	_exit(EXIT_AT_ONCE);
 }
 
+/*
+ * Load the tables into the store, and publish the ids and the index found
+ * there.
+ */
 static void
 load_tables(PersistMeta *meta)
 {
@@ -221,6 +229,7 @@ take_entry(void *arg, const LogEntry *entry)
 	node_load(arg, entry);
 }
 
+/* Read the vote, then start the log, apply and persist threads and the node. */
 static void
 start(const PersistMeta *meta, RaftLog *log, RaftNode *node)
 {
@@ -244,6 +253,7 @@ start(const PersistMeta *meta, RaftLog *log, RaftNode *node)
 		.death_fd = death_fd,
 	};
 
+	Assert(log != NULL && node != NULL);
 	if (!vote_load(log_dir, &s.options.engine.term,
 				   &s.options.engine.voted_for, error, sizeof(error)))
 		elog_fatal("%s", error);
