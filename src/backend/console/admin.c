@@ -2,8 +2,9 @@
  * admin.c
  *	  Statements that change users, roles, rights or data, as requests of etcd's API.
  *
- * A statement with several parts becomes several requests, and each is carried out by itself.  If one fails, those
- * before it stay, and the error says which one it was.
+ * A statement with several parts becomes several requests, and each is carried
+ * out by itself.  If one fails, those before it stay, and the error says which
+ * one it was.
  */
 #include "server.h"
 
@@ -32,7 +33,6 @@ typedef struct Planner
 
 static void *copy_message(MemContext *mcx, const void *message, size_t size);
 static void add_step(Planner *p, RpcId rpc, void *message, ErrCode ignored);
-static bool is_verifier(Bytes password);
 static bool create_user(Planner *p);
 static bool alter_user(Planner *p);
 static bool has_no_password(const char *name);
@@ -51,6 +51,10 @@ static void add_inquiry(Planner *p, const Inquiry *inquiry);
 static char *text_of(Planner *p, Bytes b);
 static ProtobufCBinaryData binary_of(Planner *p, Bytes b);
 
+/*
+ * Translate a statement into a list of requests in mcx.  The caller sends them;
+ * nothing is changed here.
+ */
 bool
 admin_plan(const Statement *statement, bool is_admin, MemContext *mcx, AdminPlan *plan,
 		   ConsoleError *error)
@@ -66,8 +70,6 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx, AdminPlan
 		case STATEMENT_ALTER_USER:
 			if (statement->kind == STATEMENT_ALTER_USER && !statement->has_password)
 				return console_fail(error, "0A000", "the password of a user cannot be removed");
-			if (is_verifier(statement->password))
-				return console_fail(error, "22023", "this is the verifier of a password, not the password itself");
 			if (statement->kind == STATEMENT_ALTER_USER)
 				return alter_user(&p);
 			return create_user(&p);
@@ -145,14 +147,6 @@ add_step(Planner *p, RpcId rpc, void *message, ErrCode ignored)
 
 /* ---- users and roles ---- */
 
-/* PostgreSQL's clients may send one of these, with which nobody could log in here. */
-static bool
-is_verifier(Bytes password)
-{
-	return (password.len > 14 && memcmp(password.data, "SCRAM-SHA-256$", 14) == 0) ||
-		(password.len == 35 && memcmp(password.data, "md5", 3) == 0);
-}
-
 /* Without a password, the user can log in with a certificate only, as in etcd. */
 static bool
 create_user(Planner *p)
@@ -183,7 +177,10 @@ create_user(Planner *p)
 	return true;
 }
 
-/* For a user without a password, the request would succeed and change nothing, as in etcd. */
+/*
+ * For a user without a password, the request would succeed and change nothing,
+ * as in etcd.
+ */
 static bool
 alter_user(Planner *p)
 {
@@ -214,11 +211,13 @@ has_no_password(const char *name)
 	return has_none;
 }
 
+/* Plan DROP USER or DROP ROLE: one request for each name. */
 static void
 drop(Planner *p, bool is_user)
 {
 	const Statement *s = p->statement;
 
+	Assert(p->statement->kind == (is_user ? STATEMENT_DROP_USER : STATEMENT_DROP_ROLE));
 	for (uint32_t i = 0; i < s->nnames; i++)
 	{
 		if (is_user)
@@ -242,6 +241,7 @@ drop(Planner *p, bool is_user)
 	}
 }
 
+/* Plan one request for each role that the user gains or loses. */
 static void
 change_roles(Planner *p, const char *user, bool is_grant)
 {
@@ -274,6 +274,10 @@ change_roles(Planner *p, const char *user, bool is_grant)
 
 /* ---- rights to keys ---- */
 
+/*
+ * Plan GRANT or REVOKE on keys.  The API replaces the access to a range, so the
+ * request includes the access that the role keeps.
+ */
 static bool
 change_keys(Planner *p, const char *role, bool is_grant)
 {
@@ -299,7 +303,7 @@ change_keys(Planner *p, const char *role, bool is_grant)
 	return true;
 }
 
-/* What the role was granted on exactly this range: bits ACCESS_x. */
+/* The access of the role on exactly this range: bits ACCESS_x. */
 static uint32_t
 access_of(const StoreVersion *v, const char *role, const KeyRange *range)
 {
@@ -321,6 +325,7 @@ access_of(const StoreVersion *v, const char *role, const KeyRange *range)
 	return 0;
 }
 
+/* Plan a request that sets the role's access to the statement's range. */
 static void
 grant_access(Planner *p, const char *role, uint32_t access)
 {
@@ -366,6 +371,7 @@ limit_role(Planner *p)
 
 /* ---- data ---- */
 
+/* Plan PUT, DELETE, CHECKPOINT or COMPACT. */
 static void
 change_data(Planner *p)
 {
@@ -410,6 +416,7 @@ change_data(Planner *p)
 
 /* ---- the server ---- */
 
+/* Plan KILL SESSION, ALTER SYSTEM or a reload as an inquiry to the steward. */
 static void
 ask_steward_to(Planner *p)
 {
@@ -431,7 +438,10 @@ ask_steward_to(Planner *p)
 	add_inquiry(p, &inquiry);
 }
 
-/* First ask the authenticator whether there is such a token: a wrong digit must not look like a success. */
+/*
+ * First ask the authenticator whether there is such a token: a wrong digit must
+ * not look like a success.
+ */
 static bool
 revoke_token(Planner *p)
 {

@@ -24,6 +24,9 @@
 #include "task.h"
 #include "trouble.h"
 
+/* of initial_advertise_peer_urls */
+#define DEFAULT_URL "http://localhost:2380"
+
 static Listener listeners[ACCEPTOR_MAX_LISTENERS];
 static int	nlisteners;			/* above 0: the acceptor runs */
 
@@ -45,6 +48,10 @@ peer_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops)
 	links_init(cluster_id, own_id, ops);
 }
 
+/*
+ * Start listening and, with has_peers, dialling.  May be called again when the
+ * first peer is added.  A member that is alone only logs a failure to listen.
+ */
 bool
 peer_start(bool has_peers, char *error, size_t error_size)
 {
@@ -88,6 +95,10 @@ peer_reload(void)
 	credentials_take_settings();
 }
 
+/*
+ * Check the peer settings, their files and the listen URLs, without starting
+ * the station.
+ */
 bool
 peer_check(bool has_peers, char *error, size_t error_size)
 {
@@ -118,11 +129,13 @@ peer_check_reload(char *error, size_t error_size)
 		credentials_may_follow(in_force, credentials_rules(), error, error_size);
 }
 
+/* Load the credentials, open the listeners and start the acceptor. */
 static bool
 start_listening(bool has_peers, char *error, size_t error_size)
 {
 	int			n;
 
+	Assert(nlisteners == 0);
 	if (!credentials_load(error, error_size))
 		return false;
 	n = listen_open(listen_urls(), LISTENER_FOR_ALL, listeners, lengthof(listeners),
@@ -146,12 +159,17 @@ fail:
 	return false;
 }
 
+/*
+ * Refuse TLS without a certificate.  With has_peers, also refuse a listener
+ * that would admit other hosts unauthenticated, unless the settings allow that.
+ */
 static bool
 check_listeners(const Listener *list, int n, bool has_peers, char *error,
 				size_t error_size)
 {
 	PeerRules	rules = credentials_rules();
 
+	Assert(n >= 0 && n <= ACCEPTOR_MAX_LISTENERS);
 	for (const Listener *listener = list; listener < list + n; listener++)
 	{
 		if (listener->is_tls && !rules.has_tls)
@@ -204,9 +222,17 @@ is_local(const Listener *listener)
 		resolve_is_local(&address);
 }
 
+/*
+ * Operators leave the initial_* settings out after the first start.  The default
+ * URL would then open a port without TLS, which no member dials.
+ */
 static const char *
 listen_urls(void)
 {
-	return guc_listen_peer_urls[0] != '\0' ? guc_listen_peer_urls :
-		guc_initial_advertise_peer_urls;
+	if (guc_listen_peer_urls[0] != '\0')
+		return guc_listen_peer_urls;
+	if (strcmp(guc_initial_advertise_peer_urls, DEFAULT_URL) == 0 &&
+		links_own_urls()[0] != '\0')
+		return links_own_urls();
+	return guc_initial_advertise_peer_urls;
 }

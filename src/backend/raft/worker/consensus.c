@@ -101,12 +101,17 @@ static void end_turn(void);
 static void answer(const NodeAnswer *a);
 static uint64_t now_ms(void);
 
+/*
+ * Start the node and carry out its first update.  The log and apply threads
+ * must be running.
+ */
 void
 consensus_init(const ConsensusStart *start)
 {
 	NodeUpdate	update;
 	char		error[1024];
 
+	Assert(start->node != NULL);
 	state.node = start->node;
 	me.log_dir = start->log_dir;
 	me.death_fd = start->death_fd;
@@ -123,11 +128,16 @@ consensus_init(const ConsensusStart *start)
 	submission_init();
 }
 
+/*
+ * The main loop of the consensus thread.  Returns after a stop, with the peer
+ * connections closed.
+ */
 void
 consensus_run(void)
 {
 	bool		has_more = true;
 
+	Assert(state.node != NULL);
 	/* as the other threads, for top and perf */
 	(void) pthread_setname_np(pthread_self(), "clav consensus");
 	while (!may_end())
@@ -139,6 +149,7 @@ consensus_run(void)
 		if (now_ms() >= node_deadline_ms(state.node) && !roster_is_disputed())
 			consensus_step(&(NodeEvent) {.kind = NODE_TIMER});
 		roster_turn();
+		overload_turn();
 		comparison_turn();
 		if (repair_is_marked() && !state.is_stopping)
 			begin_stop();
@@ -259,6 +270,7 @@ sleep_ms(void)
 	return deadline > now ? (int) (deadline - now) : 0;
 }
 
+/* SIGHUP reloads the settings; any other signal begins the stop. */
 static void
 read_signals(void)
 {
@@ -466,6 +478,7 @@ take_state(const NodeUpdate *update)
 	me.wants_applied = update->wants_applied;
 }
 
+/* Publish, count and log a change of leader. */
 static void
 report_leader(const NodeUpdate *update)
 {
@@ -519,6 +532,10 @@ end_turn(void)
 							 state.is_stopping || me.wants_applied);
 }
 
+/*
+ * Pass the outcome of a read or a failed proposal to its backend.  The worker's
+ * own first read advances its start instead.
+ */
 static void
 answer(const NodeAnswer *a)
 {

@@ -115,7 +115,6 @@ static ErrCode open_peer_port(const RaftWaiter *who);
 static RaftEntry *make_entry(const Submission *s);
 static void renew_lease(const Submission *s, const RaftWaiter *who);
 static void propose(RaftEntry **batch, uint32_t n);
-static RaftLoad unapplied_load(void);
 
 void
 submission_init(void)
@@ -136,6 +135,18 @@ bool
 submission_awaits_apply(void)
 {
 	return me.is_throttled || admission_has_queues();
+}
+
+/* All that is proposed, here or at another member, and not yet applied. */
+RaftLoad
+submission_unapplied_load(void)
+{
+	RaftLoad	load = applythread_load();
+
+	load.entries += consensus->held.entries;
+	load.bytes += consensus->held.bytes;
+	load.steps += consensus->held.steps;
+	return load;
 }
 
 void
@@ -267,7 +278,7 @@ estimate(const Submission *s)
 	 */
 	MvccUnapplied unapplied = {
 		.largest = s->payload.len > largest ? s->payload.len : largest,
-		.total = unapplied_load().bytes + me.batch_bytes + s->payload.len,
+		.total = submission_unapplied_load().bytes + me.batch_bytes + s->payload.len,
 	};
 	uint64_t	steps = mvcc_estimate_steps(store_pin(), &me.op, &unapplied);
 
@@ -291,7 +302,8 @@ static bool
 may_take_expensive(void)
 {
 	return consensus->is_stopping ||
-		unapplied_load().steps + me.batch_steps < ADMISSION_BUDGET_STEPS;
+		submission_unapplied_load().steps + me.batch_steps <
+		ADMISSION_BUDGET_STEPS;
 }
 
 /*
@@ -311,7 +323,7 @@ log_is_busy(void)
 static bool
 may_take(void)
 {
-	RaftLoad	load = unapplied_load();
+	RaftLoad	load = submission_unapplied_load();
 	bool		is_full = load.entries >= MAX_PENDING_ENTRIES ||
 		load.bytes >= MAX_PENDING_BYTES;
 
@@ -618,16 +630,4 @@ propose(RaftEntry **batch, uint32_t n)
 		.submit.n = n,
 	});
 	leases_end_batch();
-}
-
-/* All that is proposed, here or at another member, and not yet applied. */
-static RaftLoad
-unapplied_load(void)
-{
-	RaftLoad	load = applythread_load();
-
-	load.entries += consensus->held.entries;
-	load.bytes += consensus->held.bytes;
-	load.steps += consensus->held.steps;
-	return load;
 }
