@@ -36,6 +36,7 @@ Counts		counts;
 static uint64_t next_id = 1;
 static uint64_t torn_left;		/* bytes that a torn write still gets to disk */
 
+static bool configuration_has(Bytes configuration, uint64_t id);
 static uint64_t clock_ms(const Member *m);
 static void arm_timer(Member *m);
 static bool step(Member *m, const NodeEvent *event);
@@ -48,6 +49,7 @@ static void send_append(Member *m, EngineMessage *message);
 static void send_encoded(Member *m, const EngineMessage *message);
 static void load_entries(const Member *m, const EngineMessage *piece,
 						 LogEntry *entries);
+static bool knows_as_removed(const Member *m, uint64_t id);
 static void disk_queue(Member *m, DiskOp *op);
 static void disk_start(Member *m);
 static void disk_drop(Member *m);
@@ -57,6 +59,7 @@ static int64_t torn_pwrite(int fd, const void *data, size_t n, int64_t offset);
 static void write_torn(Member *m, const DiskOp *op);
 static void write_state(Member *m, const DiskOp *op);
 static void apply_batch(Member *m, NodeEvent *event);
+static void note_removals(Bytes before, const LogEntry *after);
 static void drop_committed(Member *m);
 static void note_history(Member *m, HistoryKind kind, uint64_t index);
 static LogOptions log_options(const Member *m, const LogIo *io);
@@ -197,18 +200,23 @@ member_leader(void)
 bool
 member_knows(const Member *m, uint64_t id)
 {
-	EngineMember list[ENGINE_MAX_MEMBERS];
-	uint32_t	n = m->configuration.len == 0 ? 0 :
-		engine_configuration_decode(m->configuration, list,
-									ENGINE_MAX_MEMBERS);
+	uint32_t	n = m->is_alive ? engine_nmembers(node_engine(m->node)) : 0;
 
 	for (uint32_t i = 0; i < n; i++)
 	{
-		if (list[i].id == id)
+		if (engine_member_id(node_engine(m->node), i) == id)
 			return true;
 	}
-	n = m->is_alive ? engine_members(node_engine(m->node), list,
-									 ENGINE_MAX_MEMBERS) : 0;
+	return configuration_has(m->configuration, id);
+}
+
+static bool
+configuration_has(Bytes configuration, uint64_t id)
+{
+	EngineMember list[ENGINE_MAX_MEMBERS];
+	uint32_t	n = engine_configuration_decode(configuration, list,
+												ENGINE_MAX_MEMBERS);
+
 	for (uint32_t i = 0; i < n; i++)
 	{
 		if (list[i].id == id)
@@ -443,12 +451,25 @@ member_receive(Member *m, Bytes bytes)
 	if (!engine_message_decode(bytes, &message, mcx))
 		violation("member %" PRIu64 " gets bytes that are no message", m->id);
 	/* The slot may belong to another member by now. */
-	if (message.to == m->id &&
+	if (message.to == m->id && !knows_as_removed(m, message.from) &&
 		!step(m, &(NodeEvent) {.kind = NODE_MESSAGE,.message = &message}))
 		violation("member %" PRIu64 " gets a message of kind %d from %"
 				  PRIu64 " that makes no sense", m->id, message.kind,
 				  message.from);
 	mcx_reset(mcx);
+}
+
+/*
+ * The server lets no removed member connect.  Several of them could pass each
+ * other's pre-votes, and depose one leader after the other.
+ */
+static bool
+knows_as_removed(const Member *m, uint64_t id)
+{
+	const Member *other = member_by_id(id);
+
+	return other != NULL && other->removed_index != 0 &&
+		other->removed_index <= m->applied;
 }
 
 /* ---- disk ---- */
@@ -669,6 +690,7 @@ apply_batch(Member *m, NodeEvent *event)
 
 		if (entry->log.type == ENTRY_CONFIGURATION)
 		{
+			note_removals(m->configuration, &entry->log);
 			event->applied.configuration_index = m->configuration_index =
 				entry->log.index;
 			event->applied.configuration = m->configuration =
@@ -678,6 +700,17 @@ apply_batch(Member *m, NodeEvent *event)
 			client_acknowledge(m, entry);
 		free(entry);
 		entry = next;
+	}
+}
+
+static void
+note_removals(Bytes before, const LogEntry *after)
+{
+	for (Member *m = members; m < members + MAX_MEMBERS; m++)
+	{
+		if (configuration_has(before, m->id) &&
+			!configuration_has(after->data, m->id))
+			m->removed_index = after->index;
 	}
 }
 

@@ -154,6 +154,7 @@ typedef struct Member
 	uint64_t	id;
 	uint32_t	slot;
 	uint32_t	life;			/* counts starts and crashes */
+	uint64_t	removed_index;	/* of the configuration without it; 0: none */
 	char		dir[512];		/* log and vote: on disk indeed */
 
 	/* the tables: where they stand */
