@@ -479,7 +479,8 @@ check_logop(const RaftWaiter *who)
 	error = check_sender(who, &me.op.identity);
 	if (error != ERR_NONE)
 		return error;
-	return reserve_admit(&me.op, unapplied_load().bytes + me.batch_bytes);
+	return reserve_admit(&me.op,
+						 submission_unapplied_load().bytes + me.batch_bytes);
 }
 
 static ErrCode
