@@ -64,8 +64,10 @@ overtake_may_start(const GrpcStream *stream)
 	GrpcSession *session = stream->session;
 
 	Assert(stream->phase == STREAM_READY);
+	/* no call passes if the connection has a lower limit than the usual one */
 	if (!outbox_has_room(&session->outbox))
-		return session->outbox.bytes < OUTBOX_MAX_BYTES + OUTBOX_MAX_BYTES / 4 &&
+		return session->outbox.bytes >= OUTBOX_MAX_BYTES &&
+			session->outbox.bytes < OUTBOX_MAX_BYTES + OUTBOX_MAX_BYTES / 4 &&
 			forecast(stream) == FORECAST_SHORT;
 	if (session->turn_bytes < TURN_BYTES || forecast(stream) != FORECAST_LONG)
 		return true;
