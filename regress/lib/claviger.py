@@ -200,8 +200,8 @@ def backends_of(server, ports):
     """{port of a client: process id of the backend that serves it}.  Who holds
     the other end of a connection is certain, whatever else begins and ends."""
     inodes = {inode: remote for local, remote, inode in connections() if local == server.port and remote in ports}
-    # the postmaster has a socket as well, until the fork is done
-    return {inodes[inode]: p.pid for p in processes(server) if p.comm not in AUXILIARIES
+    # the postmaster has a socket as well, until the fork is done, and so has each child until it has its name
+    return {inodes[inode]: p.pid for p in processes(server) if p.comm == 'clav backend'
             for inode in sockets_of(p.pid) if inode in inodes}
 
 
@@ -272,9 +272,11 @@ def open_connection(server, receive_buffer=None):
     return connection
 
 
-def connect(server, receive_buffer=None):
-    """A new connection and the process id of the backend that serves it."""
+def connect(server, receive_buffer=None, first=b'P'):
+    """A new connection and the process id of the backend that serves it.  There is
+    none before the first bytes; the default begins POST and HTTP/2's preface."""
     connection = open_connection(server, receive_buffer)
+    connection.sendall(first)
     return connection, backend_of(server, connection)
 
 

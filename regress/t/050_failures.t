@@ -118,11 +118,12 @@ $late->stop;
 # ---- more connections than max_connections ----
 my $small = Claviger::Server->new(args => ['--max-connections=3'])->start;
 my @held;
+my $range = "POST /v3/kv/range HTTP/1.1\r\nHost: localhost\r\nContent-Length: 14\r\n\r\n" . '{"key":"YQ=="}';
 my $preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00";
 sub hold
 {
 	my $socket = IO::Socket::INET->new(PeerAddr => $small->endpoint) or die "connect: $!";
-	$socket->syswrite($preface);
+	$socket->syswrite($range);
 	$socket->sysread(my $answer, 9);
 	return $socket;
 }

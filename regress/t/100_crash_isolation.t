@@ -81,8 +81,7 @@ class GatewayVictim:
 
     def __init__(self, server, token):
         self.token = token
-        self.socket, self.pid = claviger.connect(server)
-        self.socket.sendall(b'GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n')
+        self.socket, self.pid = claviger.connect(server, first=b'GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n')
         answer = b''
         while b'etcdserver' not in answer:
             more = self.socket.recv(65536)
@@ -238,7 +237,8 @@ def under_load(server, points, kills, one_kill):
 
 def check_backends():
     points = faults.Points([(p, a) for p in ALL + IN_TOKEN for a in CRASHES] + [('hash-taken', 'hold'), LOAD_IS_SERVED])
-    server = claviger.Server(args=['--max-connections=%d' % CONNECTIONS, '--auth-hash-slots=1', '--argon2-memory=64',
+    server = claviger.Server(args=['--max-connections=%d' % CONNECTIONS, '--reserved-connections=0',
+                                   '--auth-hash-slots=1', '--argon2-memory=64',
                                    '--argon2-iterations=1', '--checkpoint-interval=1s'],
                              env=points.env()).start()
     faults.set_up_auth(server)

@@ -286,7 +286,8 @@ def half_messages(wire):
     """A thousand streams with 64 kB of message each, and headers of 30 kB."""
     head = request_head(extra=field(b'token', b't' * 10000))
     body = message(b'x' * 65000)[:-10]
-    for i in range(1000):
+    wire.is_served(1)           # a stranger would get far less
+    for i in range(1, 1001):
         wire.send(frame(HEADERS, END_HEADERS, 2 * i + 1, head) +
                   b''.join(frame(DATA, 0, 2 * i + 1, body[j:j + 16384]) for j in range(0, len(body), 16384)),
                   seconds=1.0)

@@ -33,6 +33,14 @@ def ask(server, port=None, request=REQUEST):
         return answer_of(sock)
 
 
+def connect(port, n, first=b'P'):
+    """Connections that stall after their first byte."""
+    sockets = [socket.create_connection(('127.0.0.1', port)) for _ in range(n)]
+    for sock in sockets:
+        sock.sendall(first)
+    return sockets
+
+
 def refused(server):
     return claviger.metric(server, 'claviger_connections_refused_total')
 
@@ -42,11 +50,10 @@ def monitoring():
     port = claviger.free_port()
     server = claviger.Server(args=['--max-connections=5', '--max-handshakes=5', '--handshake-timeout=600000',
                                    '--listen-metrics-urls=http://127.0.0.1:%d' % port]).start()
-    connect = lambda to, n: [socket.create_connection(('127.0.0.1', to)) for _ in range(n)]
     clients = connect(server.port, 5)
     for sock in clients:
         claviger.backend_of(server, sock)
-    # these wait in the backlog of the client port
+    # these wait in the lobby of the client port
     clients += connect(server.port, 20)
     for path in (b'/livez', b'/readyz', b'/health', b'/metrics'):
         answer = ask(server, port, REQUEST.replace(b'/version', path))
@@ -55,7 +62,7 @@ def monitoring():
         sock.close()
     TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1), 'the clients have gone')
 
-    scrapers = connect(port, 100)
+    scrapers = connect(port, 100, b'G')
     TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1 + 32), 'a flood on the other port has 32 places')
     idle = connect(server.port, 4)
     for sock in idle:
@@ -82,13 +89,13 @@ def main():
     TAP.equal(refused(server), 0, 'none is refused')
 
     began = time.monotonic()
-    silent = [socket.create_connection(('127.0.0.1', server.port)) for _ in range(HANDSHAKES)]
+    silent = connect(server.port, HANDSHAKES)
     # each has a backend that waits for its first words
     for sock in silent:
         claviger.backend_of(server, sock)
     answer = ask(server)
-    TAP.ok('too many connections' in answer and time.monotonic() - began >= TIMEOUT / 10,
-           'of those who say nothing, others wait for a tenth of the time that they have, and are told',
+    TAP.ok(answer.startswith('HTTP/1.1 200 ') and time.monotonic() - began >= TIMEOUT / 10,
+           'a stalled handshake gives way after a tenth of its time',
            (time.monotonic() - began, answer))
     for _ in range(20):
         ask(server)
@@ -98,7 +105,7 @@ def main():
     for sock in silent:
         sock.close()
     TAP.ok(wait_until(lambda: ask(server).startswith('HTTP/1.1 200 ')), 'and let in when they have gone')
-    TAP.ok(refused(server) > 0, 'refusals are counted')
+    TAP.ok(claviger.metric(server, 'claviger_connections_dismissed_total') > 0, 'that is counted')
     TAP.equal(server.stop(), 0, 'stops in order')
     TAP.done()
 

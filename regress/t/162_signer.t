@@ -158,6 +158,8 @@ def refusal():
     server = claviger.Server(tls=True, args=['--cert-file', at('server.crt'), '--key-file', at('server.key'),
                                              '--max-connections=3']).start()
     sessions = [Session(server, 'p256') for _ in range(3)]
+    for s in sessions:
+        s.tls.sendall(b'POST /v3/kv/range HTTP/1.1\r\nHost: h\r\nContent-Length: 14\r\n\r\n{"key":"YQ=="}')
     TAP.ok(all(s.is_served() for s in sessions), 'all places are taken')
     late = Session(server, 'p256')
     late.tls.sendall(REQUEST)

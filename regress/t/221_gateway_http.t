@@ -97,7 +97,7 @@ def pages(server):
     status, headers, data = ask(server, 'GET', '/v3/kv/range')
     TAP.equal((status, headers['Allow'], json.loads(data)['code']), (405, 'POST', 12), 'GET of an RPC')
     status, headers, data = ask(server, 'OPTIONS', '/v3/kv/range', headers={'Origin': 'http://o'})
-    TAP.equal((status, data, headers['Access-Control-Allow-Origin']), (200, b'', '*'), 'OPTIONS')
+    TAP.equal((status, data, headers['Access-Control-Allow-Origin']), (200, b'', None), 'OPTIONS')
 
 
 def errors(server):
@@ -180,7 +180,9 @@ def gone_clients(server):
     """Clients that leave in the middle leave nothing behind."""
     pids = []
     for i in range(20):
-        s, pid = claviger.connect(server)
+        # a first request, so that there is a backend
+        s, pid = claviger.connect(server, first=b'GET /version HTTP/1.1\r\nHost: h\r\n\r\n')
+        s.recv(65536)
         pids.append(pid)
         if i % 4 == 0:
             s.sendall(b'POST /v3/maintenance/snapshot HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\n\r\n{}')
@@ -248,8 +250,8 @@ def rude_clients():
     reply = raw(server, b'POST /v3/kv/put HTTP/1.1\r\n' + host + b'Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n'
                 b'0\r\n\r\nGET /version HTTP/1.1\r\n' + host + b'\r\n')
     TAP.equal((reply.count(b'HTTP/1.1 '), b'etcdserver' in reply), (1, False), 'nothing is smuggled past')
-    s, pid = claviger.connect(server)
-    s.sendall(b'GET /version HTTP/1.1\r\n' + host + b'\r\n')
+    s, pid = claviger.connect(server, first=b'GET ')
+    s.sendall(b'/version HTTP/1.1\r\n' + host + b'\r\n')
     # without the setting after five minutes
     TAP.ok(claviger.are_gone(server, [pid], 20) and b'etcdserver' in read_all(s, 20),
            'an idle connection ends after http-idle-timeout')
@@ -257,8 +259,8 @@ def rude_clients():
     # a snapshot that nobody reads
     for i in range(6):
         post(server, '/v3/kv/put', {'key': b64('big%d' % i), 'value': b64(os.urandom(1400000))})
-    s, pid = claviger.connect(server, receive_buffer=4096)
-    s.sendall(b'POST /v3/maintenance/snapshot HTTP/1.1\r\n' + host + b'Content-Length: 2\r\n\r\n{}')
+    s, pid = claviger.connect(server, receive_buffer=4096, first=b'POST ')
+    s.sendall(b'/v3/maintenance/snapshot HTTP/1.1\r\n' + host + b'Content-Length: 2\r\n\r\n{}')
     TAP.ok(claviger.are_gone(server, [pid], 20), 'who does not read is disconnected')
     s.close()
     TAP.equal(ask(server, 'GET', '/readyz')[0], 200, 'the server goes on')
@@ -507,7 +509,7 @@ def tls_and_stop():
         TAP.ok(b'HTTP/1.1 200' not in read_all(tls, 20), 'who agreed on h2 does not get HTTP/1.1')
     TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1, 20), 'those before have gone')
     held = [jsonclient.Connection(server, ca=ca) for _ in range(3)]
-    TAP.equal([one.ask('GET', '/version')[0] for one in held], [200] * 3, 'three connections')
+    TAP.equal([one.ask('POST', '/v3/kv/range', '{"key":"YQ=="}')[0] for one in held], [200] * 3, 'three connections')
     status, headers, data = ask(server, 'GET', '/health', ca=ca)
     TAP.equal((status, json.loads(data)['message'], headers['Connection']),
               (429, 'claviger: too many connections', 'close'), 'one too many is told')

@@ -68,11 +68,11 @@ def with_certificates(directory, with_auth, cors, names_count=True):
     TAP.equal(server.stop(), 0, name + 'stops in order')
 
 
-def without_certificates():
-    server = claviger.Server().start()
+def without_certificates(args, status):
+    server = claviger.Server(args).start()
     connection = jsonclient.Connection(server)
-    TAP.equal(connection.ask('POST', '/v3/kv/put', json.dumps({'key': b64('a')}), {'Origin': 'https://some.example'})[0], 200,
-              'without certificates a page has nothing that is not its own')
+    TAP.equal(connection.ask('POST', '/v3/kv/put', json.dumps({'key': b64('a')}), {'Origin': 'https://some.example'})[0], status,
+              'a foreign page without certificates, %s' % (args or 'by default'))
     connection.close()
     TAP.equal(server.stop(), 0, 'stops in order')
 
@@ -81,10 +81,11 @@ def main():
     with tempfile.TemporaryDirectory() as directory:
         claviger.make_certificates(directory, 'root')
         for with_auth in (True, False):
-            for cors in (None, 'https://good.example,https://better.example'):
+            for cors in ('*', 'https://good.example,https://better.example'):
                 with_certificates(directory, with_auth, cors)
         with_certificates(directory, False, None, names_count=False)
-    without_certificates()
+    without_certificates([], 403)
+    without_certificates(['--cors=*'], 200)
     TAP.done()
 
 

@@ -29,10 +29,12 @@ class WebSocket:
 
     def __init__(self, server, path, headers=(), token=None, tls=None, receive_bytes=None, version='13', key=None):
         self.rest, self.codes = b'', []
-        sock, self.backend = claviger.connect(server, receive_bytes)
+        sock = claviger.open_connection(server, receive_bytes)
         self.sock = tls.wrap_socket(sock, server_hostname='127.0.0.1') if tls else sock
+        self.sock.sendall(b'GET ')
+        self.backend = claviger.backend_of(server, self.sock)
         key = key or b64(os.urandom(16))
-        lines = ['GET %s HTTP/1.1' % path, 'Host: 127.0.0.1:%d' % server.port, 'Upgrade: websocket',
+        lines = ['%s HTTP/1.1' % path, 'Host: 127.0.0.1:%d' % server.port, 'Upgrade: websocket',
                  'Connection: Upgrade', 'Sec-WebSocket-Version: ' + version, 'Sec-WebSocket-Key: ' + key]
         if token is not None:
             lines.append('Sec-WebSocket-Protocol: Bearer, ' + token)
@@ -429,11 +431,11 @@ def origins():
 
         server = claviger.Server(args=['--cert-file', directory + '/server.crt', '--key-file', directory + '/server.key'],
                                  tls=True).start()
-        TAP.equal(opened(server, 'https://some.example', ssl.create_default_context(cafile=paths[0])), 101,
+        TAP.equal(opened(server, 'https://some.example', ssl.create_default_context(cafile=paths[0])), 403,
                   'TLS without certificates')
         TAP.equal(server.stop(), 0, 'stops in order')
-    server = claviger.Server().start()
-    TAP.equal(opened(server, 'https://some.example'), 101, 'no certificates: a page has nothing that is not its own')
+    server = claviger.Server(['--cors=*']).start()
+    TAP.equal(opened(server, 'https://some.example'), 101, 'no certificates, and cors allows all')
     TAP.equal(server.stop(), 0, 'stops in order')
     # what a page may not read of a POST's answer it may not read here
     server = claviger.Server(args=['--cors', 'https://good.example']).start()

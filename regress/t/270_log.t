@@ -13,6 +13,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
 import claviger
+import rawhttp2
 from claviger import wait_until
 
 TAP = claviger.Tap()
@@ -54,8 +55,7 @@ server = claviger.Server()
 log = os.path.join(server.dir, 'claviger.log')
 server.args += ['--log-outputs', log]
 server.start()
-connection, backend = claviger.connect(server)
-connection.sendall(b'GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n')
+connection, backend = claviger.connect(server, first=b'GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n')
 TAP.ok(connection.recv(100).startswith(b'HTTP/1.1 200'), 'a connection is served')
 TAP.equal(lines(server.log), [], 'with a log file nothing goes to standard error')
 
@@ -81,14 +81,15 @@ def rotate(to):
     return before, writers(log), writers(to)
 
 
+FLOOD = rawhttp2.PREFACE[1:] + rawhttp2.frame(rawhttp2.SETTINGS) * 300
 # it is at its first byte when the file is moved, and has a reason for a line afterwards
 rude, rude_backend = claviger.connect(server)
 before, after, left = rotate(log + '.1')
 TAP.ok(not {backend, rude_backend} & before and len(before) >= 5,
        'postmaster, worker and auxiliaries have the file open, backends do not', repr(before))
 TAP.equal((after, left), (before, set()), 'all of them open it again on reload')
-rude.sendall(b'\x16\x03\x01' + bytes(20))
-TAP.ok(wait_until(lambda: any(b'tried TLS on a plain port' in line and b'[%d]' % rude_backend in line
+rude.sendall(FLOOD)
+TAP.ok(wait_until(lambda: any(b'closing a connection' in line and b'[%d]' % rude_backend in line
                               for line in lines(log))), 'the line of a backend comes into the new file', repr(lines(log)))
 rude.close()
 
@@ -96,8 +97,8 @@ rude.close()
 rude, rude_backend = claviger.connect(server)
 killed = claviger.auxiliary(server, 'logger')
 os.kill(killed, signal.SIGSTOP)
-rude.sendall(b'\x16\x03\x01' + bytes(20))
-TAP.ok(rude.recv(1) == b'', 'a backend does not wait for the logger')
+rude.sendall(FLOOD)
+TAP.ok(claviger.are_gone(server, [rude_backend]), 'a backend does not wait for the logger')
 os.kill(killed, signal.SIGKILL)
 TAP.ok(wait_until(lambda: any(b'[%d]' % rude_backend in line for line in lines(log))),
        'the next logger copies what the killed one has not', repr(lines(log)))

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """With authentication on, requests that are open to everybody prove no identity:
-a connection that makes no others keeps its place only until a client is refused."""
+a connection that makes no others keeps its place only until another client needs it."""
 import json
 import os
 import sys
@@ -68,15 +68,15 @@ def main():
     TAP.equal([name for name, pid in {**unproven, **proven}.items() if pid not in here], [],
               'while there is room all may stay')
 
-    newcomer = jsonclient.Connection(server)
-    TAP.equal(newcomer.ask('GET', '/version')[0], 429, 'a client is refused')
-    newcomer.close()
+    newcomers = []
     for name, pid in unproven.items():
+        newcomers.append(jsonclient.Connection(server))
+        TAP.equal(post(newcomers[-1], '/v3/kv/range', {'key': b64('a')}, token)[0], 200, 'a newcomer is served')
         TAP.ok(claviger.are_gone(server, [pid]), 'the connection that has only asked for %s ends' % name)
     here = claviger.children(server)
     TAP.equal([name for name, pid in proven.items() if pid not in here], [], 'those with a token or a password stay')
     TAP.equal(check(), 1, 'a health checker connects again by itself')
-    for client in (checker, watcher, pages, user, login):
+    for client in (checker, watcher, pages, user, login, *newcomers):
         client.close()
     TAP.equal(server.stop(), 0, 'stops in order')
     TAP.done()

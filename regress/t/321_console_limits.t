@@ -116,12 +116,16 @@ def check_revocation(server, root, restarts):
 def test_port_is_full(server):
     """Clients that never log in take all places for as long as a login may last."""
     silent = [socket.create_connection(('127.0.0.1', server.console_port)) for _ in range(70)]
+    for sock in silent:
+        sock.sendall(b'\0')
     local = console.Client(server, path=server.socket_path)
     TAP.ok(wait_until(lambda: int(local.value('SELECT count(*) FROM sessions')) > 60), 'when the port is full, the Unix socket answers')
+    late = console.Client(server)
+    TAP.equal(late.value('SELECT 1'), '1', 'and the port makes room')
     TAP.ok(os.getpriority(os.PRIO_PROCESS, local.pid) > os.getpriority(os.PRIO_PROCESS, 0),
            "the console leaves the processor to etcd's clients")
     TAP.equal(open('/proc/%d/oom_score_adj' % local.pid).read(), '%d\n' % min(1000, int(open('/proc/self/oom_score_adj').read()) + 1000), 'and ends first if there is no memory')
-    for client in silent + [local]:
+    for client in silent + [local, late]:
         client.close()
 
 

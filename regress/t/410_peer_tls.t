@@ -184,6 +184,7 @@ def main():
     TAP.equal(round(left / 86400), 30, '/metrics says when the certificates expire')
     if not claviger.SANITIZER:
         with claviger.open_connection(m1) as sock:
+            sock.sendall(b'P')
             TAP.equal([has_key(pid, at('first.key')) for pid in (m1.process.pid, claviger.backend_of(m1, sock))],
                       [False, False], 'neither the postmaster nor a backend has the private key')
     broken_reloads(m1)

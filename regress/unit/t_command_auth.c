@@ -65,7 +65,7 @@ send_user_add(const char *token, const char *name, const char *password,
 
 	add.name = (char *) name;
 	add.password = (char *) password;
-	add.hashedpassword = (char *) "brought along";
+	add.hashedpassword = (char *) (password[0] != '\0' ? "brought along" : "");
 	add.options = &options;
 	options.no_password = no_password;
 	double_send(RPC_AUTH_USER_ADD, token, &add);

@@ -976,7 +976,7 @@ test_yaml(void **state)
 	assert_true(guc_quota_backend_bytes == INT64_C(8589934592));
 	assert_string_equal(guc_listen_client_urls, "http://a:1,http://b:2");
 	assert_string_equal(guc_advertise_client_urls, "http://c:3");
-	assert_string_equal(guc_cors, "*");
+	assert_string_equal(guc_cors, "");
 	assert_string_equal(guc_cipher_suites,
 						"TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,"
 						"TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384");
@@ -1223,7 +1223,7 @@ test_bad_import(void **state)
 		assert_false(guc_import(rows[i].text, error, sizeof(error)));
 		if (strstr(error, rows[i].error) == NULL)
 			fail_msg("%zu: error is \"%s\"", i, error);
-		assert_string_equal(guc_cors, "*");
+		assert_string_equal(guc_cors, "");
 	}
 }
 

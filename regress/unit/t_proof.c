@@ -65,6 +65,13 @@ test_tokens(void **state)
 
 	assert_true(covers(slot, IDENTITY_NONE, "", 0));
 	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 7));
+	/* the door believes no late verdict for an earlier owner */
+	proof_note_accepted(slot, generation - 1);
+	assert_false(proof_has_any(slot));
+	proof_note_accepted(slot, generation);
+	proof_note_accepted(slot, generation - 1);
+	assert_true(proof_has_any(slot));
+
 	proof_set_token(slot, generation, 3, &alice);
 	assert_true(covers(slot, IDENTITY_TOKEN, "alice", 7));
 	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 8));

@@ -66,6 +66,7 @@ typedef struct SlotNote
 	HbaOrigin	origin;			/* written by the postmaster while no process has the slot */
 	_Atomic uint32_t revocations;	/* by the authenticator */
 	_Atomic uint32_t nplaces;	/* that the owner has used, from 0 on; by the authenticator */
+	_Atomic uint64_t accepted_generation;	/* by the authenticator */
 } SlotNote;
 
 /* set before the first fork, the same in all processes */
@@ -223,6 +224,23 @@ proof_take_revoked(void)
 	seen = now;
 	has_seen = true;
 	return places;
+}
+
+/* A late verdict for an earlier owner must not replace that for the present one. */
+void
+proof_note_accepted(int slot, uint64_t generation)
+{
+	if (generation > atomic_load(&notes[slot].accepted_generation))
+		atomic_store(&notes[slot].accepted_generation, generation);
+}
+
+bool
+proof_has_any(int slot)
+{
+	uint64_t	generation = control_generation(slot);
+
+	return atomic_load(&notes[slot].accepted_generation) == generation ||
+		atomic_load(&records[slot].handshake.certificate.generation) == generation;
 }
 
 uint32_t

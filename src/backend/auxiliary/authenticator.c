@@ -258,6 +258,8 @@ answer(const Asker *asker, const Verdict *verdict)
 
 	Assert(verdict->error == ERR_NONE || verdict->error == ERR_PASSWORD_REFUSED ||
 		   verdict->text.len == 0);
+	if (verdict->error == ERR_NONE && verdict->identity.user.len > 0)
+		proof_note_accepted(asker->slot, asker->generation);
 	text.len = 0;
 	verdict_encode(verdict, &text);
 	mailbox_answer(asker->lane, asker->slot, asker->id, buf_bytes(&text));

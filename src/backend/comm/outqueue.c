@@ -31,6 +31,9 @@ struct OutBlock
 	uint8_t		room[];
 };
 
+/* see outbox_set_room() */
+static size_t room_bytes = OUTBOX_MAX_BYTES;
+
 static OutBlock *add_block(OutQueue *queue, size_t size, bool begins);
 static void put(OutQueue *queue, OutBlock *block, Bytes data);
 static void drop(OutQueue *queue, OutBlock *block);
@@ -163,10 +166,17 @@ outqueue_backlog(const OutQueue *queue)
 
 /* ---- all queues of a connection ---- */
 
+void
+outbox_set_room(size_t bytes)
+{
+	Assert(bytes > 1 && bytes <= OUTBOX_MAX_BYTES);
+	room_bytes = bytes;
+}
+
 bool
 outbox_has_room(Outbox *box)
 {
-	if (likely(box->bytes < OUTBOX_MAX_BYTES))
+	if (likely(box->bytes < room_bytes))
 		return true;
 	box->is_short = true;
 	return false;
@@ -176,7 +186,7 @@ outbox_has_room(Outbox *box)
 bool
 outbox_has_relief(Outbox *box)
 {
-	if (likely(!box->is_short) || box->bytes >= OUTBOX_MAX_BYTES / 2)
+	if (likely(!box->is_short) || box->bytes >= room_bytes / 2)
 		return false;
 	box->is_short = false;
 	return true;

@@ -88,12 +88,16 @@ command_auth_status(Request *req)
 
 /* ---- users ---- */
 
-/* hashedPassword, a hash that the client has made, is ignored. */
+/*
+ * hashedPassword is ignored beside a password or no_password.  Alone it is
+ * refused, because the user would get the empty password.
+ */
 ReqResult
 command_user_add(Request *req)
 {
 	Etcdserverpb__AuthUserAddRequest *message = req->message;
 	Bytes		password = secret_take(req, message->password);
+	Bytes		phc = secret_take(req, message->hashedpassword);
 	LogOp		op = {
 		.kind = LOGOP_USER_ADD,
 		.user.name = bytes_from_cstr(message->name),
@@ -102,8 +106,9 @@ command_user_add(Request *req)
 	};
 	ErrCode		error;
 
-	(void) secret_take(req, message->hashedpassword);
 	error = request_permit(req, &op);
+	if (error == ERR_NONE && phc.len > 0 && password.len == 0 && !op.user.no_password)
+		error = ERR_ONLY_HASHED_PASSWORD;
 	if (error == ERR_NONE)
 		error = check_new_user(&op, password);
 	if (error != ERR_NONE)

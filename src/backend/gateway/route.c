@@ -267,9 +267,9 @@ add_cors_fields(HttpExchange *x)
  * client connect.  Tokens need no such rule: a page can send only a token that
  * it knows.
  *
- * WebSockets: for other answers the browser obeys the CORS fields, but every
- * page can read what comes over a WebSocket.  So the server itself must apply
- * cors; "*" allows every origin if the connection has no certificate.
+ * Without a certificate such a POST would still write where authentication is
+ * off, and every page can read what comes over a WebSocket.  So the server
+ * itself applies cors; here "*" allows every origin.
  */
 static bool
 is_of_foreign_page(const HttpExchange *x)
@@ -285,8 +285,7 @@ is_of_foreign_page(const HttpExchange *x)
 		bytes_equal(bytes_make(origin.data + n, origin.len - n),
 					x->head->host))
 		return false;
-	return conn->has_certificate ||
-		(x->head->is_websocket && !list_has(guc_cors, BYTES_LITERAL("*")));
+	return conn->has_certificate || !list_has(guc_cors, BYTES_LITERAL("*"));
 }
 
 /* Listeners for metrics serve only the pages of health.c and metrics.c. */
@@ -330,7 +329,7 @@ route_call(HttpExchange *x)
 						  "client certificate; if it shall, name its origin in "
 						  "cors" :
 						  "claviger: a page of an origin that cors does not "
-						  "name may not open a WebSocket");
+						  "name may not use the API");
 	else
 		call_start(x, rpc);
 }

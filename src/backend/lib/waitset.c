@@ -33,6 +33,13 @@ waitset_watch(int set, int fd, uint32_t events)
 		elog_fatal("could not wait for a descriptor: %s", strerror(errno));
 }
 
+void
+waitset_forget(int set, int fd)
+{
+	if (epoll_ctl(set, EPOLL_CTL_DEL, fd, NULL) != 0)
+		elog_fatal("could not stop waiting for a descriptor: %s", strerror(errno));
+}
+
 int
 waitset_watch_signals(int set, const sigset_t *signals)
 {

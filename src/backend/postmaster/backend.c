@@ -12,9 +12,8 @@
  * Handshake and first bytes must arrive within handshake_timeout.  After that,
  * the client has first_request_timeout for one request that succeeds, or that
  * may wait for any time (a lock).  Otherwise the backend ends the connection,
- * because it holds a slot that other clients need.  With authentication on, a
- * request that needs no identity (Health/Check) is enough only while no other
- * client is refused.
+ * because it holds a slot that other clients need.  stranger.c has the further
+ * limits of a client without an identity.
  *
  * While the socket accepts no output, the backend reads no input.  A client
  * that does not read its answers therefore cannot send more requests, which
@@ -62,9 +61,12 @@
 #include "storage/ipc/ring.h"
 #include "storage/ipc/takesettings.h"
 #include "storage/ipc/wakeup.h"
+#include "stranger.h"
 #include "watch/watch.h"
 
 #define READ_BYTES (64 * 1024)
+/* small, so that the limits of stranger.c are checked often enough */
+#define STRANGER_READ_BYTES 4096
 #define CONSOLE_NICE_STEP 10
 #define READS_PER_TURN 16
 #define WRITE_BYTES_PER_TURN (256 * 1024)
@@ -91,8 +93,6 @@ typedef struct Backend
 	bool		has_yielded;	/* more output follows in the next turn */
 	int64_t		blocked_ms;		/* when it last accepted output */
 	int64_t		proof_ms;		/* a request must succeed until then; -1: done */
-	uint64_t	nrefused;		/* connections refused when proof_ms was set */
-	bool		is_for_metrics;
 	bool		is_readable;	/* by the last epoll_wait() */
 	bool		peer_closed;
 	bool		is_ending;		/* told to finish */
@@ -131,9 +131,8 @@ static bool is_time_over(void);
 static void wait_for_events(void);
 static int	next_timeout_ms(void);
 static void on_timers(void);
-static void await_proof(int64_t now);
 static void check_proof(int64_t now);
-static bool is_identity_needed(void);
+static void end_session_by(int64_t deadline_ms);
 static void on_signals(void);
 static void reload_if_asked(void);
 static bool take_settings(void);
@@ -346,7 +345,7 @@ sniff_protocol(ListenerUse use)
 		size_t		got = 0;
 		ConnResult	result = conn_read(backend.conn,
 									   backend.input + backend.input_len,
-									   sizeof(backend.input) -
+									   STRANGER_READ_BYTES -
 									   backend.input_len, &got);
 
 		if (result == CONN_OK)
@@ -396,12 +395,13 @@ open_session(const BackendStart *start, SessionProtocol protocol)
 		atomic_store(&control_self()->protocol, protocol == PROTOCOL_HTTP2 ? SLOT_PROTOCOL_GRPC :
 					 protocol == PROTOCOL_HTTP1 ? SLOT_PROTOCOL_HTTP : SLOT_PROTOCOL_CONSOLE);
 		backend.deadline_ms = -1;
-		backend.is_for_metrics = start->use == LISTENER_FOR_METRICS;
-		await_proof(clock_coarse_ms());
+		if (guc_first_request_timeout > 0)
+			backend.proof_ms = clock_coarse_ms() + guc_first_request_timeout;
 	}
 	else
 		backend.deadline_ms = clock_coarse_ms() + REFUSER_LIFETIME_MS;
 	backend.has_streams = protocol == PROTOCOL_HTTP2;
+	stranger_begin(start, backend.user.len > 0);
 	if (protocol == PROTOCOL_POSTGRES)
 	{
 		const PgConn console = consoleconn_make(backend.conn, start, conn.common_name);
@@ -423,7 +423,9 @@ serve(void)
 {
 	for (;;)
 	{
-		if (!write_output())
+		if (stranger_is_turned_away() && backend.deadline_ms < 0)
+			end_session_by(clock_coarse_ms() + REFUSER_LIFETIME_MS);
+		if (!write_output() || stranger_holds_too_much())
 			return;
 		if (session_is_over(backend.session) ||
 			(backend.peer_closed && backend.output.len == 0))
@@ -434,6 +436,9 @@ serve(void)
 		if (is_time_over())
 			return;
 		wait_for_events();
+		/* a socket that is not polled reports only that the client has gone */
+		if (backend.is_readable && backend.polled == 0 && stranger_must_wait())
+			return;
 		if (may_read() && (backend.is_readable ||
 						   conn_has_pending(backend.conn)) && !read_input())
 			return;
@@ -474,7 +479,7 @@ static bool
 may_read(void)
 {
 	return !backend.peer_closed && (!backend.is_blocked || backend.has_sent) &&
-		!requests_are_congested() &&
+		!requests_are_congested() && !stranger_must_wait() &&
 		(backend.session == NULL || session_wants_input(backend.session));
 }
 
@@ -485,8 +490,8 @@ read_input(void)
 	for (int i = 0; i < READS_PER_TURN && may_read(); i++)
 	{
 		size_t		got = 0;
-		ConnResult	result = conn_read(backend.conn, backend.input,
-									   sizeof(backend.input), &got);
+		size_t		size = stranger_is_limited() ? STRANGER_READ_BYTES : READ_BYTES;
+		ConnResult	result = conn_read(backend.conn, backend.input, size, &got);
 
 		backend.has_sent = false;
 		switch (result)
@@ -500,8 +505,7 @@ read_input(void)
 					return true;
 				}
 				/* a short read has emptied the socket */
-				if (got < sizeof(backend.input) &&
-					!conn_has_pending(backend.conn))
+				if (got < size && !conn_has_pending(backend.conn))
 					return true;
 				break;
 			case CONN_WANT_READ:
@@ -531,6 +535,7 @@ give_input(size_t len)
 										  bytes_make(backend.input, len));
 
 	secret_wipe(backend.input, len);
+	stranger_weigh();
 	return goes_on;
 }
 
@@ -554,6 +559,7 @@ write_output(void)
 		if (backend.output.len == 0)
 		{
 			backend.is_blocked = false;
+			stranger_weigh();
 			/* after the end of input, epoll would report EPOLLIN for ever */
 			poll_socket(may_read() ? EPOLLIN : 0);
 			return true;
@@ -685,51 +691,31 @@ on_timers(void)
 	}
 }
 
-/* One request must succeed within first_request_timeout. */
-static void
-await_proof(int64_t now)
-{
-	backend.proof_ms = guc_first_request_timeout > 0 ?
-		now + guc_first_request_timeout : -1;
-	backend.nrefused = counter_get(COUNTER_CONNECTIONS_REFUSED);
-}
-
 /*
  * End the connection if no request has succeeded in time.  This does not harm
  * clients that connect early: a gRPC client that gets a GOAWAY connects again
- * for its next request.  A client that only checks health keeps its connection
- * unless another client was refused since the last check.
+ * for its next request.
  */
 static void
 check_proof(int64_t now)
 {
-	bool		is_served = session_has_succeeded(backend.session) ||
-		(now >= backend.proof_ms && requests_are_awaited());
-
-	if (is_served && (requests_have_identity() || !is_identity_needed()))
+	if (session_has_succeeded(backend.session) ||
+		(now >= backend.proof_ms && requests_are_awaited()))
 		backend.proof_ms = -1;
-	else if (is_served && now >= backend.proof_ms &&
-			 counter_get(COUNTER_CONNECTIONS_REFUSED) == backend.nrefused)
-		await_proof(now);
 	else if (now >= backend.proof_ms)
 	{
 		elog_debug("%s has not made a request that succeeds",
 				   conn_peer_name(backend.conn));
 		backend.proof_ms = -1;
-		session_shutdown(backend.session);
-		backend.deadline_ms = clock_earlier(backend.deadline_ms,
-											now + SHUTDOWN_LIFETIME_MS);
+		end_session_by(now + SHUTDOWN_LIFETIME_MS);
 	}
 }
 
-/* The port for metrics needs no identity, and its slots are separate. */
-static bool
-is_identity_needed(void)
+static void
+end_session_by(int64_t deadline_ms)
 {
-	bool		auth_is_on = store_pin()->auth_enabled;
-
-	store_unpin();
-	return auth_is_on && !backend.is_for_metrics;
+	session_shutdown(backend.session);
+	backend.deadline_ms = clock_earlier(backend.deadline_ms, deadline_ms);
 }
 
 /*
@@ -858,7 +844,8 @@ end_process(int status)
 	if (backend.session != NULL)
 		session_destroy(backend.session);
 	conn_destroy(backend.conn);
-	if (backend.has_rings)
+	/* a stranger has no cleanup, and a newcomer may wait for its place */
+	if (backend.has_rings && !(backend.is_ending && stranger_is_limited()))
 		say_last_words();
 	exit(status);
 }

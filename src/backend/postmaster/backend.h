@@ -16,6 +16,8 @@ typedef struct BackendStart
 	int			fd;				/* accepted socket */
 	int			slot;
 	bool		is_refused;		/* refuse every request and end */
+	bool		is_reserved;	/* serve an administrator only */
+	int			bell_fd;		/* an eventfd that wakes the door */
 	int			death_fd;		/* its end of file: the postmaster is gone */
 	TlsContext *tls;			/* NULL: plain */
 	bool		is_plain_too;	/* with tls: the client may do without */

@@ -137,7 +137,7 @@ uint32_t
 children_count_clients(void)
 {
 	return counts[CHILD_BACKEND] + counts[CHILD_METRICS] + counts[CHILD_CONSOLE] +
-		counts[CHILD_LOCAL_CONSOLE] + counts[CHILD_REFUSER];
+		counts[CHILD_LOCAL_CONSOLE] + counts[CHILD_RESERVED] + counts[CHILD_REFUSER];
 }
 
 void
@@ -195,5 +195,5 @@ is_client(const Child *child)
 {
 	return child->kind == CHILD_BACKEND || child->kind == CHILD_METRICS ||
 		child->kind == CHILD_CONSOLE || child->kind == CHILD_LOCAL_CONSOLE ||
-		child->kind == CHILD_REFUSER;
+		child->kind == CHILD_RESERVED || child->kind == CHILD_REFUSER;
 }

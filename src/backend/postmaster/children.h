@@ -17,6 +17,7 @@ typedef enum ChildKind
 	CHILD_RAFT_WORKER,
 	CHILD_AUXILIARY,			/* which one: postmaster/auxproc.h */
 	CHILD_BACKEND,
+	CHILD_RESERVED,				/* a backend in one of reserved_connections */
 	CHILD_METRICS,				/* a backend behind listen_metrics_urls */
 	CHILD_CONSOLE,				/* one behind listen_console */
 	CHILD_LOCAL_CONSOLE,		/* the same, by a Unix socket */

@@ -4,7 +4,8 @@
  *
  * It listens, starts the child processes and creates the shared memory.  It
  * never reads a client's bytes, opens no store and takes no lock, so that
- * errors of its children cannot affect it.
+ * errors of its children cannot affect it.  door.c decides which connections
+ * get a process.
  *
  *	STARTING --worker ready--> RUNNING --SIGTERM/SIGINT--> DRAINING
  *	    ^                         |                           |
@@ -40,12 +41,10 @@
 #include "server.h"
 
 /* system */
-#include <netinet/in.h>
 #include <signal.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/signalfd.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -62,13 +61,13 @@
 #include "utils/injection.h"
 
 /* this layer and below */
-#include "auth/proof.h"
 #include "auxiliary/modules.h"
 #include "auxproc.h"
-#include "backend.h"
 #include "certwatch.h"
 #include "children.h"
+#include "door.h"
 #include "errand.h"
+#include "exposure.h"
 #include "heapholes.h"
 #include "memguard.h"
 #include "memlimit.h"
@@ -82,6 +81,7 @@
 #include "sdnotify.h"
 #include "sandbox.h"
 #include "selfcert.h"
+#include "source.h"
 #include "stallwatch.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
@@ -91,21 +91,7 @@
 #include "tokencheck.h"
 
 #define MAX_LISTENERS 32
-#define ACCEPTS_PER_TURN 64
 #define AUXILIARY_SLOTS (1 + AUX_COUNT)	/* raft worker and auxiliaries */
-/*
- * Greatest number of connections to listen_metrics_urls.  They do not count for
- * max_connections and max_handshakes, so that clients cannot keep monitoring
- * out, nor the reverse.  More of them wait in the kernel's backlog.
- */
-#define METRICS_CONNECTIONS 32
-/* the same for listen_console: an administrator comes in when all others are taken */
-#define CONSOLE_CONNECTIONS 64
-/* and for its Unix sockets: anybody who reaches the port can take all of those above, even without a login */
-#define LOCAL_CONSOLE_CONNECTIONS 16
-/* connections that are only told that there is no room, at one time */
-#define REFUSED_CONNECTIONS 16
-#define SIDE_PAUSE_MS 20		/* until those of one kind are counted again */
 /* time for auxiliary processes to end when the server stops */
 #define AUXILIARY_STOP_MS 10000
 /* looks at a starting worker: a fiftieth of its time so far, within these bounds */
@@ -115,18 +101,6 @@
 #define WAITING_ELECTIONS 3
 /* time for backends to end their requests when the worker starts over */
 #define START_OVER_GRACE_MS 1000
-#define ACCEPT_PAUSE_MS 100		/* after running out of descriptors */
-#define REFUSAL_WARNING_MS 10000	/* between two lines about refusals */
-
-/*
- * While max_handshakes are under way, new connections wait in the kernel's
- * backlog, at most for this part of handshake_timeout.  If many clients connect
- * at one time, their handshakes are done by then.  If the handshakes still do
- * not end, the clients may be silent ones, and the postmaster refuses new
- * connections instead of letting them wait.
- */
-#define HANDSHAKES_WAIT_PART 10
-#define HANDSHAKES_PAUSE_MS 5	/* until they are counted again */
 
 typedef enum PostmasterState
 {
@@ -139,15 +113,6 @@ typedef enum PostmasterState
 	PM_ENDED
 } PostmasterState;
 
-/* accepting on the listeners of one kind */
-typedef struct Gate
-{
-	ChildKind	kind;
-	uint32_t	max;			/* connections; 0: max_connections and max_handshakes hold */
-	bool		is_open;		/* its listeners are polled */
-	int64_t		paused_until_ms;
-} Gate;
-
 static PostmasterState state;
 static int	exit_status;
 static bool had_data;			/* in its directory, before this start */
@@ -157,16 +122,9 @@ static bool is_stop_wanted;		/* came in PM_CRASHED */
 static Listener listeners[MAX_LISTENERS];
 static int	nlisteners;
 static int	nclients;			/* the first listeners, which are for clients */
-static Gate gates[] = {
-	{.kind = CHILD_BACKEND},
-	{.kind = CHILD_METRICS,.max = METRICS_CONNECTIONS},
-	{.kind = CHILD_CONSOLE,.max = CONSOLE_CONNECTIONS},
-	{.kind = CHILD_LOCAL_CONSOLE,.max = LOCAL_CONSOLE_CONNECTIONS},
-};
 static int	waitset = -1;
 static int	signal_fd = -1;
 static sigset_t handled_signals;
-static int64_t handshakes_full_ms;	/* since when; 0: they are not */
 static int64_t auxiliaries_until;	/* in PM_STOPPING_AUXILIARIES */
 static RestartPause worker_pause;
 static StallWatch stall_watch;	/* of the running raft worker */
@@ -189,9 +147,6 @@ static const char *memory_hint(const char *what_to_lower);
 static void create_shared_memory(void);
 static void start_raft_worker(void);
 static uint32_t count_slots(void);
-static void open_gate(Gate *gate, bool open);
-static void open_due_gates(void);
-static Gate *gate_of(const Listener *listener);
 static void set_state(PostmasterState next);
 static int	wait_timeout_ms(void);
 static int	state_timeout_ms(void);
@@ -205,17 +160,6 @@ static void check_worker_ready(void);
 static void note_waiting(void);
 static void watch_worker(void);
 static void report_listeners(void);
-static Listener *listener_of(int fd);
-static void accept_clients(Listener *listener);
-static void start_client(int fd, Listener *listener, bool may_begin,
-						 const struct sockaddr_storage *peer);
-static void warn_of_refusal(void);
-static bool must_wait(const Listener *listener, bool may_begin);
-static void note_origin(int slot, const Listener *listener,
-						const struct sockaddr_storage *peer);
-static bool connections_have_room(void);
-static bool handshakes_have_room(void);
-static void pause_accepting(const Listener *listener, int64_t ms);
 static void on_signals(void);
 static void on_child_exits(void);
 static void on_worker_exit(int status);
@@ -255,9 +199,11 @@ PostmasterMain(void)
 	sigaddset(&handled_signals, CONTROL_CANCEL_SIGNAL);
 	sigprocmask(SIG_BLOCK, &handled_signals, NULL);
 
+	exposure_limit_core_files();
 	warm_openssl();
 	warm_libc();
 	prepare_data_dir();
+	exposure_check_user();
 	memlimit_check_quota();
 	memlimit_check_connections();
 	open_listeners();
@@ -266,7 +212,8 @@ PostmasterMain(void)
 		 !certwatch_start(error, sizeof(error))))
 		elog_fatal("%s", error);
 	offer_tls_to_console();
-	if (!tokencheck_setting(error, sizeof(error)))
+	if (!tokencheck_setting(error, sizeof(error)) ||
+		!source_check_setting(error, sizeof(error)))
 		elog_fatal("%s", error);
 	modules_find_program();
 	if (!rulesfile_check(error, sizeof(error)) || !rulesfile_take(error, sizeof(error)))
@@ -282,6 +229,7 @@ PostmasterMain(void)
 	signal_fd = waitset_watch_signals(waitset, &handled_signals);
 
 	children_init(count_slots(), close_in_child);
+	door_init(listeners, nlisteners, ask_clients_again);
 	create_shared_memory();
 	(void) INJECTION_POINT("postmaster-memory-made");
 	/* as in etcd, the setting means nothing for an empty directory */
@@ -354,6 +302,7 @@ close_in_child(void)
 		close(listeners[i].fd);
 	close(signal_fd);
 	close(waitset);
+	close(door_fd());
 	certwatch_close_vault();
 	elog_close_pipe_end();
 }
@@ -487,7 +436,7 @@ open_usual_console(void)
 {
 	char		socket_url[PATH_MAX + 32];
 	const char *urls[] = {socket_url, "postgresql://localhost:2378"};
-	bool		has_files = guc_has_files_for(CONSOLE_CONNECTIONS);
+	bool		has_files = guc_has_files_for(DOOR_CONSOLE_CONNECTIONS);
 	size_t		nurls = has_client_port() && has_files ? 2 : 1;
 	char		error[1024];
 
@@ -534,19 +483,7 @@ offer_tls_to_console(void)
 static uint32_t
 count_slots(void)
 {
-	uint32_t	n = (uint32_t) guc_effective_max_connections() + AUXILIARY_SLOTS +
-		REFUSED_CONNECTIONS;
-	const Gate *seen = NULL;
-
-	/* most listeners of one kind follow one another; if not, there are more slots than needed */
-	for (int i = 0; i < nlisteners; i++)
-	{
-		const Gate *gate = gate_of(&listeners[i]);
-
-		n += gate != seen ? gate->max : 0;
-		seen = gate;
-	}
-	return n;
+	return AUXILIARY_SLOTS + door_count_slots(listeners, nlisteners);
 }
 
 /* A hint for errno.  Lowering a setting only helps if there is no memory. */
@@ -630,8 +567,6 @@ run_loop(void)
 		{
 			if (ready[i] == signal_fd)
 				on_signals();
-			else if (state == PM_RUNNING)
-				accept_clients(listener_of(ready[i]));
 		}
 		if (state == PM_STARTING || state == PM_RUNNING)
 			stop_if_removed();
@@ -639,7 +574,8 @@ run_loop(void)
 			check_worker_ready();
 		if (state == PM_RUNNING)
 		{
-			open_due_gates();
+			door_turn();
+			exposure_check_listeners(listeners, nclients);
 			auxproc_start_due();
 			auxproc_replace_stopped(guc_worker_stall_timeout);
 			if (certwatch_on_timer())
@@ -668,19 +604,8 @@ state_timeout_ms(void)
 		return (int) clock_earlier(READY_POLL_MAX_MS, READY_POLL_MS +
 								   (clock_monotonic_ms() - starting_since_ms) / 50);
 	if (state == PM_RUNNING)
-	{
-		int64_t		now_ms = clock_monotonic_ms();
-		int64_t		next_ms = clock_earlier(auxproc_next_start_ms(),
-											clock_earlier(certwatch_next_ms(),
-														  STALL_LOOK_MS));
-
-		for (size_t i = 0; i < lengthof(gates); i++)
-			if (!gates[i].is_open)
-				next_ms = clock_earlier(next_ms, gates[i].paused_until_ms >
-										now_ms ? gates[i].paused_until_ms -
-										now_ms : 0);
-		return (int) next_ms;
-	}
+		return (int) clock_earlier(clock_earlier(auxproc_next_start_ms(), door_next_ms()),
+								   clock_earlier(certwatch_next_ms(), STALL_LOOK_MS));
 	if (state == PM_STOPPING_AUXILIARIES)
 		return AUXILIARY_STOP_MS / 10;
 	/* while there are children, SIGCHLD ends the wait */
@@ -700,37 +625,7 @@ static void
 set_state(PostmasterState next)
 {
 	state = next;
-	for (size_t i = 0; i < lengthof(gates) && next != PM_RUNNING; i++)
-		open_gate(&gates[i], false);
-}
-
-/* Begin or end polling the listeners of this gate. */
-static void
-open_gate(Gate *gate, bool open)
-{
-	if (open == gate->is_open)
-		return;
-	for (int i = 0; i < nlisteners; i++)
-		if (gate_of(&listeners[i]) == gate)
-			waitset_watch(waitset, listeners[i].fd, open ? EPOLLIN : 0);
-	gate->is_open = open;
-}
-
-static void
-open_due_gates(void)
-{
-	for (size_t i = 0; i < lengthof(gates); i++)
-		if (!gates[i].is_open &&
-			clock_monotonic_ms() >= gates[i].paused_until_ms)
-			open_gate(&gates[i], true);
-}
-
-static Gate *
-gate_of(const Listener *listener)
-{
-	return &gates[listener->use == LISTENER_FOR_METRICS ? 1 :
-				  listener->use != LISTENER_FOR_CONSOLE ? 0 :
-				  listener->unix_path[0] == '\0' ? 2 : 3];
+	waitset_watch(waitset, door_fd(), next == PM_RUNNING ? EPOLLIN : 0);
 }
 
 /* The exit status is 0, so that a service manager does not start it again. */
@@ -760,7 +655,7 @@ check_worker_ready(void)
 	(void) INJECTION_POINT("postmaster-worker-ready");
 	set_state(PM_RUNNING);
 	auxproc_start_due();
-	open_due_gates();
+	exposure_check_listeners(listeners, nclients);
 	publish_state("ready");
 	report_listeners();
 	sdnotify_ready();
@@ -859,7 +754,7 @@ report_listeners(void)
 				  uses[listener->use], listener->address,
 				  !listener->is_tls ? "plain" :
 				  listener->is_plain_too ? "TLS and plain" : "TLS");
-		if (gate_of(listener)->kind != CHILD_BACKEND)
+		if (i >= nclients)
 			continue;
 		if (listener->is_tls)
 			elog_info("serving client traffic securely on %s",
@@ -868,209 +763,6 @@ report_listeners(void)
 			elog_info("serving client traffic insecurely; this is strongly "
 					  "discouraged! (%s)", listener->address);
 	}
-}
-
-/* ---- clients ---- */
-
-static Listener *
-listener_of(int fd)
-{
-	Listener   *listener = listeners;
-
-	while (listener->fd != fd)
-		listener++;
-	return listener;
-}
-
-static void
-accept_clients(Listener *listener)
-{
-	Assert(state == PM_RUNNING);
-	for (int i = 0; i < ACCEPTS_PER_TURN; i++)
-	{
-		bool		may_begin = gate_of(listener)->max > 0 || handshakes_have_room();
-		struct sockaddr_storage peer;
-		socklen_t	peer_len;
-		int			fd;
-
-		if (must_wait(listener, may_begin))
-		{
-			pause_accepting(listener, gate_of(listener)->max > 0 ? SIDE_PAUSE_MS :
-							HANDSHAKES_PAUSE_MS);
-			return;
-		}
-		peer_len = sizeof(peer);
-		fd = accept4(listener->fd, (struct sockaddr *) &peer, &peer_len,
-					 SOCK_CLOEXEC | SOCK_NONBLOCK);
-		if (fd >= 0)
-		{
-			start_client(fd, listener, may_begin, &peer);
-			continue;
-		}
-		if (errno == EMFILE || errno == ENFILE || errno == ENOMEM ||
-			errno == ENOBUFS)
-		{
-			/* the connection stays in the backlog until the next attempt */
-			elog_error("could not accept a connection: %s", strerror(errno));
-			pause_accepting(listener, ACCEPT_PAUSE_MS);
-		}
-		return;
-	}
-}
-
-/* Log one line for many refusals, so that they cannot fill the disk. */
-static void
-warn_of_refusal(void)
-{
-	static int64_t next_ms;
-	static uint32_t nrefused;
-	int64_t		now_ms = clock_monotonic_ms();
-
-	nrefused++;
-	if (now_ms < next_ms)
-		return;
-	elog_write(LOG_LEVEL_WARNING, NULL, "Raise max_connections or "
-			   "max_handshakes.", "too many connections: refused %" PRIu32
-			   " since the last such line", nrefused);
-	nrefused = 0;
-	next_ms = now_ms + REFUSAL_WARNING_MS;
-}
-
-/* Must the next connection wait in the kernel's backlog? */
-static bool
-must_wait(const Listener *listener, bool may_begin)
-{
-	const Gate *gate = gate_of(listener);
-
-	if (gate->max > 0)
-		return children_count(gate->kind) >= gate->max;
-	return !may_begin && clock_monotonic_ms() < handshakes_full_ms +
-		guc_handshake_timeout / HANDSHAKES_WAIT_PART;
-}
-
-/* On all listeners of the same kind. */
-static void
-pause_accepting(const Listener *listener, int64_t ms)
-{
-	Gate	   *gate = gate_of(listener);
-
-	gate->paused_until_ms = clock_monotonic_ms() + ms;
-	open_gate(gate, false);
-}
-
-/*
- * Fork a backend for a connection.  If there is no free slot, or may_begin is
- * false, the child only refuses the client's requests.  If there are too many
- * such children, the connection is closed.
- */
-static void
-start_client(int fd, Listener *listener, bool may_begin,
-			 const struct sockaddr_storage *peer)
-{
-	ChildKind	kind = gate_of(listener)->max > 0 ? gate_of(listener)->kind :
-		may_begin && connections_have_room() ? CHILD_BACKEND : CHILD_REFUSER;
-	int			slot;
-	BackendStart start;
-	pid_t		pid;
-
-	Assert(fd >= 0);
-	counter_add(COUNTER_CONNECTIONS, 1);
-	if (listener->is_tls && certwatch_look())
-		ask_clients_again();
-	if (kind == CHILD_REFUSER)
-	{
-		counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
-		warn_of_refusal();
-	}
-	/* count_slots() has as many as there may be of each kind */
-	slot = kind == CHILD_REFUSER &&
-		children_count(CHILD_REFUSER) >= REFUSED_CONNECTIONS ? -1 :
-		control_claim_slot();
-	if (slot < 0)
-	{
-		close(fd);
-		return;
-	}
-
-	note_origin(slot, listener, peer);
-	heapholes_fill();
-
-	/*
-	 * before the fork, because the child inherits the settings of this moment
-	 */
-	start = (BackendStart) {
-		.fd = fd,
-		.slot = slot,
-		.is_refused = kind == CHILD_REFUSER,
-		.death_fd = children_death_fd(),
-		.tls = listener->is_tls ? certwatch_context() : NULL,
-		.reload_generation = control_reload_generation(),
-		.certificate_generation = control_certificate_generation(),
-		.is_plain_too = listener->is_plain_too,
-		.use = listener->use,
-	};
-	pid = children_fork();
-	if (pid == 0)
-		BackendMain(&start);
-	if (pid < 0)
-	{
-		elog_error("could not fork a backend: %s", strerror(errno));
-		control_reap_slot(slot);
-	}
-	else
-		children_add(kind, pid, slot);
-	close(fd);
-}
-
-/* For the host rules.  An IPv4 address is written as ::ffff:a.b.c.d (hba.h). */
-static void
-note_origin(int slot, const Listener *listener, const struct sockaddr_storage *peer)
-{
-	HbaOrigin	origin = {
-		.is_local = listener->unix_path[0] != '\0',
-		.is_tls = listener->is_tls && !listener->is_plain_too,
-		.is_plain = !listener->is_tls,
-		.address = {[10] = 0xff,[11] = 0xff},
-	};
-
-	if (peer->ss_family == AF_INET)
-		memcpy(origin.address + 12, &((const struct sockaddr_in *) peer)->sin_addr, 4);
-	else if (peer->ss_family == AF_INET6)
-		memcpy(origin.address, &((const struct sockaddr_in6 *) peer)->sin6_addr, 16);
-	proof_set_origin(slot, &origin);
-}
-
-static bool
-connections_have_room(void)
-{
-	return children_count(CHILD_BACKEND) <
-		(uint32_t) guc_effective_max_connections();
-}
-
-/* Also notes in handshakes_full_ms since when there is no room. */
-static bool
-handshakes_have_room(void)
-{
-	uint32_t	n = 0;
-	uint32_t	nslots = control_sizes()->nslots;
-
-	/* with few backends there is room without counting */
-	if (children_count(CHILD_BACKEND) < (uint32_t) guc_max_handshakes)
-		nslots = 0;
-	for (uint32_t i = 0; i < nslots; i++)
-	{
-		uint32_t	slot_state = atomic_load_explicit(
-			&control_slot((int) i)->state, memory_order_relaxed);
-
-		if ((slot_state == SLOT_STARTING || slot_state == SLOT_HANDSHAKE) &&
-			children_kind((int) i) == CHILD_BACKEND)
-			n++;
-	}
-	if (n < (uint32_t) guc_max_handshakes)
-		handshakes_full_ms = 0;
-	else if (handshakes_full_ms == 0)
-		handshakes_full_ms = clock_monotonic_ms();
-	return handshakes_full_ms == 0;
 }
 
 /* ---- signals and children ---- */
@@ -1196,6 +888,7 @@ on_client_exit(const Child *child, int status)
 	if (WIFSIGNALED(status))
 		elog_warning("backend %d was ended by signal %d", (int) child->pid,
 					 WTERMSIG(status));
+	door_on_exit(child->slot);
 	control_reap_slot(child->slot);
 	(void) INJECTION_POINT("postmaster-slot-reaped");
 }
@@ -1356,7 +1049,8 @@ take_files(char *error, size_t error_size)
 	if (atomic_load(&store_raft_status()->peers.has_peers) &&
 		!errand_run(check_peer_files, NULL, error, error_size))
 		return false;
-	return rulesfile_check(error, error_size) &&
+	return source_check_setting(error, error_size) &&
+		rulesfile_check(error, error_size) &&
 		certwatch_reload(error, error_size) &&
 		rulesfile_take(error, error_size);
 }

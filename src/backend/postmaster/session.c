@@ -10,6 +10,7 @@
 #include "gateway/route.h"
 #include "rpc/grpc.h"
 #include "session.h"
+#include "stranger.h"
 
 static const char h2_preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
@@ -63,6 +64,7 @@ session_create(MemContext *mcx, SessionProtocol protocol, const HttpConn *conn,
 		.refuse_with = conn->refuse_with,
 		.http = use == LISTENER_FOR_GRPC ? NULL : &gateway_handler,
 		.is_without_calls = use == LISTENER_FOR_HTTP,
+		.is_stranger = stranger_is_limited() ? stranger_is_limited : NULL,
 		.is_tls = conn->is_tls,
 		.has_certificate = conn->has_certificate,
 	};

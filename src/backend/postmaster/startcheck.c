@@ -28,6 +28,7 @@
 #include "postmaster/postmaster.h"
 #include "raft/worker.h"
 #include "rulesfile.h"
+#include "source.h"
 #include "tokencheck.h"
 
 static bool check_addresses(void);
@@ -203,7 +204,8 @@ check_rules(void)
 	char		error[1024];
 
 	modules_find_program();
-	if (rulesfile_check(error, sizeof(error)))
+	if (source_check_setting(error, sizeof(error)) &&
+		rulesfile_check(error, sizeof(error)))
 		return true;
 	elog_error("%s", error);
 	return false;

@@ -37,8 +37,8 @@
 /* a token of this length, with the rest of the inquiry, fits into a mailbox */
 #define MAX_TOKEN_BYTES (16 * 1024)
 
-/* requests_have_identity(); a process has only one connection */
-static bool has_identity;
+/* NULL: nobody wants to know; a process has only one connection */
+static const IdentityOps *identity_ops;
 
 static void note_usage(const Request *req, const AccessList *access);
 static void ignore_verdict(Request *req, const Inquiry *inquiry, const Verdict *verdict);
@@ -152,6 +152,9 @@ request_authorize(Request *req, const StoreVersion *v,
 	error = confirm_decision(req, v, access, error);
 	if (req->confirmation == CONFIRM_WANTED)
 		return error;
+	if (unlikely(identity_ops != NULL) && req->identity_error == ERR_NONE &&
+		(req->rpc->flags & RPC_FLAG_OPEN) == 0)
+		error = identity_ops->decided(v, &req->identity, error);
 	audit_decision(req, v, access, error);
 	if (error != ERR_NONE)
 	{
@@ -160,8 +163,6 @@ request_authorize(Request *req, const StoreVersion *v,
 	}
 	note_usage(req, access);
 	req->has_right = true;
-	if (req->identity.kind != IDENTITY_NONE)
-		request_note_identity();
 	if (req->state == REQ_IDENTIFYING || req->state == REQ_BARRIER)
 		request_move(req, REQ_PERMITTED);
 	return ERR_NONE;
@@ -186,13 +187,14 @@ request_recheck(Request *req, const StoreVersion *v, const AccessList *access)
 void
 request_note_identity(void)
 {
-	has_identity = true;
+	if (identity_ops != NULL)
+		identity_ops->logged_in();
 }
 
-bool
-requests_have_identity(void)
+void
+requests_report_identity(const IdentityOps *ops)
 {
-	return has_identity;
+	identity_ops = ops;
 }
 
 /* ---- static ---- */

@@ -26,6 +26,7 @@
 
 /* bytes that a client may have in flight on all its streams */
 #define CONNECTION_WINDOW_BYTES (4 * 1024 * 1024)
+#define STRANGER_WINDOW_BYTES (128 * 1024)
 /*
  * grpc_session_pull() collects this much before it returns: fewer write()
  * calls
@@ -55,6 +56,7 @@ static const uint8_t keepalive_ping[8] = "keepaliv";
 static nghttp2_session *h2_create(GrpcSession *session);
 static nghttp2_session_callbacks *h2_callbacks(void);
 static void submit_settings(GrpcSession *session);
+static void welcome(GrpcSession *session);
 static void drop_output_buffer(GrpcSession *session);
 static void check_output_queue(GrpcSession *session);
 static void check_keepalive(GrpcSession *session);
@@ -104,6 +106,7 @@ grpc_session_create(MemContext *mcx, const GrpcOptions *options)
 	session->common_name = mcx_bytes_dup(own, options->common_name);
 	session->refuse_with = options->refuse_with;
 	session->http = options->http;
+	session->is_stranger = options->is_stranger;
 	session->is_without_calls = options->is_without_calls;
 	session->conn = (HttpConn) {
 		.common_name = session->common_name,
@@ -178,6 +181,8 @@ grpc_session_pull(GrpcSession *session)
 {
 	Buf		   *out = &session->out;
 
+	if (unlikely(session->is_stranger != NULL) && !session->is_stranger())
+		welcome(session);
 	out->len = 0;
 	while (out->len < OUT_ENOUGH_BYTES && !session->is_broken &&
 		   !(session->is_ending && session->is_goaway_sent))
@@ -368,8 +373,21 @@ submit_settings(GrpcSession *session)
 	if (nghttp2_submit_settings(session->h2, NGHTTP2_FLAG_NONE, entries,
 								lengthof(entries)) != 0 ||
 		nghttp2_session_set_local_window_size(session->h2, NGHTTP2_FLAG_NONE, 0,
+											  session->is_stranger != NULL ?
+											  STRANGER_WINDOW_BYTES :
 											  CONNECTION_WINDOW_BYTES) != 0)
 		elog_fatal("nghttp2 does not take our settings");
+}
+
+/* The client has proved an identity: open the windows to their usual size. */
+static void
+welcome(GrpcSession *session)
+{
+	session->is_stranger = NULL;
+	stream_end_narrowing(session);
+	if (nghttp2_session_set_local_window_size(session->h2, NGHTTP2_FLAG_NONE, 0,
+											  CONNECTION_WINDOW_BYTES) != 0)
+		session->is_broken = true;
 }
 
 /* Nothing is to be sent now: free the buffer if it is large. */

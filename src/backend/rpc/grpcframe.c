@@ -10,7 +10,7 @@
 /* this layer and below */
 #include "grpcframe.h"
 
-#define FIRST_BYTES 1024
+#define FIRST_BYTES 64
 /* larger messages have a reservation, so only few of them arrive at one time */
 #define MANY_BYTES 65536
 /* a buffer up to this size waits for the next request */

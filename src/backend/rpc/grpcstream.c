@@ -26,6 +26,12 @@
  * streams together fit.  The acknowledgement of the client also shrinks the
  * windows of open streams, so reserved windows are granted again.  The small
  * window stays for the rest of the connection.
+ *
+ * Strangers.  A client without an identity has STRANGER_MAX_BYTES and one
+ * reservation.  An honest client may begin with many large requests, so the
+ * server slows it down before it refuses: the first window shrinks to little
+ * more than the length of a message, and the messages arrive one by one.  The
+ * first of them proves the identity, and the windows open again.
  */
 #include "server.h"
 
@@ -49,6 +55,12 @@
 /* sum of the small first windows; their buffers take a quarter more */
 #define CROWD_MAX_BYTES (16 * 1024 * 1024)
 #define CROWD_WINDOW_MIN_BYTES 1024
+/* held and reserved for a stranger; held beside a reservation in any case */
+#define STRANGER_MAX_BYTES (2 * 1024 * 1024)
+#define STRANGER_MIN_HELD_BYTES (512 * 1024)
+/* a stranger that holds more than this gets the narrow first window */
+#define NARROW_FROM_BYTES (128 * 1024)
+#define NARROW_WINDOW_BYTES 64
 /* closed streams that are kept for reuse, and the memory that each may keep */
 #define UNUSED_MAX 64
 #define UNUSED_MCX_BYTES 8192
@@ -72,7 +84,9 @@ static bool take_deadline(GrpcStream *stream);
 static void ask_for_window(GrpcStream *stream);
 static bool grant_window(GrpcStream *stream);
 static void widen_window(GrpcStream *stream);
-static void become_crowded(GrpcSession *session);
+static void announce_window(GrpcSession *session);
+static void narrow_if_due(GrpcSession *session);
+static bool is_stranger(const GrpcSession *session);
 static void start_if_room(GrpcStream *stream);
 static void start(GrpcStream *stream, Bytes message);
 static void make_request(GrpcStream *stream);
@@ -109,7 +123,10 @@ stream_open(GrpcSession *session, int32_t id)
 	TAILQ_INSERT_TAIL(&session->streams, stream, link);
 	session->nstreams++;
 	if (session->nstreams > CROWD_STREAMS && !session->is_crowded)
-		become_crowded(session);
+	{
+		session->is_crowded = true;
+		announce_window(session);
+	}
 	return stream;
 }
 
@@ -120,7 +137,7 @@ stream_open(GrpcSession *session, int32_t id)
 void
 stream_header(GrpcStream *stream, Bytes name, Bytes value)
 {
-	if (stream->session->held_bytes > HELD_MAX_BYTES)
+	if (stream_holds_too_much(stream->session))
 		stream->head.is_too_large = true;
 	else
 		metadata_add(&stream->head, stream->mcx, name, value);
@@ -173,10 +190,13 @@ stream_data(GrpcStream *stream, Bytes data)
 	if (result != GRPC_FRAME_MORE && result != GRPC_FRAME_COMPLETE)
 		stream_refuse_frame(stream, result);
 	else if (stream_holds_too_much(stream->session) &&
-			 stream->reserved_bytes == 0)
+			 (stream->reserved_bytes == 0 || is_stranger(stream->session)))
 		stream_refuse(stream, status_of_error(ERR_TOO_MANY_REQUESTS));
 	else if (result == GRPC_FRAME_MORE)
+	{
+		narrow_if_due(stream->session);
 		ask_for_window(stream);
+	}
 }
 
 /*
@@ -516,20 +536,47 @@ stream_crowded_window(uint32_t nstreams)
 }
 
 /*
- * Ask the client for smaller first windows.  They apply when the client has
+ * Tell the client its new first window.  That applies when the client has
  * acknowledged the SETTINGS.
  */
 static void
-become_crowded(GrpcSession *session)
+announce_window(GrpcSession *session)
 {
 	nghttp2_settings_entry entry = {
 		NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE,
+		session->is_narrowed ? NARROW_WINDOW_BYTES :
+		!session->is_crowded ? STREAM_WINDOW_BYTES :
 		stream_crowded_window((uint32_t) guc_max_concurrent_streams)
 	};
 
-	session->is_crowded = true;
 	if (nghttp2_submit_settings(session->h2, NGHTTP2_FLAG_NONE, &entry, 1) != 0)
 		elog_fatal("nghttp2 does not take our settings");
+}
+
+static void
+narrow_if_due(GrpcSession *session)
+{
+	if (!is_stranger(session) || session->is_narrowed ||
+		session->held_bytes <= NARROW_FROM_BYTES)
+		return;
+	session->is_narrowed = true;
+	announce_window(session);
+}
+
+void
+stream_end_narrowing(GrpcSession *session)
+{
+	session->has_room = true;
+	if (!session->is_narrowed)
+		return;
+	session->is_narrowed = false;
+	announce_window(session);
+}
+
+static bool
+is_stranger(const GrpcSession *session)
+{
+	return unlikely(session->is_stranger != NULL) && session->is_stranger();
 }
 
 /*
@@ -561,6 +608,10 @@ stream_settings_acknowledged(GrpcSession *session)
 bool
 stream_holds_too_much(const GrpcSession *session)
 {
+	/* a single message has its own limit, which is higher for JSON */
+	if (is_stranger(session) && session->nstreams > 1)
+		return session->held_bytes > STRANGER_MIN_HELD_BYTES &&
+			session->held_bytes + session->reserved_bytes > STRANGER_MAX_BYTES;
 	return session->held_bytes > HELD_MAX_BYTES;
 }
 
@@ -652,7 +703,8 @@ grant_window(GrpcStream *stream)
 	size_t		room = RESERVED_MESSAGES *
 		(arrival_max_bytes() + GRPC_PREFIX_BYTES);
 
-	if (session->reserved_bytes + bytes > room)
+	if (session->reserved_bytes + bytes > room ||
+		(session->reserved_bytes > 0 && is_stranger(session)))
 		return false;
 	session->reserved_bytes += bytes;
 	stream->reserved_bytes = bytes;

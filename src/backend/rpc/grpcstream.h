@@ -118,6 +118,8 @@ struct GrpcSession
 	uint32_t	stream_window;	/* what a stream may send before it is granted
 								 * more, as the client has acknowledged */
 	bool		is_crowded;		/* it has been told to send less */
+	bool		is_narrowed;	/* to send almost nothing, as a stranger */
+	bool		(*is_stranger) (void);	/* NULL: not, or no longer */
 
 	/*
 	 * Memory.  held_bytes: headers and small messages of requests that do not
@@ -171,6 +173,8 @@ extern void stream_end_endless(GrpcSession *session);
 extern void stream_settings_acknowledged(GrpcSession *session);
 /* the first window when many streams are open and nstreams are allowed */
 extern uint32_t stream_crowded_window(uint32_t nstreams);
+/* the client has proved an identity: give it the usual first window */
+extern void stream_end_narrowing(GrpcSession *session);
 /* let streams go on that wait for room */
 extern void stream_run_waiting(GrpcSession *session);
 /* give the memory of closed streams back */

@@ -88,6 +88,12 @@ extern void proof_revoke_token(int slot, uint32_t place);
  */
 extern uint32_t proof_take_revoked(void);
 
+/* Authenticator: it has accepted a password or a token of this client. */
+extern void proof_note_accepted(int slot, uint64_t generation);
+
+/* Has the slot's client ever shown a good password, token or certificate? */
+extern bool proof_has_any(int slot);
+
 /* How many places, from 0 on, the client of the slot has used. */
 extern uint32_t proof_count(int slot);
 

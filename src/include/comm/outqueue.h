@@ -83,6 +83,8 @@ extern size_t outqueue_backlog(const OutQueue *queue);
 extern bool outbox_has_room(Outbox *box);
 /* true once when there is room again for those that were told to wait */
 extern bool outbox_has_relief(Outbox *box);
+/* for all of this process: no request begins from so many unsent bytes on */
+extern void outbox_set_room(size_t bytes);
 /* is there so much that the connection must be closed? */
 extern bool outbox_is_over(const Outbox *box);
 

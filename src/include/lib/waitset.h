@@ -23,6 +23,9 @@ extern int	waitset_open(void);
  */
 extern void waitset_watch(int set, int fd, uint32_t events);
 
+/* Before close(), which is not enough while a child has a copy of fd. */
+extern void waitset_forget(int set, int fd);
+
 /* Returns a new descriptor that gives these signals; the caller blocks them. */
 extern int	waitset_watch_signals(int set, const sigset_t *signals);
 

@@ -30,7 +30,7 @@ extern ErrCode request_authorize(Request *req, const StoreVersion *v,
 
 /*
  * Remember that the client of this connection has proved its identity by a
- * login (requests_have_identity()).  request_authorize() does this for tokens
+ * login (see IdentityOps).  request_authorize() does this for tokens
  * and certificates.
  */
 extern void request_note_identity(void);

@@ -97,12 +97,20 @@ extern bool requests_are_congested(void);
  */
 extern bool requests_are_awaited(void);
 
-/*
- * Has the client of this connection proved its identity, with a valid token,
- * the certificate of a user, or a password?  Requests that are open to every
- * client (health) do not prove it.  Never true if authentication has always
- * been off.
- */
-extern bool requests_have_identity(void);
+/* How the owner of the connection learns who its client is. */
+typedef struct IdentityOps
+{
+	/*
+	 * A request that is not open to everybody has sound credentials, or none.
+	 * v is pinned.  Returns the decision of authorize(), or a refusal instead.
+	 */
+	ErrCode		(*decided) (const StoreVersion *v, const Identity *identity,
+							ErrCode decision);
+	/* a password was accepted */
+	void		(*logged_in) (void);
+} IdentityOps;
+
+/* NULL ends the calls; a callback may do that */
+extern void requests_report_identity(const IdentityOps *ops);
 
 #endif							/* REQUEST_LIFECYCLE_H */

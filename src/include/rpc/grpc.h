@@ -27,6 +27,8 @@ typedef struct GrpcOptions
 	/* answers requests that are no gRPC calls; NULL: they are refused */
 	const HttpHandlerOps *http;
 	bool		is_without_calls;	/* no gRPC service here: Unimplemented */
+	/* true while the client has no identity, and gets little memory; or NULL */
+	bool		(*is_stranger) (void);
 	/* for the handler only */
 	bool		is_tls;
 	bool		has_certificate;

@@ -111,6 +111,7 @@ ERR(ERR_TIMEOUT_LEADER_TRANSFER, 2, 500, "57014", "etcdserver: request timed out
 ERR(ERR_ELECTION_NOT_LEADER, 2, 500, "55000", "election: not leader")
 ERR(ERR_ELECTION_NO_LEADER, 2, 500, "02000", "election: no leader")
 ERR(ERR_LEADER_NOT_GIVEN, 2, 500, "22023", "\"leader\" field must be provided")
+ERR(ERR_ONLY_HASHED_PASSWORD, 3, 400, "22023", "claviger: UserAdd takes no hashedPassword; add the user with a password, then set the hash with UserChangePassword")
 ERR(ERR_BAD_HASHED_PASSWORD, 2, 500, "22023", "claviger: the hashed password is neither argon2id nor bcrypt")
 ERR(ERR_PASSWORD_TOO_LONG, 3, 400, "22001", "claviger: the password is longer than 1024 bytes")
 ERR(ERR_PASSWORD_REFUSED, 3, 400, "22023", "claviger: the password is not good enough")

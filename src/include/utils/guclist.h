@@ -101,6 +101,10 @@ GUC_STRING(cipher_suites, "", GUC_RELOAD, "Cipher suites, separated by commas; e
 GUC_STRING(tls_min_version, "TLS1.2", GUC_RELOAD, "Lowest TLS version: TLS1.2 or TLS1.3.")
 GUC_STRING(tls_max_version, "", GUC_RELOAD, "Highest TLS version; empty means no limit.")
 GUC_INT(handshake_timeout, 10000, 100, 600000, "ms", GUC_RELOAD, "Time for TLS handshake and first bytes of a new connection.")
+GUC_INT(reserved_connections, 8, 0, 100, "", GUC_START, "Connections beyond max_connections that only users with the role root may keep.")
+GUC_INT(max_anonymous_per_address, 0, 0, 60000, "", GUC_RELOAD, "Greatest number of connections without an identity that are served for one address; 0 means any number while the server has room.")
+GUC_INT(max_anonymous_uploads, 64, 1, 60000, "", GUC_RELOAD, "Greatest number of connections without an identity that may hold more than 256 kB at one time; others wait.")
+GUC_STRING(load_balancers, "", GUC_RELOAD, "Addresses and networks, separated by commas, whose connections are not limited by address.")
 GUC_INT(max_handshakes, 200, 1, 60000, "", GUC_RELOAD, "Greatest number of connections that have not finished their handshake.")
 
 GUC_GROUP("Peers")
@@ -129,6 +133,7 @@ GUC_INT(argon2_memory, 19456, 8, 4194304, "KiB", GUC_RELOAD, "Memory of one pass
 GUC_INT(argon2_iterations, 2, 1, 1000, "", GUC_RELOAD, "Passes of one password hash.")
 GUC_INT(argon2_parallelism, 1, 1, 64, "", GUC_RELOAD, "Lanes of one password hash.")
 GUC_INT(password_grace, 0, 0, 31536000, "s", GUC_RELOAD, "Time for which the earlier password of a user works after a change, so that programs can get the new one one after the other.")
+GUC_BOOL(core_files, false, GUC_START, "Let crashed processes write core files, as far as ulimit -c allows. They may contain values, passwords and keys.")
 GUC_BOOL(backend_sandbox, true, GUC_START, "Forbid the processes that serve clients all system calls that serving does not need. Without it the server also starts where the system has no such filter (seccomp).")
 GUC_INT(auth_hash_slots, 0, 0, 1024, "", GUC_START, "Password hashes computed at one time on this machine; 0 means the number of cores.")
 GUC_INT(auth_hash_queue, 1000, 1, 1000000, "", GUC_START, "Logins that may wait for a password hash.")
@@ -153,7 +158,7 @@ GUC_ALIAS(experimental_watch_progress_notify_interval, watch_progress_notify_int
 
 GUC_GROUP("HTTP")
 GUC_BOOL(enable_grpc_gateway, true, GUC_RELOAD, "Serve the API in JSON under /v3/.")
-GUC_STRING(cors, "*", GUC_RELOAD, "Origins whose web pages may use the HTTP API, separated by commas; * means any, but not where clients show certificates.")
+GUC_STRING(cors, "", GUC_RELOAD, "Foreign origins whose web pages may use the HTTP API, separated by commas; * means any, but not where clients show certificates.")
 GUC_STRING(host_whitelist, "*", GUC_RELOAD, "Host names under which plain HTTP requests are answered, separated by commas; * means any.")
 GUC_STRING(metrics, "basic", GUC_START, "Metrics: basic, or extensive for times of each RPC as well.")
 GUC_INT(warning_apply_duration, 100, 1, 86400000, "ms", GUC_RELOAD, "Time after which an applied operation or a range counts as slow in the metrics.")

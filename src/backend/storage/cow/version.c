@@ -299,6 +299,9 @@ store_publish(void)
 	published = draft;
 	atomic_store(&store_header->root, published);
 	(void) INJECTION_POINT("store-root-replaced");
+	if (published->auth_enabled != old->auth_enabled)
+		atomic_store(&store_header->raft_status.auth_enabled,
+					 published->auth_enabled);
 	/* the first one lies in the header */
 	if (old != &store_header->first)
 		retired_push(old, sizeof(*old));

@@ -209,6 +209,7 @@ typedef struct RaftStatus
 									 * that was finished */
 	_Atomic bool is_learner;
 	_Atomic bool is_removed;	/* from the cluster: the server has to stop */
+	_Atomic bool auth_enabled;	/* for the postmaster, which pins no version */
 	MemberStatus members[STATUS_MAX_MEMBERS];
 	ProcessUsage usage;
 	struct SharedFindings *_Atomic findings;	/* compare/findings.c */

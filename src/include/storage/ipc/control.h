@@ -86,6 +86,12 @@ typedef struct ProcSlot
 	_Atomic uint64_t watch_from;
 	_Atomic uint64_t watch_read;
 
+	/* atomic: the owner writes, and postmaster/door.c reads with suspicion */
+	_Atomic bool claims_identity;
+	_Atomic bool wants_permit;
+	/* atomic: the postmaster's answer; it never reads this back */
+	_Atomic bool has_permit;
+
 	/* written by the owner; a torn read only shows in the activity view */
 	int64_t		started_ms;		/* CLOCK_REALTIME */
 	_Atomic uint32_t nstreams;

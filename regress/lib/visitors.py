@@ -1,0 +1,66 @@
+"""Plain HTTP connections from chosen loopback addresses, for tests of the front door."""
+import http.client
+import json
+import select
+
+import claviger
+
+KEY = {'key': claviger.b64('a')}
+
+
+class Visitor:
+    """One connection, which is never opened again."""
+
+    def __init__(self, server, host=1, port=None):
+        self.http = http.client.HTTPConnection('127.0.0.1', port or server.port, 50 * claviger.SLOW,
+                                               ('127.0.0.%d' % host, 0))
+        self.http.connect()
+        self.http.auto_open = False
+        self.sock = self.http.sock
+        self.headers = {}
+
+    def status(self):
+        response = self.http.getresponse()
+        self.body = response.read()
+        return response.status
+
+    def get(self, path='/health'):
+        self.http.request('GET', path)
+        assert self.status() == 200, self.body
+        return self
+
+    def post(self, path='kv/range', body=KEY):
+        self.http.request('POST', '/v3/' + path, json.dumps(body).encode(), self.headers)
+        return self.status()
+
+    def log_in(self, name):
+        assert self.post('auth/authenticate', {'name': name, 'password': 'p'}) == 200, self.body
+        self.headers = {'Authorization': json.loads(self.body)['token']}
+        return self
+
+    def has_news(self):
+        """An answer, or the end of the connection."""
+        poll = select.poll()
+        poll.register(self.sock, select.POLLIN)
+        return bool(poll.poll(0))
+
+
+def news(visitors):
+    return [i for i, visitor in enumerate(visitors) if visitor.has_news()]
+
+
+def leave(server, visitors):
+    """Close all connections, and wait for the end of their backends."""
+    for visitor in visitors:
+        visitor.http.close()
+    assert claviger.wait_until(lambda: len(claviger.children(server)) == 1)
+
+
+def enable_auth(server):
+    """With the users root and alice; returns root's token."""
+    root = Visitor(server)
+    for path, body in (('user/add', {'name': 'root', 'password': 'p'}), ('user/add', {'name': 'alice', 'password': 'p'}),
+                       ('role/add', {'name': 'root'}), ('user/grant', {'user': 'root', 'role': 'root'}), ('enable', {})):
+        assert root.post('auth/' + path, body) == 200, root.body
+    leave(server, [root.log_in('root')])
+    return root.headers['Authorization']

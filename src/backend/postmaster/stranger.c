@@ -1,0 +1,192 @@
+/*
+ * stranger.c
+ *	  The limits of a backend whose client has not proved an identity.
+ *
+ * A password, a token or a certificate proves one.  Where authentication is off,
+ * a permitted request does, unless it is open to everybody (health).  The
+ * backend then says so in its slot, and door.c leaves the connection alone.
+ *
+ * The protocols limit a stranger's unfinished requests and unread answers.  This
+ * file measures the growth of the heap, which covers all protocols at once:
+ *
+ *	above FREE_BYTES     the backend reads only with a permit of the door, and
+ *	                     the number of permits bounds the sum for all strangers
+ *	above BUSY_BYTES     it does not read while requests run; one of them may
+ *	                     prove the identity
+ *	above MAX_MESSAGES   it closes the connection
+ */
+#include "server.h"
+
+/* system */
+#include <malloc.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "auth/authorize.h"
+#include "comm/outqueue.h"
+#include "request/arrival.h"
+#include "request/lifecycle.h"
+#include "storage/ipc/control.h"
+#include "stranger.h"
+
+#define FREE_BYTES ((size_t) 256 * 1024)
+#define BUSY_BYTES ((size_t) 1024 * 1024)
+#define UNREAD_BYTES ((size_t) 512 * 1024)
+/* as JSON in a buffer that doubles, one message takes up to 8/3 of its size */
+#define MAX_MESSAGES 3
+#define MIN_MESSAGE_BYTES ((size_t) 2 * 1024 * 1024)
+
+/* a backend is one process with one connection */
+static struct
+{
+	bool		is_limited;
+	bool		is_reserved;
+	bool		is_turned_away;
+	bool		needs_permit;	/* the few places of other kinds need none */
+	bool		must_wait;
+	bool		holds_too_much;
+	int			bell_fd;
+	size_t		first_bytes;	/* of the heap, before the session */
+} stranger;
+
+#ifdef __SANITIZE_ADDRESS__
+extern size_t __sanitizer_get_current_allocated_bytes(void);
+#endif
+
+static ErrCode on_decision(const StoreVersion *v, const Identity *identity,
+						   ErrCode decision);
+static void on_login(void);
+static void become_known(void);
+static void want_permit(bool is_wanted);
+static size_t heap_bytes(void);
+
+void
+stranger_begin(const BackendStart *start, bool has_user)
+{
+	static const IdentityOps ops = {.decided = on_decision,.logged_in = on_login};
+
+	stranger.bell_fd = start->bell_fd;
+	stranger.is_reserved = start->is_reserved;
+	if (has_user && !start->is_reserved && !start->is_refused)
+	{
+		become_known();
+		return;
+	}
+	requests_report_identity(&ops);
+	/* the console reads only a few kB before its login */
+	if (start->use == LISTENER_FOR_CONSOLE)
+		return;
+	stranger.is_limited = true;
+	stranger.needs_permit = !start->is_reserved && !start->is_refused &&
+		start->use != LISTENER_FOR_METRICS;
+	stranger.first_bytes = heap_bytes();
+	outbox_set_room(UNREAD_BYTES);
+}
+
+bool
+stranger_is_limited(void)
+{
+	return stranger.is_limited;
+}
+
+bool
+stranger_is_turned_away(void)
+{
+	return stranger.is_turned_away;
+}
+
+void
+stranger_weigh(void)
+{
+	size_t		bytes;
+	bool		is_busy;
+
+	if (likely(!stranger.is_limited))
+		return;
+	bytes = size_max(heap_bytes(), stranger.first_bytes) - stranger.first_bytes;
+	is_busy = bytes > BUSY_BYTES && requests_outstanding() > 0;
+	stranger.holds_too_much = !is_busy &&
+		bytes > MAX_MESSAGES * size_max(arrival_max_bytes(), MIN_MESSAGE_BYTES);
+	stranger.must_wait = is_busy || stranger.holds_too_much;
+	/* a permit is kept, because freed memory may stay with the process */
+	if (stranger.needs_permit && bytes > FREE_BYTES)
+	{
+		want_permit(true);
+		stranger.must_wait |= !atomic_load(&control_self()->has_permit);
+	}
+}
+
+bool
+stranger_must_wait(void)
+{
+	return stranger.is_limited && stranger.must_wait;
+}
+
+bool
+stranger_holds_too_much(void)
+{
+	return stranger.is_limited && stranger.holds_too_much;
+}
+
+/* IdentityOps.decided */
+static ErrCode
+on_decision(const StoreVersion *v, const Identity *identity, ErrCode decision)
+{
+	AccessOp	need = {.need = NEED_ADMIN};
+	const AccessList admin = {.ops = &need,.n = 1};
+
+	if (stranger.is_reserved &&
+		(!v->auth_enabled || authorize(v, identity, &admin) != ERR_NONE))
+	{
+		if (!stranger.is_turned_away)
+			counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
+		stranger.is_turned_away = true;
+		return ERR_TOO_MANY_CONNECTIONS;
+	}
+	if (v->auth_enabled ? identity->kind != IDENTITY_NONE : decision == ERR_NONE)
+		become_known();
+	return decision;
+}
+
+/* IdentityOps.logged_in.  In a reserved place the next request decides. */
+static void
+on_login(void)
+{
+	if (!stranger.is_reserved)
+		become_known();
+}
+
+static void
+become_known(void)
+{
+	stranger.is_limited = false;
+	requests_report_identity(NULL);
+	outbox_set_room(OUTBOX_MAX_BYTES);
+	atomic_store(&control_self()->claims_identity, true);
+	want_permit(false);
+	close(stranger.bell_fd);
+}
+
+/* Rings the bell if the wish has changed. */
+static void
+want_permit(bool is_wanted)
+{
+	if (atomic_exchange(&control_self()->wants_permit, is_wanted) != is_wanted)
+		(void) eventfd_write(stranger.bell_fd, 1);
+}
+
+static size_t
+heap_bytes(void)
+{
+#ifdef __SANITIZE_ADDRESS__
+	return __sanitizer_get_current_allocated_bytes();
+#else
+	struct mallinfo2 heap = mallinfo2();
+
+	return heap.uordblks + heap.hblkhd;
+#endif
+}

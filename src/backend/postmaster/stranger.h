@@ -1,0 +1,26 @@
+/*
+ * stranger.h
+ *	  The limits of a backend whose client has not proved an identity.
+ */
+#ifndef POSTMASTER_STRANGER_H
+#define POSTMASTER_STRANGER_H
+
+#include <stdbool.h>
+
+#include "backend.h"
+
+/* before the session is made; has_user: by a certificate or a host rule */
+extern void stranger_begin(const BackendStart *start, bool has_user);
+/* do the limits on memory still apply? */
+extern bool stranger_is_limited(void);
+/* the client has a reserved place and is no administrator: end the session */
+extern bool stranger_is_turned_away(void);
+
+/* measure the memory, after input or output; the next two give the result */
+extern void stranger_weigh(void);
+/* read no input now; the backend is woken when that may have changed */
+extern bool stranger_must_wait(void);
+/* close the connection */
+extern bool stranger_holds_too_much(void);
+
+#endif							/* POSTMASTER_STRANGER_H */
