@@ -290,6 +290,13 @@ load_trusted_ca(TlsJob *job, Bytes text)
 		bool		is_added = X509_STORE_add_cert(store, cert) == 1 &&
 			SSL_CTX_add_client_CA(job->ctx, cert) == 1;
 
+		/*
+		 * Decode the extensions before threads share the certificate.  OpenSSL
+		 * would do it in the first handshake, and ThreadSanitizer cannot see
+		 * how the library orders that.
+		 */
+		if (job->options->role != TLS_SERVES_CLIENTS)
+			(void) X509_get_extension_flags(cert);
 		tls_note_certificate(job, tls_names(job)->ca, cert);
 		X509_free(cert);
 		if (!is_added)
