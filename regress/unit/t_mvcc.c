@@ -15,6 +15,7 @@
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <time.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -1701,6 +1702,59 @@ test_estimate_of_old_value(void **state)
 	assert_true(steps_of_txn(range) >= sizeof(value) / 32);
 }
 
+/* 32 keys that differ only behind their first 256 kB */
+static void
+put_long_keys(void)
+{
+	static char key[(1 << 18) + 2];
+
+	memset(key, 'k', sizeof(key) - 1);
+	for (int i = 0; i < 32; i++)
+	{
+		key[sizeof(key) - 2] = (char) ('A' + i);
+		put(key, "v");
+	}
+}
+
+/* Many sorts take less processor time than storing the keys, and a tick. */
+static void
+test_sort_of_long_keys(void **state)
+{
+	RangeOp		op = {.range = keyrange_make(B("k"), B("l")), .limit = 1,
+		.sort_order = SORT_DESCEND};
+	clock_t		begun = clock();
+	clock_t		stored;
+	Buf			out;
+
+	put_long_keys();
+	put("kz", "v");
+	put("kz", "v");
+	stored = clock();
+	buf_init(&out, scratch);
+	for (int i = 0; i < 100; i++)
+	{
+		op.sort_target = i % 2 == 0 ? SORT_BY_KEY : SORT_BY_VERSION;
+		assert_int_equal(mvcc_range(store_draft(), &op, 0, scratch, &out), ERR_NONE);
+	}
+	assert_true(clock() - stored <= stored - begun + CLOCKS_PER_SEC / 50);
+}
+
+/* Each key of a range is compared with the request's end and value. */
+static void
+test_estimate_of_comparisons(void **state)
+{
+	static uint8_t value[1 << 18];
+	CompareOp	compare = {.range = keyrange_make(B("k"), B("l")),
+		.target = COMPARE_VALUE, .value = {value, sizeof(value)}};
+	LogOp		op = {.kind = LOGOP_TXN, .txn = {.ncompares = 1, .compares = &compare}};
+	KvOp		range = {.kind = KVOP_RANGE, .range = {
+			.range = compare.range, .keys_only = true}};
+
+	put_long_keys();
+	assert_true(steps_of(&op) >= 200000);
+	assert_true(steps_of_txn(range) >= 200000);
+}
+
 /* Values that are not there yet count as if they were. */
 static void
 test_estimate_before_a_put(void **state)
@@ -2096,6 +2150,10 @@ main(void)
 										teardown),
 		cmocka_unit_test_setup_teardown(test_estimates, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_estimate_of_old_value, setup,
+										teardown),
+		cmocka_unit_test_setup_teardown(test_sort_of_long_keys, setup,
+										teardown),
+		cmocka_unit_test_setup_teardown(test_estimate_of_comparisons, setup,
 										teardown),
 		cmocka_unit_test_setup_teardown(test_estimate_before_a_put, setup,
 										teardown),

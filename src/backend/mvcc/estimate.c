@@ -181,14 +181,19 @@ branch_steps(Look *look, const KvOp *ops, uint32_t n)
 	return changes + (reads < TXN_MAX_READ_STEPS ? reads : TXN_MAX_READ_STEPS);
 }
 
+/* Each key is compared with the end of the range, and each value with op's. */
 static uint64_t
 compare_steps(const Look *look, const CompareOp *op)
 {
-	uint64_t	n = 1;
+	uint64_t	bytes = op->target == COMPARE_VALUE ? op->value.len : 0;
+	uint64_t	n;
 
-	if (op->range.kind != KEYRANGE_POINT)
-		n += count_keys(look->v, &op->range);
-	return n < MVCC_TXN_MAX_STEPS ? n : MVCC_TXN_MAX_STEPS;
+	if (op->range.kind == KEYRANGE_POINT)
+		return 1;
+	if (op->range.kind == KEYRANGE_SPAN)
+		bytes += op->range.end.len;
+	n = size_min(1 + count_keys(look->v, &op->range), MVCC_TXN_MAX_STEPS);
+	return n + n * bytes / BYTES_PER_STEP;
 }
 
 /* A put that answers or keeps the old value also reads it. */
@@ -224,6 +229,7 @@ range_steps(Look *look, const RangeOp *op)
 	while (n < max_visits && (kv = mvcc_scan_next(&scan)) != NULL)
 	{
 		n++;
+		bytes += kvversion_key(kv).len;
 		if (needs_values)
 			bytes += kvversion_value(kv).len;
 	}

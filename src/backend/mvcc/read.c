@@ -49,6 +49,13 @@ typedef struct KvArray
 	MemContext *mcx;
 } KvArray;
 
+/* an item of a sort */
+typedef struct RankedKv
+{
+	const KvVersion *kv;
+	int64_t		rank;			/* its place in key order */
+} RankedKv;
+
 static ErrCode range_direct(const StoreVersion *v, const RangeOp *op,
 							ReadBudget *budget, Buf *out);
 static ErrCode range_collected(const StoreVersion *v, const RangeOp *op,
@@ -66,7 +73,7 @@ static bool has_filter(const RangeOp *op);
 static bool passes_filter(const RangeOp *op, const KvVersion *kv);
 static void collected_sort(KvArray *kvs, const RangeOp *op);
 static int	compare_for_sort(const void *a, const void *b, void *arg);
-static int	compare_target(const KvVersion *a, const KvVersion *b,
+static int	compare_target(const RankedKv *a, const RankedKv *b,
 						   SortTarget target);
 static void kvarray_add(KvArray *kvs, const KvVersion *kv);
 static ErrCode version_at(const KvVersion *newest, int64_t revision,
@@ -488,13 +495,25 @@ passes_filter(const RangeOp *op, const KvVersion *kv)
 		kv->create_revision >= op->min_create_revision;
 }
 
-/* The keys come in key order, which is right for a filter without a sort. */
+/*
+ * The keys come in key order, which is right for a filter without a sort.  The
+ * sort compares their places in that order and not their bytes: keys may share
+ * a megabyte, and the budget of a transaction does not count that.
+ */
 static void
 collected_sort(KvArray *kvs, const RangeOp *op)
 {
-	if (kvs->n > 1 && !in_key_order(op))
-		qsort_r(kvs->items, kvs->n, sizeof(*kvs->items), compare_for_sort,
-				(void *) op);
+	RankedKv   *ranked;
+
+	if (kvs->n <= 1 || in_key_order(op))
+		return;
+	ranked = xmalloc(kvs->n * sizeof(*ranked));
+	for (size_t i = 0; i < kvs->n; i++)
+		ranked[i] = (RankedKv) {kvs->items[i], (int64_t) i};
+	qsort_r(ranked, kvs->n, sizeof(*ranked), compare_for_sort, (void *) op);
+	for (size_t i = 0; i < kvs->n; i++)
+		kvs->items[i] = ranked[i].kv;
+	free(ranked);
 }
 
 /*
@@ -504,14 +523,12 @@ collected_sort(KvArray *kvs, const RangeOp *op)
 static int
 compare_for_sort(const void *a, const void *b, void *arg)
 {
-	const KvVersion *kv_a = *(const KvVersion *const *) a;
-	const KvVersion *kv_b = *(const KvVersion *const *) b;
 	const RangeOp *op = arg;
-	int			c = compare_target(kv_a, kv_b, op->sort_target);
+	int			c = compare_target(a, b, op->sort_target);
 
 	if (c != 0)
 		return op->sort_order == SORT_DESCEND ? -c : c;
-	return bytes_compare(kvversion_key(kv_a), kvversion_key(kv_b));
+	return compare_target(a, b, SORT_BY_KEY);
 }
 
 static int
@@ -522,26 +539,26 @@ compare_int64(int64_t a, int64_t b)
 
 /* Returns -1, 0 or 1. */
 static int
-compare_target(const KvVersion *a, const KvVersion *b, SortTarget target)
+compare_target(const RankedKv *a, const RankedKv *b, SortTarget target)
 {
 	int			c = 0;
 
 	switch (target)
 	{
 		case SORT_BY_KEY:
-			c = bytes_compare(kvversion_key(a), kvversion_key(b));
+			c = compare_int64(a->rank, b->rank);
 			break;
 		case SORT_BY_VERSION:
-			c = compare_int64(a->version, b->version);
+			c = compare_int64(a->kv->version, b->kv->version);
 			break;
 		case SORT_BY_CREATE:
-			c = compare_int64(a->create_revision, b->create_revision);
+			c = compare_int64(a->kv->create_revision, b->kv->create_revision);
 			break;
 		case SORT_BY_MOD:
-			c = compare_int64(a->mod_revision, b->mod_revision);
+			c = compare_int64(a->kv->mod_revision, b->kv->mod_revision);
 			break;
 		case SORT_BY_VALUE:
-			c = bytes_compare(kvversion_value(a), kvversion_value(b));
+			c = bytes_compare(kvversion_value(a->kv), kvversion_value(b->kv));
 			break;
 	}
 	/* memcmp() may return INT_MIN, and -INT_MIN is INT_MIN again */
