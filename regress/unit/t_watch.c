@@ -733,6 +733,37 @@ test_sweep(void **state)
 	world_close();
 }
 
+/* The search ends early, and then a backend of another key is woken too. */
+static void
+test_many_matches_wake_everybody(void **state)
+{
+	KeyRange	all = {.kind = KEYRANGE_FROM};
+	KeyRange	other = keyrange_make(B("z"), BYTES_EMPTY);
+	Buf			ops;
+
+	world_open();
+	buf_init(&ops, NULL);
+	generations[2] = generations[3] = 3;
+	registry_put_op(&ops, REGISTRY_ADD, &other);
+	assert_true(registry_take(2, 3, buf_bytes(&ops)));
+	ops.len = 0;
+	for (int i = 0; i < 10000; i++)
+		registry_put_op(&ops, REGISTRY_ADD, &all);
+	assert_true(registry_take(3, 3, buf_bytes(&ops)));
+
+	write_many(0, 2);
+	registry_notify(store_draft());
+	assert_int_equal(slots[2].watch_from, 0);
+	write_many(0, NKEYS);
+	registry_notify(store_draft());
+	assert_in_range(slots[2].watch_from, 3, NKEYS);
+
+	registry_fini();
+	registry_init(store_draft());
+	buf_free(&ops);
+	world_close();
+}
+
 int
 main(void)
 {
@@ -745,6 +776,7 @@ main(void)
 		cmocka_unit_test(test_much_is_cut_into_turns),
 		cmocka_unit_test(test_too_many_ranges_become_all),
 		cmocka_unit_test(test_sweep),
+		cmocka_unit_test(test_many_matches_wake_everybody),
 		cmocka_unit_test(test_random),
 	};
 

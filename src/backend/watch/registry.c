@@ -31,6 +31,10 @@
 /* a backend beyond either limit is registered for all keys */
 #define SLOT_MAX_RANGES 100000
 #define SLOT_MAX_BYTES ((size_t) 16 * 1024 * 1024)
+/* steps of one notification, a few ms; beyond them all backends are woken */
+#define NOTIFY_MAX_STEPS 100000
+/* a matching range takes one step, and one more for so many bytes of the key */
+#define KEY_BYTES_PER_STEP 256
 #define SWEEP_MS 1000
 /* a compaction waits at most this long for late watches */
 #define GATE_MS 1000
@@ -51,6 +55,13 @@ typedef struct SlotRanges
 	bool		is_all;
 	uint64_t	told;			/* the last registry_notify() that woke it */
 } SlotRanges;
+
+/* the search for the ranges that contain one version's key */
+typedef struct Search
+{
+	uint64_t	position;
+	uint64_t	nmatches;
+} Search;
 
 static struct
 {
@@ -75,6 +86,7 @@ static void take_all(uint32_t slot);
 static void drop(RangeItem *item);
 static void drop_slot(uint32_t slot);
 static bool is_alive(uint32_t slot);
+static void tell_from(const VersionLog *log, uint64_t position);
 static void tell_item(WatchItem *item, void *arg);
 static void tell(uint32_t slot, uint64_t position);
 static void tell_everybody(uint64_t position);
@@ -180,10 +192,7 @@ registry_notify(const StoreVersion *v)
 		 */
 		if (position < v->log.first)
 			position = v->log.first;
-		for (; position < v->log.end; position++)
-			watchtree_find(&registry.tree,
-						   kvversion_key(vlog_get(&v->log, position)),
-						   tell_item, &position);
+		tell_from(&v->log, position);
 		if (store_auth_stamp(v) != registry.auth_stamp)
 			tell_everybody(v->log.end);
 	}
@@ -357,10 +366,34 @@ is_alive(uint32_t slot)
 
 /* ---- telling ---- */
 
+/*
+ * Tell of all versions from this position on.  One client can make each key
+ * match thousands of ranges, while all writers wait.  So after NOTIFY_MAX_STEPS
+ * the backends search the remaining versions themselves.
+ */
+static void
+tell_from(const VersionLog *log, uint64_t position)
+{
+	for (uint64_t steps = 0; position < log->end && steps < NOTIFY_MAX_STEPS;
+		 position++)
+	{
+		Bytes		key = kvversion_key(vlog_get(log, position));
+		Search		search = {.position = position};
+
+		watchtree_find(&registry.tree, key, tell_item, &search);
+		steps += search.nmatches * (1 + key.len / KEY_BYTES_PER_STEP);
+	}
+	if (position < log->end)
+		tell_everybody(position);
+}
+
 static void
 tell_item(WatchItem *item, void *arg)
 {
-	tell(((RangeItem *) item)->slot, *(const uint64_t *) arg);
+	Search	   *search = arg;
+
+	search->nmatches++;
+	tell(((RangeItem *) item)->slot, search->position);
 }
 
 /*
