@@ -342,6 +342,9 @@ CLOCK_USERS = {
     'src/backend/command/snapshot.c',           # when a snapshot was made, for who restores it
     'src/backend/postmaster/certwatch.c',       # whether a certificate has expired, for the log
     'src/backend/postmaster/startcheck.c',      # the same, for --check
+    'src/backend/peer/credentials.c',           # the same, for the certificate of this member
+    'src/backend/peer/channel.c',               # when the certificate of a peer ends
+    'src/backend/raft/worker/hashthread.c',     # when members were compared, for the console
 }
 
 
