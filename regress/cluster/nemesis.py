@@ -104,13 +104,11 @@ def terminate(trial, victim, rng):
 
 @fault
 def pause(trial, victim, rng):
-    begin = trial.workload.now()
     if victim.is_running():
         victim.pause()
     yield
     if victim.is_paused and victim.process:
         victim.resume()
-    trial.pauses.append((victim.name, begin, trial.workload.now()))
 
 
 @fault
@@ -187,7 +185,7 @@ def hanging_disk(trial, victim, rng):
 
 @fault
 def clock_jump(trial, victim, rng):
-    victim.host.set_clock(rng.choice((-1, 1)) * rng.choice((2, 3600, 86400, 10 * 365 * 86400)))
+    victim.host.set_clock(rng.choice((-1, 1)) * rng.choice((2, 3600, 86400, 100 * 86400)))
     yield
     victim.host.set_clock(0)
 

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Real members, clients and faults from a seed; prints TAP.  See README."""
 import argparse
+import bisect
 import collections
 import contextlib
 import itertools
@@ -28,6 +29,9 @@ TIMING = ['--heartbeat-interval=50', '--election-timeout=500']
 SHORT_LOG = ['--checkpoint-bytes=1048576', '--snapshot-catchup-entries=20']
 # A member that differs repairs itself, so only the logs tell of it afterwards.
 COMPARISON = ['--corrupt-check-time=1s']
+# A member that starts takes the age of older tokens from the time of day.  The model knows no
+# expiry, so tokens must outlast all jumps of the clocks.
+LONG_TOKENS = ['--auth-token-ttl=%d' % (365 * 86400)]
 # A server waits for 6 s at most in each step of a request, and a request has two at most.
 REQUEST_SECONDS = 15
 # shorter than an election, about as long, longer, and longer than a request may wait
@@ -46,12 +50,13 @@ PASSING_ERROR = re.compile(r'UNAVAILABLE|DEADLINE_EXCEEDED')
 class Trial:
     def __init__(self, options):
         self.options = options
-        self.cluster = hosts.HostedCluster(options.members, TIMING + SHORT_LOG + COMPARISON + options.flag)
+        self.cluster = hosts.HostedCluster(options.members,
+                                           TIMING + SHORT_LOG + COMPARISON + LONG_TOKENS + options.flag)
         self.workload = Workload(self.cluster, options.seed, options.rate)
         self.workload.is_serializable = options.serializable
         self.may_exit = set()           # members that a fault may end, until the cluster has recovered
         self.had_full_disk = set()
-        self.pauses = []                # (name of a member, begin, end)
+        self.absences = collections.defaultdict(lambda: [0])    # by name: times at which a member did not serve
         self.exits = []                 # complaints
         self.slowest_recovery = 0
 
@@ -87,6 +92,7 @@ class Trial:
         self.workload.create_cells(ACTIVE_CELLS + NEW_CELLS_PER_ROUND * len(rounds))
         self.cluster.enable_auth()
         self.workload.start()
+        threading.Thread(target=self._note_absences, daemon=True).start()
         for number, names in enumerate(rounds):
             rng = random.Random('%s round %d' % (self.options.seed, number))
             # Otherwise the faults hit a cluster that still recovers from the last ones.
@@ -97,6 +103,15 @@ class Trial:
             self.workload.first_active += NEW_CELLS_PER_ROUND
         self._recover()
         self.workload.finish()
+
+    def _note_absences(self):
+        """A member cannot answer while it is stopped, and accepts no connection while it starts."""
+        while True:
+            for member in self.cluster.all_members:
+                with contextlib.suppress(AttributeError):       # it has no process
+                    if member.is_paused or member.state() != 'ready':
+                        self.absences[member.name].append(self.workload.now())
+            time.sleep(0.2)
 
     def _plan(self):
         """The names of the faults of each round.  Every fault has its turn before one is repeated."""
@@ -147,9 +162,9 @@ class Trial:
     # ---- the verdict ----
 
     def waited_seconds(self, op):
-        """A member that is stopped cannot answer, so that time does not count."""
-        return op.end - op.begin - sum(max(0, min(end, op.end) - max(begin, op.begin))
-                                       for name, begin, end in self.pauses if name == op.member)
+        """Since its member serves again, if that is later than its begin."""
+        absences = self.absences[op.member]
+        return op.end - max(op.begin, absences[bisect.bisect(absences, op.end) - 1])
 
     def log_lines(self):
         for member in self.cluster.all_members:
