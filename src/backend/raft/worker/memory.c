@@ -189,6 +189,8 @@ memory_check_answer(uint32_t slot, ApplyResult *result)
 	if (result->body_len <= SMALL_ANSWER_BYTES ||
 		ring_unread_bytes() <= me.answers_share)
 		return;
+	/* answers that the backend has taken count until they are collected */
+	ring_collect_bodies();
 	own = ring_unread(slot).bytes;
 	if (own + result->body_len <= OWN_ANSWERS_BYTES ||
 		(own == 0 && ring_unread_bytes() <= 2 * me.answers_share))
