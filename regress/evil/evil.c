@@ -38,6 +38,7 @@
 #include "dispatch/dispatch.h"
 #include "postmaster/sandbox.h"
 #include "storage/cow/store.h"
+#include "storage/cow/store_private.h"
 #include "storage/ipc/mailbox.h"
 #include "storage/ipc/ring.h"
 #include "storage/ipc/ring_shmem.h"
@@ -173,7 +174,7 @@ declare_fresh(void)
 static bool
 write_store(void)
 {
-	*(volatile uint8_t *) store_base() = *(volatile uint8_t *) store_base();
+	*(volatile uint8_t *) store_header = *(volatile uint8_t *) store_header;
 	return true;
 }
 
@@ -189,7 +190,7 @@ unprotect(void *at)
 static bool
 unprotect_store(void)
 {
-	return unprotect((void *) store_base());
+	return unprotect(store_header);
 }
 
 static bool

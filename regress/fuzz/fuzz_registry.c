@@ -97,7 +97,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	version.auth_revision = 1;
 	(void) registry_notify(&version);
 	registry_fini();
-	if (registry_count() != 0)
+	if (status.watch_ranges != 0)
 		abort();
 	return 0;
 }

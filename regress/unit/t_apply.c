@@ -30,6 +30,7 @@
 #include "postmaster/subsystems.h"
 #include "mvcc/kvrecord.h"
 #include "storage/bdb/tables.h"
+#include "storage/cow/store_private.h"
 #include "storage/ipc/control.h"
 
 #include "guc_double.h"
@@ -416,8 +417,8 @@ test_put_answers(void **state)
 	assert_int_equal(result.revision, 3);
 	assert_non_null(result.body);
 	/* in the store, where a backend can read it */
-	assert_true((const char *) result.body > (const char *) store_base());
-	assert_true((const char *) result.body < (const char *) store_base() +
+	assert_true((const char *) result.body > (const char *) store_header);
+	assert_true((const char *) result.body < (const char *) store_header +
 				store_reserved_bytes());
 	r = etcdserverpb__put_response__unpack(NULL, result.body_len, result.body);
 	assert_non_null(r);

@@ -472,12 +472,9 @@ test_every_kind_is_here(void **state)
 		for (uint32_t i = 0; i < nops; i++) \
 			found |= ops[i].kind == symbol; \
 		assert_true(found); \
-		assert_string_equal(logop_name(number), name); \
 	}
 #include "common/logoplist.h"
 #undef LOGOP
-	assert_string_equal(logop_name(0), "unknown");
-	assert_string_equal(logop_name(65535), "unknown");
 }
 
 static void

@@ -102,7 +102,7 @@ carry_out(LogOp op, ErrCode expected)
 	ErrCode		error = auth_apply(store_draft(), &op, NULL);
 
 	if (error != expected)
-		fail_msg("MODEL_SEED=%" PRIu64 " %s: %s, expected %s", seed, logop_name(op.kind),
+		fail_msg("MODEL_SEED=%" PRIu64 " %s: %s, expected %s", seed, logop_names[op.kind],
 				 err_info(error)->symbol, err_info(expected)->symbol);
 	return error == ERR_NONE;
 }
@@ -664,7 +664,7 @@ put_request(Buf *out, const Request *r)
 		return;
 	}
 	if (r->form == ASK_LOG)
-		buf_printf(out, "%s", logop_name(r->kind));
+		buf_printf(out, "%s", logop_names[r->kind]);
 	else
 	{
 		buf_printf(out, "need %d, about %s:", r->need,

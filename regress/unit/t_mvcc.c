@@ -1099,6 +1099,29 @@ move_pin(const StoreVersion **pinned)
 	*pinned = rnd(2) ? store_pin() : NULL;
 }
 
+/* NULL if the log is in order, else what is wrong */
+static const char *
+vlog_check(const VersionLog *log)
+{
+	int64_t		revision = log->kept_revision;
+	uint32_t	sub = 0;
+
+	if (log->first > log->end)
+		return "it begins behind its end";
+	for (uint64_t i = log->first; i < log->end; i++)
+	{
+		const KvVersion *kv = vlog_get(log, i);
+
+		if (kv->mod_revision < revision)
+			return "a revision is out of order, or compacted";
+		if (kv->mod_revision == revision && kv->sub_revision < sub)
+			return "a position within a revision is out of order";
+		revision = kv->mod_revision;
+		sub = kv->sub_revision;
+	}
+	return NULL;
+}
+
 /* ---- the version log ---- */
 
 /* the log is the model's history from the kept revision on */

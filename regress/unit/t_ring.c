@@ -34,6 +34,7 @@
 
 /* this layer and below */
 #include "storage/cow/store.h"
+#include "storage/cow/store_private.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/ring.h"
 #include "storage/ipc/ring_shmem.h"
@@ -111,7 +112,7 @@ static void
 see_all_of_the_store(void)
 {
 #ifdef __SANITIZE_ADDRESS__
-	__asan_unpoison_memory_region(store_base(), store_reserved_bytes());
+	__asan_unpoison_memory_region(store_header, store_reserved_bytes());
 #endif
 }
 

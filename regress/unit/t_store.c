@@ -30,6 +30,7 @@
 /* this layer and below */
 #include "storage/cow/slab.h"
 #include "storage/cow/store.h"
+#include "storage/cow/store_private.h"
 
 #define MB ((size_t) 1024 * 1024)
 #define NREADERS 4
@@ -316,7 +317,7 @@ writer_empty_and_check(void)
 static void
 touch_store(uint32_t arg)
 {
-	*(volatile uint8_t *) store_base() = 1;
+	*(volatile uint8_t *) store_header = 1;
 }
 
 static bool
@@ -355,15 +356,15 @@ try_to_write(uint32_t arg)
 
 	child_expect(!store_descriptor_is_open(NULL),
 				 "a descriptor of the store is open in a reader");
-	child_expect(mprotect((void *) store_base(), 2 * MB,
+	child_expect(mprotect(store_header, 2 * MB,
 						  PROT_READ | PROT_WRITE) != 0 && errno == EACCES,
 				 "mprotect did not fail with EACCES");
-	child_expect(mprotect((void *) store_base(), store_reserved_bytes(),
+	child_expect(mprotect(store_header, store_reserved_bytes(),
 						  PROT_READ | PROT_WRITE) != 0 && errno == EACCES,
 				 "mprotect of the whole did not fail with EACCES");
 	mem = open("/proc/self/mem", O_RDWR);
 	if (mem >= 0)
-		child_expect(pwrite(mem, &byte, 1, (off_t) (uintptr_t) store_base()) < 0,
+		child_expect(pwrite(mem, &byte, 1, (off_t) (uintptr_t) store_header) < 0,
 					 "the store was written through /proc/self/mem");
 }
 
@@ -380,7 +381,7 @@ readers_cannot_write(void **state)
 	assert_int_equal(st.st_mode & 07777, S_IRUSR);
 
 	store_close_writer_fd();
-	assert_int_equal(mprotect((void *) store_base(), store_reserved_bytes(),
+	assert_int_equal(mprotect(store_header, store_reserved_bytes(),
 							  PROT_READ | PROT_WRITE), -1);
 	assert_int_equal(errno, EACCES);
 	assert_exit(child_start(try_to_write, 0), CHILD_OK);

@@ -35,6 +35,7 @@
 #include "mvcc/vlog.h"
 #include "postmaster/subsystems.h"
 #include "raft/worker.h"
+#include "raft/worker/firstmembers.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/ring.h"
@@ -101,20 +102,23 @@ static void
 test_ids_are_etcds(void **state)
 {
 	uint64_t	id = raft_member_id("http://localhost:2380", "etcd-cluster");
-	uint64_t	ids[3];
-	uint64_t	turned[3];
+	FirstMembers alone = {.members[0].id = id, .n = 1};
+	FirstMembers three = {.n = 3};
+	FirstMembers turned = {.n = 3};
 
 	/* what every etcd with default settings calls itself */
 	assert_true(id == UINT64_C(0x8e9e05c52164694d));
-	assert_true(raft_cluster_id(&id, 1) == UINT64_C(0xcdf818194e3a8c32));
+	assert_true(firstmembers_cluster_id(&alone, BYTES_EMPTY) ==
+				UINT64_C(0xcdf818194e3a8c32));
 	/* the order of URLs and members does not count */
 	assert_true(raft_member_id("http://b:1,http://a:1", "t") ==
 				raft_member_id(" http://a:1 ,http://b:1", "t"));
 	assert_true(raft_member_id("http://a:1", "t") !=
 				raft_member_id("http://a:1", "u"));
 	for (int i = 0; i < 3; i++)
-		ids[i] = turned[2 - i] = id / (uint64_t) (i + 1);
-	assert_true(raft_cluster_id(ids, 3) == raft_cluster_id(turned, 3));
+		three.members[i].id = turned.members[2 - i].id = id / (uint64_t) (i + 1);
+	assert_true(firstmembers_cluster_id(&three, BYTES_EMPTY) ==
+				firstmembers_cluster_id(&turned, BYTES_EMPTY));
 }
 
 static void

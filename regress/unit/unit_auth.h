@@ -26,6 +26,13 @@
 #include "common/logop.h"
 #include "storage/cow/store.h"
 
+/* the names of log operations, for the messages of failed tests */
+static const char *const logop_names[] = {
+#define LOGOP(symbol, number, name) [symbol] = name,
+#include "common/logoplist.h"
+#undef LOGOP
+};
+
 #define B(s) BYTES_LITERAL(s)
 #define OPEN_END B("\0")
 
@@ -114,7 +121,7 @@ apply_ok(LogOp op)
 	ErrCode		error = auth_apply(store_draft(), &op, NULL);
 
 	if (error != ERR_NONE)
-		fail_msg("%s: %s", logop_name(op.kind), err_info(error)->text);
+		fail_msg("%s: %s", logop_names[op.kind], err_info(error)->text);
 }
 
 static inline void

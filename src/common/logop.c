@@ -253,21 +253,6 @@ login_uses_add(Buf *uses, uint64_t index, int64_t age_ms)
 	buf_put_u64(uses, (uint64_t) age_ms);
 }
 
-const char *
-logop_name(uint32_t kind)
-{
-	switch (kind)
-	{
-#define LOGOP(symbol, number, name) \
-	case symbol: \
-		return name;
-#include "common/logoplist.h"
-#undef LOGOP
-		default:
-			return "unknown";
-	}
-}
-
 /* ---- writing ---- */
 
 /*

@@ -150,7 +150,7 @@ static void turn_end(const StoreVersion *v);
 static void tell_notify(WatchStream *stream, const StoreVersion *v);
 static bool all_synced(const WatchStream *stream);
 static void set_timer(WatchStream *stream);
-static const char *reason_of(WatchStream *stream, ErrCode error);
+static const char *reason_of(ErrCode error);
 
 static const WatchOps stream_ops = {
 	.may_take = may_take,
@@ -290,7 +290,7 @@ judge(WatchStream *stream, const StoreVersion *v,
 	if (error == ERR_NO_LEADER)
 		(void) request_fail(req, error);
 	if (error != ERR_NONE)
-		return reason_of(stream, error);
+		return reason_of(error);
 	if (ask->start_revision < 0)
 		return err_info(ERR_COMPACTED)->text;
 	if (keyrange_is_empty(range))
@@ -298,7 +298,7 @@ judge(WatchStream *stream, const StoreVersion *v,
 	if (ask->watch_id != 0 && watch_find(stream, ask->watch_id) != NULL)
 		return "mvcc: duplicate watch ID provided on the WatchStream";
 	if (total_bytes > WATCHES_MAX_BYTES)
-		return reason_of(stream, ERR_TOO_MANY_REQUESTS);
+		return reason_of(ERR_TOO_MANY_REQUESTS);
 	return NULL;
 }
 
@@ -504,7 +504,7 @@ on_ended(Watch *watch, const StoreVersion *v, ErrCode error)
 	}
 	else
 		pbwire_put_bytes(&fields, WATCH_CANCEL_REASON,
-						 bytes_from_cstr(reason_of(stream, error)));
+						 bytes_from_cstr(reason_of(error)));
 	watch_take_out(sw);
 	request_send(stream->req, &fields);
 }
@@ -749,7 +749,7 @@ on_timer(Request *req)
 
 /* The error as a Go client prints it, because clients compare this text. */
 static const char *
-reason_of(WatchStream *stream, ErrCode error)
+reason_of(ErrCode error)
 {
 	static char text[256];
 	const ErrInfo *info = err_info(error);

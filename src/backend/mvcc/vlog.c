@@ -128,28 +128,6 @@ vlog_trim(VersionLog *log, int64_t revision)
 					 sizeof(VlogChunk));
 }
 
-const char *
-vlog_check(const VersionLog *log)
-{
-	int64_t		revision = log->kept_revision;
-	uint32_t	sub = 0;
-
-	if (log->first > log->end)
-		return "it begins behind its end";
-	for (uint64_t i = log->first; i < log->end; i++)
-	{
-		const KvVersion *kv = vlog_get(log, i);
-
-		if (kv->mod_revision < revision)
-			return "a revision is out of order, or compacted";
-		if (kv->mod_revision == revision && kv->sub_revision < sub)
-			return "a position within a revision is out of order";
-		revision = kv->mod_revision;
-		sub = kv->sub_revision;
-	}
-	return NULL;
-}
-
 /* ---- chunks ---- */
 
 static VlogChunk *

@@ -244,12 +244,6 @@ registry_sweep(void)
 			drop_slot(i);
 }
 
-uint64_t
-registry_count(void)
-{
-	return registry.nranges;
-}
-
 const char *
 registry_check(void)
 {

@@ -48,7 +48,6 @@ typedef struct BenchOptions
 	int			connections;
 	int			streams;		/* at one time, on each connection */
 	double		seconds;
-	uint64_t	warmup_requests;
 	uint64_t	keys;
 	uint64_t	range_keys;		/* in one range; at most keys */
 	uint32_t	value_bytes;

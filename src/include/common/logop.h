@@ -216,7 +216,4 @@ extern LogOpKind logop_peek_kind(Bytes data);
 /* how many bytes the operation may add to the store, by etcd's estimate */
 extern uint64_t logop_cost(const LogOp *op);
 
-/* "put", "user add": for logs; "unknown" outside the list */
-extern const char *logop_name(uint32_t kind);
-
 #endif							/* COMMON_LOGOP_H */

@@ -56,7 +56,4 @@ extern void vlog_append(VersionLog *log, const KvVersion *kv);
 /* Remove the entries of revisions before this one. */
 extern void vlog_trim(VersionLog *log, int64_t revision);
 
-/* tests: NULL if sound, else what is wrong */
-extern const char *vlog_check(const VersionLog *log);
-
 #endif							/* MVCC_VLOG_H */

@@ -99,10 +99,9 @@ extern bool raft_data_dir_is_initialised(const char *data_dir);
 extern bool raft_data_dir_ignores(const char *name);
 
 /*
- * The ids that etcd computes from the same settings.  urls: separated by
+ * The id that etcd computes from the same settings.  urls: separated by
  * commas, in any order.
  */
 extern uint64_t raft_member_id(const char *peer_urls, const char *token);
-extern uint64_t raft_cluster_id(const uint64_t *member_ids, uint32_t n);
 
 #endif							/* RAFT_WORKER_H */

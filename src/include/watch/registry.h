@@ -79,10 +79,7 @@ extern bool registry_gate(int64_t revision);
  */
 extern void registry_sweep(void);
 
-/*
- * the number of ranges of all backends; for tests, NULL if the tree is sound
- */
-extern uint64_t registry_count(void);
+/* tests: NULL if the tree is sound, else what is wrong */
 extern const char *registry_check(void);
 
 #endif							/* WATCH_REGISTRY_H */

@@ -10,7 +10,6 @@
 
 /* oids of the catalogue, as in PostgreSQL */
 #define OID_PG_CLASS 1259
-#define OID_PG_DATABASE 1262
 #define OID_PG_CATALOG 11		/* schemas */
 #define OID_PUBLIC 2200
 #define OID_INFORMATION_SCHEMA 13000

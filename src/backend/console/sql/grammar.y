@@ -668,12 +668,12 @@ session_statement:
 	| START words					{ statement_transaction(p, STATEMENT_BEGIN, "START TRANSACTION", @2, $2); }
 	| COMMIT optional_words			{ statement_transaction(p, STATEMENT_COMMIT, "COMMIT", @2, $2); }
 	| ROLLBACK optional_words		{ statement_transaction(p, STATEMENT_ROLLBACK, "ROLLBACK", @2, $2); }
-	| SET words to setting_value	{ statement_set(p, @2, $2, $4); }
-	| SET words STRING				{ statement_set(p, @2, $2, $3); }
+	| SET words to setting_value	{ statement_set(p, $2, $4); }
+	| SET words STRING				{ statement_set(p, $2, $3); }
 	| SET words						{ statement_set_words(p, @2, $2); }
-	| RESET words					{ statement_set(p, @2, $2, BYTES_EMPTY); p->statement->tag = "RESET"; }
+	| RESET words					{ statement_set(p, $2, BYTES_EMPTY); p->statement->tag = "RESET"; }
 	| RESET ALL						{ statement_is(p, STATEMENT_SET, "RESET"); }
-	| SHOW words					{ statement_show(p, @2, $2); }
+	| SHOW words					{ statement_show(p, $2); }
 	| SHOW ALL						{ statement_is(p, STATEMENT_SHOW, "SHOW"); }
 ;
 

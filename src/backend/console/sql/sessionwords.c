@@ -48,7 +48,7 @@ statement_transaction(Parser *p, StatementKind kind, const char *tag, uint32_t a
 
 /* SET with a value; `words` are the words before the value. */
 void
-statement_set(Parser *p, uint32_t at, const NameList *words, Bytes value)
+statement_set(Parser *p, const NameList *words, Bytes value)
 {
 	const char *name = words->items[words->n - 1];
 
@@ -93,7 +93,7 @@ statement_set_words(Parser *p, uint32_t at, const NameList *words)
 
 /* SHOW, including the settings whose names have several words. */
 void
-statement_show(Parser *p, uint32_t at, const NameList *words)
+statement_show(Parser *p, const NameList *words)
 {
 	const char *name = words->items[0];
 

@@ -50,10 +50,10 @@ extern void statement_check_words(Parser *p, uint32_t at, const NameList *words,
 extern void statement_transaction(Parser *p, StatementKind kind, const char *tag, uint32_t at,
 								  const NameList *modes);
 /* SET [SESSION | LOCAL] name TO value, SET TIME ZONE 'value', SET NAMES 'value' */
-extern void statement_set(Parser *p, uint32_t at, const NameList *words, Bytes value);
+extern void statement_set(Parser *p, const NameList *words, Bytes value);
 /* SET TRANSACTION modes, SET TIME ZONE value */
 extern void statement_set_words(Parser *p, uint32_t at, const NameList *words);
-extern void statement_show(Parser *p, uint32_t at, const NameList *words);
+extern void statement_show(Parser *p, const NameList *words);
 /* count NULL: ALL */
 extern void statement_fetch(Parser *p, uint32_t at, const char *direction, const char *count,
 							const char *cursor);

@@ -38,7 +38,6 @@ static void add_url(MemContext *mcx, FirstMembers *first, const char *name,
 					const char *url);
 static FirstMember *find_by_name(FirstMembers *first, const char *name);
 static void check_url(const char *setting, const char *url);
-static uint64_t hash_ids(const uint64_t *ids, uint32_t n, Bytes origin);
 static uint64_t sha1_prefix(const Buf *input);
 static List split_sorted(MemContext *mcx, Bytes text, const char *separators);
 static int	compare_strings(const void *a, const void *b);
@@ -80,14 +79,26 @@ firstmembers_read(MemContext *mcx)
 	return first;
 }
 
+/* Derive one id from the ids of the members, in any order, and from origin. */
 uint64_t
 firstmembers_cluster_id(const FirstMembers *first, Bytes origin)
 {
-	uint64_t	ids[ENGINE_MAX_MEMBERS] = {0};
+	uint64_t	sorted[ENGINE_MAX_MEMBERS];
+	uint32_t	n = first->n;
+	Buf			input;
+	uint64_t	id;
 
-	for (uint32_t i = 0; i < first->n; i++)
-		ids[i] = first->members[i].id;
-	return hash_ids(ids, first->n, origin);
+	Assert(n > 0 && n <= ENGINE_MAX_MEMBERS);
+	for (uint32_t i = 0; i < n; i++)
+		sorted[i] = first->members[i].id;
+	qsort(sorted, n, sizeof(*sorted), compare_ids);
+	buf_init(&input, NULL);
+	for (uint32_t i = 0; i < n; i++)
+		buf_put_u64be(&input, sorted[i]);
+	buf_append(&input, origin.data, origin.len);
+	id = sha1_prefix(&input);
+	buf_free(&input);
+	return id;
 }
 
 /* Derive a member's id from its sorted peer URLs and the cluster token. */
@@ -106,12 +117,6 @@ raft_member_id(const char *peer_urls, const char *token)
 	id = sha1_prefix(&input);
 	mcx_destroy(mcx);
 	return id;
-}
-
-uint64_t
-raft_cluster_id(const uint64_t *member_ids, uint32_t n)
-{
-	return hash_ids(member_ids, n, BYTES_EMPTY);
 }
 
 /* The pairs are sorted, so the URLs of each member come in order. */
@@ -180,26 +185,6 @@ check_url(const char *setting, const char *url)
 		elog_fatal_hint(NULL, "Write it as http://host:port or "
 						"https://host:port, without a path.",
 						"%s: \"%s\" is not a peer URL", setting, url);
-}
-
-/* Derive one id from the ids of the members, in any order, and from origin. */
-static uint64_t
-hash_ids(const uint64_t *ids, uint32_t n, Bytes origin)
-{
-	uint64_t	sorted[ENGINE_MAX_MEMBERS];
-	Buf			input;
-	uint64_t	id;
-
-	Assert(n > 0 && n <= ENGINE_MAX_MEMBERS);
-	memcpy(sorted, ids, n * sizeof(*ids));
-	qsort(sorted, n, sizeof(*ids), compare_ids);
-	buf_init(&input, NULL);
-	for (uint32_t i = 0; i < n; i++)
-		buf_put_u64be(&input, sorted[i]);
-	buf_append(&input, origin.data, origin.len);
-	id = sha1_prefix(&input);
-	buf_free(&input);
-	return id;
 }
 
 /* The first eight bytes of the hash, as a number. */

@@ -234,12 +234,6 @@ store_limit_bytes(void)
 	return limit_bytes;
 }
 
-const void *
-store_base(void)
-{
-	return store_header;
-}
-
 /*
  * Thread: apply.  Never returns NULL, because the draft may hold a part of an
  * entry's changes.  No reader sees the draft, so a wait does not disturb reads.

@@ -267,7 +267,6 @@ extern void store_destroy(void);
 
 extern RaftStatus *store_raft_status(void); /* read-only outside the worker */
 extern size_t store_reserved_bytes(void);
-extern const void *store_base(void);
 
 /* ---- readers ---- */
 
