@@ -387,14 +387,8 @@ quote_name(Reporter *r, const char *name)
 	Buf			text;
 
 	buf_init(&text, r->mcx);
-	buf_put_u8(&text, (uint8_t) quote);
-	for (; *name != '\0'; name++)
-	{
-		if (*name == quote)
-			buf_put_u8(&text, (uint8_t) quote);
-		buf_put_u8(&text, (uint8_t) *name);
-	}
-	buf_printf(&text, "%c%c", quote, '\0');
+	buf_put_quoted(&text, bytes_from_cstr(name), quote, quote);
+	buf_put_u8(&text, 0);
 	return (const char *) text.data;
 }
 

@@ -110,14 +110,8 @@ quoted(MemContext *mcx, const char *text, char quote)
 	Buf			out;
 
 	buf_init(&out, mcx);
-	buf_put_u8(&out, (uint8_t) quote);
-	for (; *text != '\0'; text++)
-	{
-		if (*text == quote)
-			buf_put_u8(&out, (uint8_t) quote);
-		buf_put_u8(&out, (uint8_t) *text);
-	}
-	buf_printf(&out, "%c%c", quote, '\0');
+	buf_put_quoted(&out, bytes_from_cstr(text), quote, quote);
+	buf_put_u8(&out, 0);
 	return (const char *) out.data;
 }
 
@@ -130,14 +124,12 @@ settings_key_query(MemContext *mcx, const KeyRange *keys)
 	buf_init(&text, mcx);
 	buf_printf(&text, "SELECT key, value FROM keys WHERE key %s CAST(x'",
 			   keys->kind == KEYRANGE_POINT ? "=" : ">=");
-	for (size_t i = 0; i < keys->begin.len; i++)
-		buf_printf(&text, "%02x", keys->begin.data[i]);
+	buf_put_hex(&text, keys->begin);
 	buf_printf(&text, "' AS TEXT)");
 	if (keys->kind == KEYRANGE_SPAN)
 	{
 		buf_printf(&text, " AND key < CAST(x'");
-		for (size_t i = 0; i < keys->end.len; i++)
-			buf_printf(&text, "%02x", keys->end.data[i]);
+		buf_put_hex(&text, keys->end);
 		buf_printf(&text, "' AS TEXT)");
 	}
 	buf_put_u8(&text, 0);

@@ -51,7 +51,6 @@ static bool take_length(HeadParse *parse, Bytes value);
 static void take_connection(HeadParse *parse, Bytes value);
 static bool lists_word(Bytes list, const char *word);
 static Bytes lower_dup(MemContext *mcx, Bytes text);
-static bool equal_nocase(Bytes text, const char *word);
 
 size_t
 httphead_length(Bytes data, size_t *from)
@@ -325,7 +324,7 @@ take_field(HeadParse *parse, HttpField *field, unsigned *seen)
 	{
 		if (!once(parse, seen, SEEN_ENCODING, "Transfer-Encoding is given twice"))
 			return false;
-		if (!equal_nocase(value, "chunked"))
+		if (!bytes_equal_nocase(value, "chunked"))
 			return refuse_head(parse, 501, "unsupported transfer encoding") == 0;
 		parse->head->is_chunked = true;
 		head->body_bytes = -1;
@@ -337,7 +336,7 @@ take_field(HeadParse *parse, HttpField *field, unsigned *seen)
 		parse->head->names_websocket |= lists_word(value, "websocket");
 	if (bytes_equal_cstr(name, "expect"))
 	{
-		if (!equal_nocase(value, "100-continue"))
+		if (!bytes_equal_nocase(value, "100-continue"))
 			return refuse_head(parse, 417, "unknown expectation") == 0;
 		parse->head->expects_continue = !parse->head->is_http10;
 	}
@@ -390,8 +389,8 @@ lists_word(Bytes list, const char *word)
 		size_t		end = comma == NULL ? list.len :
 			(size_t) (comma - list.data);
 
-		if (equal_nocase(httphead_trim(bytes_make(list.data + at, end - at)),
-						 word))
+		if (bytes_equal_nocase(httphead_trim(bytes_make(list.data + at, end - at)),
+							   word))
 			return true;
 		at = end + 1;
 	}
@@ -407,11 +406,4 @@ lower_dup(MemContext *mcx, Bytes text)
 		if (lower[i] >= 'A' && lower[i] <= 'Z')
 			lower[i] = (uint8_t) (lower[i] + 'a' - 'A');
 	return bytes_make(lower, text.len);
-}
-
-static bool
-equal_nocase(Bytes text, const char *word)
-{
-	return text.len == strlen(word) &&
-		strncasecmp((const char *) text.data, word, text.len) == 0;
 }

@@ -145,6 +145,55 @@ buf_put_bytes(Buf *buf, Bytes b)
 	buf_append(buf, b.data, b.len);
 }
 
+void
+buf_put_hex(Buf *buf, Bytes b)
+{
+	static const char digits[] = "0123456789abcdef";
+	uint8_t    *to = buf_reserve(buf, 2 * b.len);
+
+	for (size_t i = 0; i < b.len; i++)
+	{
+		*to++ = (uint8_t) digits[b.data[i] >> 4];
+		*to++ = (uint8_t) digits[b.data[i] & 15];
+	}
+	buf->len += 2 * b.len;
+}
+
+/* Afterwards buf->data is not NULL, even if there were no digits. */
+bool
+buf_put_unhex(Buf *buf, Bytes digits)
+{
+	uint8_t    *to = buf_reserve(buf, digits.len / 2 + 1);
+
+	if (digits.len % 2 != 0)
+		return false;
+	for (size_t i = 0; i < digits.len; i += 2)
+	{
+		int			high = hex_digit(digits.data[i]);
+		int			low = hex_digit(digits.data[i + 1]);
+
+		if (high < 0 || low < 0)
+			return false;
+		*to++ = (uint8_t) (high << 4 | low);
+	}
+	buf->len += digits.len / 2;
+	return true;
+}
+
+/* SQL and CSV double a quote: there, the escape is the quote itself. */
+void
+buf_put_quoted(Buf *buf, Bytes text, char quote, char escape)
+{
+	buf_put_u8(buf, (uint8_t) quote);
+	for (size_t i = 0; i < text.len; i++)
+	{
+		if (text.data[i] == quote || text.data[i] == escape)
+			buf_put_u8(buf, (uint8_t) escape);
+		buf_put_u8(buf, text.data[i]);
+	}
+	buf_put_u8(buf, (uint8_t) quote);
+}
+
 /* Append text without its final zero, which stands behind the buffer's end. */
 void
 buf_printf(Buf *buf, const char *fmt,...)

@@ -262,19 +262,10 @@ put_csv_value(Buf *line, Bytes text)
 
 	for (size_t i = 0; i < text.len && !needs_quotes; i++)
 		needs_quotes = strchr(",\"\r\n", text.data[i]) != NULL;
-	if (!needs_quotes)
-	{
+	if (needs_quotes)
+		buf_put_quoted(line, text, '"', '"');
+	else
 		buf_append(line, text.data, text.len);
-		return;
-	}
-	buf_put_u8(line, '"');
-	for (size_t i = 0; i < text.len; i++)
-	{
-		if (text.data[i] == '"')
-			buf_put_u8(line, '"');
-		buf_put_u8(line, text.data[i]);
-	}
-	buf_put_u8(line, '"');
 }
 
 /*

@@ -48,6 +48,12 @@ extern void buf_put_u64be(Buf *buf, uint64_t v);
 extern void buf_put_varint(Buf *buf, uint64_t v);
 /* varint length, then the bytes */
 extern void buf_put_bytes(Buf *buf, Bytes b);
+/* two lower-case hexadecimal digits for each byte */
+extern void buf_put_hex(Buf *buf, Bytes b);
+/* the reverse, for digits of either case; false if they are malformed */
+extern bool buf_put_unhex(Buf *buf, Bytes digits);
+/* text between quotes, with `escape` before each quote and each escape in it */
+extern void buf_put_quoted(Buf *buf, Bytes text, char quote, char escape);
 extern void buf_printf(Buf *buf, const char *fmt,...)
 			__attribute__((format(printf, 2, 3)));
 

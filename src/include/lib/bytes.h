@@ -13,6 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <strings.h>
 
 typedef struct Bytes
 {
@@ -59,6 +60,14 @@ static inline bool
 bytes_equal_cstr(Bytes a, const char *s)
 {
 	return bytes_equal(a, bytes_from_cstr(s));
+}
+
+/* The same, without regard to the case of letters. */
+static inline bool
+bytes_equal_nocase(Bytes a, const char *s)
+{
+	return a.len == strlen(s) &&
+		(a.len == 0 || strncasecmp((const char *) a.data, s, a.len) == 0);
 }
 
 /* The value of a hexadecimal digit; -1: it is none. */

@@ -60,4 +60,12 @@ utf8_is_valid(Bytes text)
 	return true;
 }
 
+/* UTF-8 without zero bytes, as the texts of SQLite and PostgreSQL are. */
+static inline bool
+utf8_is_text(Bytes text)
+{
+	return text.len == 0 ||
+		(memchr(text.data, 0, text.len) == NULL && utf8_is_valid(text));
+}
+
 #endif							/* LIB_UTF8_H */

@@ -4,14 +4,10 @@
  */
 #include "server.h"
 
-/* system */
-#include <strings.h>
-
 /* this layer and below */
 #include "arraytext.h"
 
 static bool needs_quotes(Bytes element);
-static bool is_null_word(Bytes element);
 static Bytes read_quoted(ArrayReader *reader);
 static Bytes read_plain(ArrayReader *reader);
 
@@ -28,16 +24,7 @@ arraytext_add(Buf *out, const Bytes *element)
 	else if (!needs_quotes(*element))
 		buf_append(out, element->data, element->len);
 	else
-	{
-		buf_put_u8(out, '"');
-		for (size_t i = 0; i < element->len; i++)
-		{
-			if (element->data[i] == '"' || element->data[i] == '\\')
-				buf_put_u8(out, '\\');
-			buf_put_u8(out, element->data[i]);
-		}
-		buf_put_u8(out, '"');
-	}
+		buf_put_quoted(out, *element, '"', '\\');
 }
 
 void
@@ -77,7 +64,7 @@ arraytext_next(ArrayReader *reader, Bytes *element)
 	else
 	{
 		*element = read_plain(reader);
-		if (is_null_word(*element))
+		if (bytes_equal_nocase(*element, "NULL"))
 			*element = BYTES_EMPTY;
 	}
 	/* the comma, or another separator */
@@ -96,7 +83,7 @@ arraytext_close(ArrayReader *reader)
 static bool
 needs_quotes(Bytes element)
 {
-	if (element.len == 0 || is_null_word(element))
+	if (element.len == 0 || bytes_equal_nocase(element, "NULL"))
 		return true;
 	for (size_t i = 0; i < element.len; i++)
 	{
@@ -104,12 +91,6 @@ needs_quotes(Bytes element)
 			return true;
 	}
 	return false;
-}
-
-static bool
-is_null_word(Bytes element)
-{
-	return element.len == 4 && strncasecmp((const char *) element.data, "NULL", 4) == 0;
 }
 
 /*

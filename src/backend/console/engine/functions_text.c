@@ -242,25 +242,20 @@ fn_quote_ident(sqlite3_context *context, int n, sqlite3_value **args)
 
 	if (fn_is_null(args[0]))
 		return;
-	buf_init(&out, NULL);
-	buf_put_u8(&out, '"');
 	for (size_t i = 0; i < text.len; i++)
 	{
 		uint8_t		c = text.data[i];
 
 		is_plain = is_plain && ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_');
-		if (c == '"')
-			buf_put_u8(&out, c);
-		buf_put_u8(&out, c);
 	}
-	buf_put_u8(&out, '"');
-	if (!is_plain)
+	if (is_plain)
 	{
-		fn_give(context, &out);
+		fn_give_text(context, text);
 		return;
 	}
-	buf_free(&out);
-	fn_give_text(context, text);
+	buf_init(&out, NULL);
+	buf_put_quoted(&out, text, '"', '"');
+	fn_give(context, &out);
 }
 
 /* As PostgreSQL: with a backslash in it, it becomes E'...'. */
@@ -448,11 +443,7 @@ fn_decode(sqlite3_context *context, int n, sqlite3_value **args)
 	buf_init(&bytes, NULL);
 	buf_init(&out, NULL);
 	if (is_format(args[1], "hex"))
-	{
-		buf_printf(&out, "\\x");
-		buf_append(&out, text.data, text.len);
-		(void) keytext_bytes(buf_bytes(&out), &bytes);
-	}
+		(void) buf_put_unhex(&bytes, text);
 	else if (is_format(args[1], "base64"))
 	{
 		while (text.len > 0 && text.data[text.len - 1] == '=')
@@ -463,7 +454,6 @@ fn_decode(sqlite3_context *context, int n, sqlite3_value **args)
 		fn_fail(context, "invalid input syntax: hex and base64 can be decoded");
 	else
 	{
-		out.len = 0;
 		keytext_put_hex(&out, buf_bytes(&bytes));
 		fn_give_text(context, buf_bytes(&out));
 	}

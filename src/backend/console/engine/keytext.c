@@ -22,34 +22,15 @@ static int	compare(void *unused, int a_bytes, const void *a, int b_bytes, const 
 bool
 keytext_is_plain(Bytes bytes)
 {
-	size_t		n;
-
-	if (begins_hex(bytes))
-		return false;
-	for (size_t i = 0; i < bytes.len; i += n)
-	{
-		n = bytes.data[i] == 0 ? 0 : utf8_sequence(bytes.data + i, bytes.len - i);
-		if (n == 0)
-			return false;
-	}
-	return true;
+	return !begins_hex(bytes) && utf8_is_text(bytes);
 }
 
 /* Append \x and two hex digits for each byte. */
 void
 keytext_put_hex(Buf *out, Bytes bytes)
 {
-	static const char digits[] = "0123456789abcdef";
-	uint8_t    *to = buf_reserve(out, 2 + 2 * bytes.len);
-
-	*to++ = '\\';
-	*to++ = 'x';
-	for (size_t i = 0; i < bytes.len; i++)
-	{
-		*to++ = (uint8_t) digits[bytes.data[i] >> 4];
-		*to++ = (uint8_t) digits[bytes.data[i] & 15];
-	}
-	out->len += 2 + 2 * bytes.len;
+	buf_append(out, "\\x", 2);
+	buf_put_hex(out, bytes);
 }
 
 /*
@@ -59,22 +40,11 @@ keytext_put_hex(Buf *out, Bytes bytes)
 Bytes
 keytext_bytes(Bytes text, Buf *buf)
 {
-	uint8_t    *to;
-
-	if (!begins_hex(text) || text.len % 2 != 0)
+	if (!begins_hex(text))
 		return text;
 	buf->len = 0;
-	to = buf_reserve(buf, text.len / 2);
-	for (size_t i = 2; i < text.len; i += 2)
-	{
-		int			high = hex_digit(text.data[i]);
-		int			low = hex_digit(text.data[i + 1]);
-
-		if (high < 0 || low < 0)
-			return text;
-		*to++ = (uint8_t) (high << 4 | low);
-	}
-	buf->len = text.len / 2 - 1;
+	if (!buf_put_unhex(buf, bytes_make(text.data + 2, text.len - 2)))
+		return text;
 	return buf_bytes(buf);
 }
 
@@ -82,19 +52,14 @@ keytext_bytes(Bytes text, Buf *buf)
 void
 keytext_put_constant(Buf *out, Bytes bytes)
 {
-	buf_put_u8(out, '\'');
-	if (!keytext_is_plain(bytes))
-		keytext_put_hex(out, bytes);
+	if (keytext_is_plain(bytes))
+		buf_put_quoted(out, bytes, '\'', '\'');
 	else
 	{
-		for (size_t i = 0; i < bytes.len; i++)
-		{
-			if (bytes.data[i] == '\'')
-				buf_put_u8(out, '\'');
-			buf_put_u8(out, bytes.data[i]);
-		}
+		buf_put_u8(out, '\'');
+		keytext_put_hex(out, bytes);
+		buf_put_u8(out, '\'');
 	}
-	buf_put_u8(out, '\'');
 }
 
 /* Append a range as GRANT writes it, such as PREFIX '/app/'. */

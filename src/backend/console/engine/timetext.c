@@ -151,16 +151,15 @@ read_word(Bytes text, int64_t now_ms, int64_t *realtime_ms)
 	}			words[] = {{"today", 0}, {"tomorrow", 1}, {"yesterday", -1}};
 	const int64_t day_ms = DAY_SECONDS * INT64_C(1000);
 
-	if (text.len == 3 && strncasecmp((const char *) text.data, "now", 3) == 0)
+	if (bytes_equal_nocase(text, "now"))
 		*realtime_ms = now_ms;
-	else if (text.len == 5 && strncasecmp((const char *) text.data, "epoch", 5) == 0)
+	else if (bytes_equal_nocase(text, "epoch"))
 		*realtime_ms = 0;
 	else
 	{
 		for (size_t i = 0; i < lengthof(words); i++)
 		{
-			if (text.len != strlen(words[i].word) ||
-				strncasecmp((const char *) text.data, words[i].word, text.len) != 0)
+			if (!bytes_equal_nocase(text, words[i].word))
 				continue;
 			*realtime_ms = now_ms - now_ms % day_ms + words[i].days * day_ms;
 			return true;
@@ -267,8 +266,7 @@ unit_seconds(Bytes unit)
 
 	for (size_t i = 0; i < lengthof(units); i++)
 	{
-		if (unit.len == strlen(units[i].name) &&
-			strncasecmp((const char *) unit.data, units[i].name, unit.len) == 0)
+		if (bytes_equal_nocase(unit, units[i].name))
 			return units[i].seconds;
 	}
 	return 0;

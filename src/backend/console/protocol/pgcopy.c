@@ -90,19 +90,10 @@ escape_letter(uint8_t c)
 static void
 put_csv(Buf *out, Bytes value, bool is_alone)
 {
-	if (!needs_quotes(value, is_alone))
-	{
+	if (needs_quotes(value, is_alone))
+		buf_put_quoted(out, value, '"', '"');
+	else
 		buf_append(out, value.data, value.len);
-		return;
-	}
-	buf_put_u8(out, '"');
-	for (size_t i = 0; i < value.len; i++)
-	{
-		if (value.data[i] == '"')
-			buf_put_u8(out, '"');
-		buf_put_u8(out, value.data[i]);
-	}
-	buf_put_u8(out, '"');
 }
 
 static bool

@@ -19,17 +19,14 @@
 
 /* system */
 #include <math.h>
-#include <strings.h>
+#include <time.h>
 
 /* this layer and below */
 #include "pgtypes.h"
 
 #define USEC_PER_SEC INT64_C(1000000)
-#define SEC_PER_DAY 86400
-#define USEC_PER_DAY (SEC_PER_DAY * USEC_PER_SEC)
-/* 2000-01-01 in days since 0000-03-01, the begin of a cycle of 400 years */
-#define EPOCH_DAYS 730425
-#define DAYS_PER_400_YEARS 146097
+/* 2000-01-01 in seconds since 1970 */
+#define EPOCH_SEC INT64_C(946684800)
 
 /* the longest text of a number that is converted */
 #define NUMBER_MAX_CHARS 60
@@ -90,10 +87,7 @@ static const TypeForm *find_form(PgType type);
 static bool number_text(Bytes text, char *copy);
 static bool parse_int(Bytes text, int64_t min, int64_t max, int64_t *value);
 static bool parse_time(const char *text, int64_t *usec);
-static int64_t days_from_date(int64_t year, int month, int day);
-static void date_from_days(int64_t days, int64_t *year, int *month, int *day);
 static bool next_element(Cursor *text, Buf *element, bool *is_null);
-static void put_element(Buf *out, Bytes element);
 static bool is_zero(const char *group);
 static int	next_group(Cursor *cur);
 
@@ -325,22 +319,19 @@ timestamp_to_binary(Bytes text, Buf *out)
 static bool
 parse_time(const char *text, int64_t *usec)
 {
-	int			year;
-	int			month;
-	int			day;
-	int			hour;
-	int			minute;
-	int			second;
+	struct tm	tm = {0};
 	int			zone_hour;
 	int			zone_minute = 0;
 	int64_t		fraction = 0;
 	int64_t		zone;
 	int			n = 0;
 
-	if (sscanf(text, "%6d-%2d-%2d %2d:%2d:%2d%n", &year, &month, &day, &hour, &minute,
-			   &second, &n) != 6 || n == 0 || year < 1 || year > 9999 || month < 1 ||
-		month > 12)
+	if (sscanf(text, "%6d-%2d-%2d %2d:%2d:%2d%n", &tm.tm_year, &tm.tm_mon,
+			   &tm.tm_mday, &tm.tm_hour, &tm.tm_min, &tm.tm_sec, &n) != 6 || n == 0 ||
+		tm.tm_year < 1 || tm.tm_year > 9999 || tm.tm_mon < 1 || tm.tm_mon > 12)
 		return false;
+	tm.tm_year -= 1900;
+	tm.tm_mon--;
 	text += n;
 	if (*text == '.')
 	{
@@ -353,8 +344,7 @@ parse_time(const char *text, int64_t *usec)
 		sscanf(text + 1, "%2d:%2d", &zone_hour, &zone_minute) < 1)
 		return false;
 	zone = (zone_hour * 60 + zone_minute) * 60 * (*text == '-' ? -1 : 1);
-	*usec = days_from_date(year, month, day) * USEC_PER_DAY +
-		((hour * 60 + minute) * 60 + second - zone) * USEC_PER_SEC + fraction;
+	*usec = (timegm(&tm) - EPOCH_SEC - zone) * USEC_PER_SEC + fraction;
 	return true;
 }
 
@@ -367,31 +357,25 @@ timestamp_to_text(Bytes binary, Buf *out)
 	Cursor		cur = cursor_make(binary);
 	uint64_t	bits;
 	int64_t		usec;
-	int64_t		days;
-	int64_t		year;
-	int			month;
-	int			day;
-	int			second;
+	time_t		seconds;
+	struct tm	tm;
 
 	if (binary.len != 8 || !cursor_get_u64be(&cur, &bits))
 		return false;
-	usec = (int64_t) bits;
-	days = usec / USEC_PER_DAY;
-	usec %= USEC_PER_DAY;
+	seconds = (int64_t) bits / USEC_PER_SEC + EPOCH_SEC;
+	usec = (int64_t) bits % USEC_PER_SEC;
 	if (usec < 0)
 	{
-		usec += USEC_PER_DAY;
-		days--;
+		usec += USEC_PER_SEC;
+		seconds--;
 	}
-	date_from_days(days, &year, &month, &day);
-	if (year < 1 || year > 9999)
+	if (gmtime_r(&seconds, &tm) == NULL || tm.tm_year + 1900 < 1 || tm.tm_year + 1900 > 9999)
 		return false;
-	second = (int) (usec / USEC_PER_SEC);
-	buf_printf(out, "%04d-%02d-%02d %02d:%02d:%02d", (int) year, month, day, second / 3600,
-			   second / 60 % 60, second % 60);
-	if (usec % USEC_PER_SEC != 0)
+	buf_printf(out, "%04d-%02d-%02d %02d:%02d:%02d", tm.tm_year + 1900, tm.tm_mon + 1,
+			   tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec);
+	if (usec != 0)
 	{
-		buf_printf(out, ".%06d", (int) (usec % USEC_PER_SEC));
+		buf_printf(out, ".%06d", (int) usec);
 		while (out->data[out->len - 1] == '0')
 			out->len--;
 	}
@@ -399,73 +383,20 @@ timestamp_to_text(Bytes binary, Buf *out)
 	return true;
 }
 
-/*
- * Days since 2000-01-01 in the Gregorian calendar.  The year is counted from
- * March, so that the leap day is its last day and the months before it follow
- * the pattern (153 * m + 2) / 5.
- */
-static int64_t
-days_from_date(int64_t year, int month, int day)
-{
-	int64_t		y = month > 2 ? year : year - 1;
-	int			m = month > 2 ? month - 3 : month + 9;
-
-	return y * 365 + y / 4 - y / 100 + y / 400 + (153 * m + 2) / 5 + day - 1 - EPOCH_DAYS;
-}
-
-/*
- * Convert days since PostgreSQL's epoch to a Gregorian date.  The computation
- * uses years that begin in March.
- */
-static void
-date_from_days(int64_t days, int64_t *year, int *month, int *day)
-{
-	int64_t		since = days + EPOCH_DAYS;
-	int64_t		cycle = since / DAYS_PER_400_YEARS - (since % DAYS_PER_400_YEARS < 0);
-	int64_t		left = since - cycle * DAYS_PER_400_YEARS;
-	/* take out the leap days before this day, so that all years have 365 */
-	int64_t		y = (left - left / 1460 + left / 36524 - left / 146096) / 365;
-	int			of_year = (int) (left - (y * 365 + y / 4 - y / 100));
-	int			m = (5 * of_year + 2) / 153;
-
-	*day = of_year - (153 * m + 2) / 5 + 1;
-	*month = m < 10 ? m + 3 : m - 9;
-	*year = y + cycle * 400 + (*month <= 2);
-}
-
 /* ---- bytea ---- */
 
 static bool
 bytea_to_binary(Bytes text, Buf *out)
 {
-	if (text.len % 2 != 0 || text.len < 2 || memcmp(text.data, "\\x", 2) != 0)
-		return false;
-	for (size_t i = 2; i < text.len; i += 2)
-	{
-		int			high = hex_digit(text.data[i]);
-		int			low = hex_digit(text.data[i + 1]);
-
-		if (high < 0 || low < 0)
-			return false;
-		buf_put_u8(out, (uint8_t) (high << 4 | low));
-	}
-	return true;
+	return text.len >= 2 && memcmp(text.data, "\\x", 2) == 0 &&
+		buf_put_unhex(out, bytes_make(text.data + 2, text.len - 2));
 }
 
 static bool
 bytea_to_text(Bytes binary, Buf *out)
 {
-	static const char digits[] = "0123456789abcdef";
-	uint8_t    *to = buf_reserve(out, 2 + binary.len * 2);
-
-	*to++ = '\\';
-	*to++ = 'x';
-	for (size_t i = 0; i < binary.len; i++)
-	{
-		*to++ = (uint8_t) digits[binary.data[i] >> 4];
-		*to++ = (uint8_t) digits[binary.data[i] & 15];
-	}
-	out->len += 2 + binary.len * 2;
+	buf_append(out, "\\x", 2);
+	buf_put_hex(out, binary);
 	return true;
 }
 
@@ -539,7 +470,7 @@ next_element(Cursor *text, Buf *element, bool *is_null)
 	}
 	if (is_quoted)
 		return cursor_get_u8(text, &c);
-	*is_null = element->len == 4 && strncasecmp((char *) element->data, "null", 4) == 0;
+	*is_null = bytes_equal_nocase(buf_bytes(element), "null");
 	return element->len > 0;
 }
 
@@ -575,25 +506,12 @@ array_to_text(Bytes binary, Buf *out)
 		if (len == UINT32_MAX)
 			buf_append(out, "NULL", 4);
 		else if (cursor_get_raw(&cur, len, &element))
-			put_element(out, element);
+			buf_put_quoted(out, element, '"', '\\');
 		else
 			return false;
 	}
 	buf_put_u8(out, '}');
 	return cursor_left(&cur) == 0;
-}
-
-static void
-put_element(Buf *out, Bytes element)
-{
-	buf_put_u8(out, '"');
-	for (size_t i = 0; i < element.len; i++)
-	{
-		if (element.data[i] == '"' || element.data[i] == '\\')
-			buf_put_u8(out, '\\');
-		buf_put_u8(out, element.data[i]);
-	}
-	buf_put_u8(out, '"');
 }
 
 /* ---- numeric ---- */

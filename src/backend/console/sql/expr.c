@@ -554,8 +554,7 @@ bool_of(Bytes string)
 	static const char *const names[] = {"f", "false", "no", "off", "0", "t", "true", "yes", "on", "1"};
 
 	for (size_t i = 0; i < lengthof(names); i++)
-		if (string.len == strlen(names[i]) &&
-			strncasecmp((const char *) string.data, names[i], string.len) == 0)
+		if (bytes_equal_nocase(string, names[i]))
 			return i >= lengthof(names) / 2;
 	return -1;
 }

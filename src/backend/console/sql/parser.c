@@ -15,7 +15,6 @@
 #include "parser.h"
 
 static void text_add(Text *text, Text more);
-static bool is_text(Bytes string);
 static size_t length_of(Text text);
 static const char *copy_pieces(Text text, char *out);
 
@@ -120,7 +119,7 @@ text_string(Parser *p, Bytes string)
 	static const char digits[] = "0123456789abcdef";
 	char	   *quoted = parser_alloc(p, string.len * 2 + 5);
 	char	   *out = quoted;
-	bool		is_plain = is_text(string);
+	bool		is_plain = utf8_is_text(string);
 
 	*out++ = '\'';
 	if (!is_plain)
@@ -140,21 +139,6 @@ text_string(Parser *p, Bytes string)
 	}
 	*out = '\'';
 	return text_literal(p, quoted);
-}
-
-/* SQLite's texts are UTF-8 and end at a zero byte. */
-static bool
-is_text(Bytes string)
-{
-	size_t		n;
-
-	for (size_t i = 0; i < string.len; i += n)
-	{
-		n = utf8_sequence(string.data + i, string.len - i);
-		if (n == 0 || string.data[i] == 0)
-			return false;
-	}
-	return true;
 }
 
 /*
