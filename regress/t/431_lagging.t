@@ -29,7 +29,9 @@ def fill(value):
 
 
 def fall_behind():
-    late.kill9()
+    """The others start anew.  A member that has sent a state keeps its log until it sees the receiver catch up."""
+    cluster.kill9()
+    cluster.start(rest)
     forget_log(rest)
 
 

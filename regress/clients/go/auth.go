@@ -240,6 +240,12 @@ func restart(ctx context.Context, how string) {
 	must(lock.Lock(ctx))
 
 	stop, stopped := make(chan struct{}), make(chan map[string]bool, 1)
+	progress := make(chan struct{})
+	awaitPuts := func() {
+		for i := 0; i < 20; i++ {
+			receive(progress, "answer to a put")
+		}
+	}
 	go func() {
 		answered := map[string]bool{}
 		for i := 0; ; i++ {
@@ -253,12 +259,16 @@ func restart(ctx context.Context, how string) {
 			short, cancel := context.WithTimeout(ctx, 5*time.Second)
 			if _, err := client.Put(short, key, "x"); err == nil {
 				answered[key] = true
+				select {
+				case progress <- struct{}{}:
+				default:
+				}
 			}
 			cancel()
 			time.Sleep(2 * time.Millisecond)
 		}
 	}()
-	time.Sleep(300 * time.Millisecond)
+	awaitPuts()
 	restartServer(how)
 	// answers again: token, connection
 	for {
@@ -269,7 +279,7 @@ func restart(ctx context.Context, how string) {
 		need(ctx.Err() == nil, "%v", err)
 		time.Sleep(50 * time.Millisecond)
 	}
-	time.Sleep(300 * time.Millisecond)
+	awaitPuts()
 	close(stop)
 	answered := receive(stopped, "end of the writer")
 	put(ctx, prefix+"end", "x")
@@ -292,7 +302,6 @@ func restart(ctx context.Context, how string) {
 			need(seen[key], "no event of %s", key)
 		}
 	}
-	need(len(answered) > 20, "only %d puts", len(answered))
 	equal(get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithCountOnly()).Count >= int64(len(answered)), true)
 	// the session is the same, and still kept
 	select {
