@@ -26,14 +26,10 @@ static bool changes_keys(LogOpKind kind);
 bool
 alarm_is_on(const StoreVersion *v, AlarmType type)
 {
-	CowCursor	cursor;
-	const CowItem *item;
-
 	Assert(type != ALARM_NONE);
 	if (likely(v->alarms.nitems == 0))
 		return false;
-	for (item = cowtree_seek(&v->alarms, &cursor, BYTES_EMPTY); item != NULL;
-		 item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &v->alarms)
 	{
 		if (container_of(item, AlarmEntry, item)->type == type)
 			return true;

@@ -42,10 +42,7 @@ owners_check_bytes(const StoreVersion *draft, const LogOp *op)
 void
 owners_choose_meters(StoreVersion *draft)
 {
-	CowCursor	cursor;
-
-	for (const CowItem *item = cowtree_seek(&draft->roles, &cursor, BYTES_EMPTY);
-		 item != NULL; item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &draft->roles)
 		want_meters(draft, container_of(item, RoleEntry, item));
 	meter_drop_unwanted(draft);
 }
@@ -95,10 +92,7 @@ owners_list_leases(const StoreVersion *draft, Bytes user, MemContext *mcx,
 static bool
 exceeds_limit(const StoreVersion *draft, const RoleEntry *role, const LogOp *op)
 {
-	CowCursor	cursor;
-
-	for (const CowItem *item = cowtree_seek(&role->limits, &cursor, BYTES_EMPTY);
-		 item != NULL; item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &role->limits)
 	{
 		const ByteLimit *limit = container_of(item, ByteLimit, item);
 		uint64_t	cost = meter_cost(draft, op, cowitem_key(item));
@@ -113,9 +107,6 @@ exceeds_limit(const StoreVersion *draft, const RoleEntry *role, const LogOp *op)
 static void
 want_meters(StoreVersion *draft, const RoleEntry *role)
 {
-	CowCursor	cursor;
-
-	for (const CowItem *item = cowtree_seek(&role->limits, &cursor, BYTES_EMPTY);
-		 item != NULL; item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &role->limits)
 		meter_want(draft, cowitem_key(item));
 }

@@ -226,9 +226,6 @@ check_op(Caller *caller, const AccessOp *op)
 static bool
 is_denied(const Caller *caller, const AccessOp *op)
 {
-	CowCursor	cursor;
-	const CowItem *item;
-
 	switch (op->need)
 	{
 		case NEED_READ:
@@ -240,8 +237,7 @@ is_denied(const Caller *caller, const AccessOp *op)
 		case NEED_LEASE_WRITE:
 			return !limits_permit_lease(caller, LIMIT_WRITE, lease_find(caller->v, op->lease));
 		case NEED_EVERY_LEASE_READ:
-			for (item = cowtree_seek(&caller->v->leases, &cursor, BYTES_EMPTY);
-				 item != NULL; item = cowtree_next(&cursor))
+			COWTREE_FOREACH(item, &caller->v->leases)
 			{
 				if (!limits_permit_lease(caller, LIMIT_READ, lease_from_item(item)))
 					return true;
@@ -339,11 +335,7 @@ check_user_op(Caller *caller, const AccessOp *op)
 static bool
 covers_every_lease(Caller *caller)
 {
-	CowCursor	cursor;
-	const CowItem *item;
-
-	for (item = cowtree_seek(&caller->v->leases, &cursor, BYTES_EMPTY);
-		 item != NULL; item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &caller->v->leases)
 	{
 		if (!covers_lease(caller, NEED_LEASE_READ, lease_from_item(item)))
 			return false;

@@ -246,10 +246,7 @@ crc_add(uint32_t crc, Bytes b)
 static void
 put_limits(Buf *out, const CowTree *limits)
 {
-	CowCursor	cursor;
-
-	for (const CowItem *item = cowtree_seek(limits, &cursor, BYTES_EMPTY);
-		 item != NULL; item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, limits)
 	{
 		buf_put_bytes(out, cowitem_key(item));
 		buf_put_varint(out, (uint64_t) container_of(item, ByteLimit, item)->max_bytes);

@@ -21,6 +21,7 @@
 #include <sys/resource.h>
 
 /* lib and utils */
+#include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
@@ -68,14 +69,7 @@ hashpool_start(uint32_t nthreads)
 	sigfillset(&all);
 	pthread_sigmask(SIG_SETMASK, &all, &before);
 	for (uint32_t i = 0; i < nthreads; i++)
-	{
-		pthread_t	thread;
-		int			rc = pthread_create(&thread, NULL, run_jobs, NULL);
-
-		if (rc != 0)
-			elog_fatal("could not start a hashing thread: %s", strerror(rc));
-		pthread_detach(thread);
-	}
+		pthread_detach(thread_start(run_jobs, "a hashing thread"));
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
 }
 

@@ -41,7 +41,6 @@ static const char *const kinds[] = {"DNS:", "URI:", "email:"};
 static const char *const plain_kinds[] = {"CN:", "OS:"};
 
 static bool read_entry(HbaReader *reader, const HbaLine *line, Entry *entry);
-static bool begins_with(Bytes text, const char *start);
 static Bytes without(Bytes text, size_t n);
 static bool entry_fits(const Entry *entry, Bytes system, Bytes *part);
 static void put_user(const Entry *entry, Bytes part, Buf *users);
@@ -88,7 +87,7 @@ identmap_apply(const IdentMap *maps, const char *name, Bytes system, Buf *users)
 {
 	for (size_t i = 0; i < lengthof(plain_kinds) && name == NULL; i++)
 	{
-		if (begins_with(system, plain_kinds[i]))
+		if (bytes_has_prefix(system, plain_kinds[i]))
 			buf_put_bytes(users, without(system, strlen(plain_kinds[i])));
 	}
 	for (uint32_t i = 0; i < maps->n && name != NULL; i++)
@@ -161,7 +160,7 @@ read_entry(HbaReader *reader, const HbaLine *line, Entry *entry)
 	};
 	for (size_t i = 0; i < lengthof(kinds); i++)
 	{
-		if (begins_with(name, kinds[i]))
+		if (bytes_has_prefix(name, kinds[i]))
 		{
 			entry->kind = bytes_from_cstr(kinds[i]);
 			name = without(name, strlen(kinds[i]));
@@ -174,14 +173,6 @@ read_entry(HbaReader *reader, const HbaLine *line, Entry *entry)
 	if (name.data[0] == '/')
 		entry->pattern = identmap_compile(reader, line, system->column, without(name, 1));
 	return entry->pattern != NULL || name.data[0] != '/';
-}
-
-static bool
-begins_with(Bytes text, const char *start)
-{
-	size_t		n = strlen(start);
-
-	return text.len >= n && memcmp(text.data, start, n) == 0;
 }
 
 static Bytes
@@ -200,10 +191,10 @@ entry_fits(const Entry *entry, Bytes system, Bytes *part)
 	size_t		kind_len = 0;
 
 	if (entry->kind.len > 0)
-		kind_len = begins_with(system, (const char *) entry->kind.data) ? entry->kind.len : 0;
+		kind_len = bytes_has_prefix(system, (const char *) entry->kind.data) ? entry->kind.len : 0;
 	for (size_t i = 0; i < lengthof(plain_kinds) && entry->kind.len == 0; i++)
 	{
-		if (begins_with(system, plain_kinds[i]))
+		if (bytes_has_prefix(system, plain_kinds[i]))
 			kind_len = strlen(plain_kinds[i]);
 	}
 	if (kind_len == 0)

@@ -25,6 +25,7 @@
 #include <openssl/x509.h>
 
 /* lib and utils */
+#include "lib/errtext.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -108,13 +109,10 @@ jwtkey_load(const JwtOptions *options, JwtKeys *keys, char *error,
 	memset(keys, 0, sizeof(*keys));
 	error[0] = '\0';
 	if (private.name == NULL && (is_hmac || public.name == NULL))
-	{
-		snprintf(error, error_size, is_hmac ?
-				 "priv-key is missing: %s takes its secret from that file" :
-				 "pub-key and priv-key are missing: %s needs one of them",
-				 options->method->name);
-		return false;
-	}
+		return errtext_fail(error, error_size, is_hmac ?
+							"priv-key is missing: %s takes its secret from that file" :
+							"pub-key and priv-key are missing: %s needs one of them",
+							options->method->name);
 	if (is_hmac)
 		is_good = load_secret(&private, keys);
 	else

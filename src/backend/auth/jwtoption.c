@@ -8,10 +8,8 @@
  */
 #include "server.h"
 
-/* system */
-#include <stdarg.h>
-
 /* lib and utils */
+#include "lib/errtext.h"
 #include "lib/units.h"
 
 /* this layer and below */
@@ -39,8 +37,6 @@ static const char *const names[OPTION_COUNT] = {
 static bool take_option(char *option, const char *values[OPTION_COUNT],
 						char *text, size_t text_size);
 static bool parse_ttl(const char *value, int64_t *ttl_sec);
-static bool fail(char *text, size_t text_size, const char *fmt,...)
-			__attribute__((format(printf, 3, 4)));
 
 /* An option with an empty value counts as missing. */
 bool
@@ -53,7 +49,7 @@ jwtoption_parse(char *setting, JwtOptions *options, char *text,
 
 	text[0] = '\0';
 	if (strcmp(option, "jwt") != 0)
-		return fail(text, text_size, "\"%s\" is not jwt", option);
+		return errtext_fail(text, text_size, "\"%s\" is not jwt", option);
 	while ((option = strsep(&rest, ",")) != NULL)
 	{
 		if (!take_option(option, values, text, text_size))
@@ -65,16 +61,16 @@ jwtoption_parse(char *setting, JwtOptions *options, char *text,
 			values[i] = NULL;
 	}
 	if (values[OPTION_SIGN_METHOD] == NULL)
-		return fail(text, text_size, "sign-method is missing: " METHOD_NAMES);
+		return errtext_fail(text, text_size, "sign-method is missing: " METHOD_NAMES);
 	options->method = jwtmethod_find(values[OPTION_SIGN_METHOD]);
 	if (options->method == NULL)
-		return fail(text, text_size, "sign-method \"%s\" is not one of "
-					METHOD_NAMES, values[OPTION_SIGN_METHOD]);
+		return errtext_fail(text, text_size, "sign-method \"%s\" is not one of "
+							METHOD_NAMES, values[OPTION_SIGN_METHOD]);
 	if (values[OPTION_TTL] == NULL)
 		values[OPTION_TTL] = DEFAULT_TTL;
 	if (!parse_ttl(values[OPTION_TTL], &options->ttl_sec))
-		return fail(text, text_size, "ttl \"%s\" is not a time of 1s or more, "
-					"such as 30s, 5m or 1h30m", values[OPTION_TTL]);
+		return errtext_fail(text, text_size, "ttl \"%s\" is not a time of 1s or more, "
+							"such as 30s, 5m or 1h30m", values[OPTION_TTL]);
 	options->pub_key = values[OPTION_PUB_KEY];
 	options->priv_key = values[OPTION_PRIV_KEY];
 	return true;
@@ -88,19 +84,19 @@ take_option(char *option, const char *values[OPTION_COUNT], char *text,
 	char	   *value = strchr(option, '=');
 
 	if (value == NULL || strchr(value + 1, '=') != NULL)
-		return fail(text, text_size, "\"%s\" is not OPTION=VALUE", option);
+		return errtext_fail(text, text_size, "\"%s\" is not OPTION=VALUE", option);
 	*value++ = '\0';
 	for (int i = 0; i < OPTION_COUNT; i++)
 	{
 		if (strcmp(option, names[i]) != 0)
 			continue;
 		if (values[i] != NULL)
-			return fail(text, text_size, "%s is given twice", option);
+			return errtext_fail(text, text_size, "%s is given twice", option);
 		values[i] = value;
 		return true;
 	}
-	(void) fail(text, text_size, "option \"%s\" is unknown and has no effect",
-				option);
+	snprintf(text, text_size, "option \"%s\" is unknown and has no effect",
+			 option);
 	return true;
 }
 
@@ -114,15 +110,4 @@ parse_ttl(const char *value, int64_t *ttl_sec)
 		return false;
 	*ttl_sec = ns / NS_PER_SEC + (ns % NS_PER_SEC != 0);
 	return true;
-}
-
-static bool
-fail(char *text, size_t text_size, const char *fmt,...)
-{
-	va_list		args;
-
-	va_start(args, fmt);
-	vsnprintf(text, text_size, fmt, args);
-	va_end(args);
-	return false;
 }

@@ -370,7 +370,7 @@ skip_text(Bytes *rest, const char *text)
 {
 	size_t		len = strlen(text);
 
-	if (rest->len < len || memcmp(rest->data, text, len) != 0)
+	if (!bytes_has_prefix(*rest, text))
 		return false;
 	*rest = bytes_make(rest->data + len, rest->len - len);
 	return true;

@@ -115,10 +115,8 @@ find_costliest(HashJob *job)
 {
 	const StoreVersion *v = store_pin();
 	uint64_t	most = 0;
-	CowCursor	cursor;
 
-	for (const CowItem *item = cowtree_seek(&v->users, &cursor, BYTES_EMPTY); item != NULL;
-		 item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &v->users)
 	{
 		uint8_t		text[AUTH_MAX_PHC_BYTES];
 		PasswordPair pair = passwordpair_split(user_phc((const UserEntry *) item, text));

@@ -384,11 +384,8 @@ note_all_rests(void)
 {
 	int64_t		now_ms = clock_monotonic_ms();
 	const StoreVersion *v = store_pin();
-	CowCursor	cursor;
-	const CowItem *item;
 
-	for (item = cowtree_seek(&v->leases, &cursor, BYTES_EMPTY); item != NULL;
-		 item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &v->leases)
 		note_rest(lease_from_item(item), now_ms, true);
 	store_unpin();
 	propose_checkpoint();

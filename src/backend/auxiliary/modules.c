@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/errtext.h"
 #include "lib/waitset.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
@@ -559,10 +560,8 @@ modules_try(const char *module, Bytes settings, bool is_method, char *error,
 
 	error[0] = '\0';
 	if (!moduleprocess_start(module, &process))
-	{
-		snprintf(error, error_size, "could not start a process: %s", strerror(errno));
-		return false;
-	}
+		return errtext_fail(error, error_size, "could not start a process: %s",
+							strerror(errno));
 	fd.fd = process.fd;
 	(void) moduleprocess_ask(&process, &question);
 	/* it may log for ever */

@@ -23,6 +23,7 @@
 #include <openssl/evp.h>
 
 /* lib and utils */
+#include "lib/thread.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
@@ -106,17 +107,10 @@ SignerMain(const AuxiliaryStart *start)
 static void
 start_helpers(void)
 {
-	pthread_t	thread;
-
 	if (sem_init(&more, 0, 0) != 0)
 		elog_fatal("could not create a semaphore: %s", strerror(errno));
 	for (int i = 0; i < HELPERS; i++)
-	{
-		int			rc = pthread_create(&thread, NULL, help, NULL);
-
-		if (rc != 0)
-			elog_fatal("could not start a thread: %s", strerror(rc));
-	}
+		(void) thread_start(help, "a thread");
 }
 
 /*

@@ -113,12 +113,10 @@ add_logins(uint64_t *hash, const StoreVersion *v)
 static void
 add_members(uint64_t *hash, const CowTree *members)
 {
-	CowCursor	cursor;
 	Buf			record;
 
 	buf_init(&record, NULL);
-	for (const CowItem *item = cowtree_seek(members, &cursor, BYTES_EMPTY);
-		 item != NULL; item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, members)
 	{
 		MemberInfo	info = member_info(container_of(item, MemberEntry, item));
 
@@ -133,10 +131,7 @@ add_members(uint64_t *hash, const CowTree *members)
 static void
 add_alarms(uint64_t *hash, const CowTree *alarms)
 {
-	CowCursor	cursor;
-
-	for (const CowItem *item = cowtree_seek(alarms, &cursor, BYTES_EMPTY);
-		 item != NULL; item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, alarms)
 		add_record(hash, cowitem_key(item), BYTES_EMPTY);
 }
 

@@ -26,7 +26,6 @@ typedef struct SecretCopy
 } SecretCopy;
 
 static void wipe_copy(void *arg);
-static bool begins_with(Bytes text, const char *prefix);
 static void keep_first(Bytes *field, bool *has_field, MemContext *mcx,
 					   Bytes value);
 static void metadata_credentials(const GrpcHead *head, Bytes common_name,
@@ -67,7 +66,7 @@ metadata_add(GrpcHead *head, MemContext *mcx, Bytes name, Bytes value)
 	}
 	else if (bytes_equal_cstr(name, "hasleader"))
 		head->require_leader |= bytes_equal_cstr(value, "true");
-	else if (begins_with(name, "grpcgateway-"))
+	else if (bytes_has_prefix(name, "grpcgateway-"))
 		head->is_from_gateway = true;
 }
 
@@ -150,7 +149,7 @@ metadata_is_grpc(Bytes content_type)
 {
 	static const char base[] = "application/grpc";
 
-	if (!begins_with(content_type, base))
+	if (!bytes_has_prefix(content_type, base))
 		return false;
 	if (content_type.len == sizeof(base) - 1)
 		return true;
@@ -181,14 +180,6 @@ wipe_copy(void *arg)
 	secret_wipe(copy->data, copy->len);
 }
 
-static bool
-begins_with(Bytes text, const char *prefix)
-{
-	size_t		n = strlen(prefix);
-
-	return text.len >= n && memcmp(text.data, prefix, n) == 0;
-}
-
 /* Copy the value, unless the field has one already. */
 static void
 keep_first(Bytes *field, bool *has_field, MemContext *mcx, Bytes value)
@@ -212,7 +203,7 @@ metadata_credentials(const GrpcHead *head, Bytes common_name,
 {
 	Bytes		token = head->has_token ? head->token : head->authorization;
 
-	if (begins_with(token, BEARER))
+	if (bytes_has_prefix(token, BEARER))
 		token = bytes_make(token.data + strlen(BEARER),
 						   token.len - strlen(BEARER));
 	credentials->has_token = head->has_token || head->has_authorization;

@@ -105,11 +105,7 @@ lease_limit(const LeaseEntry *lease, int64_t now_ms)
 void
 lease_restart_all(const StoreVersion *v, int64_t now_ms)
 {
-	CowCursor	cursor;
-	const CowItem *item;
-
-	for (item = cowtree_seek(&v->leases, &cursor, BYTES_EMPTY); item != NULL;
-		 item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &v->leases)
 	{
 		const LeaseEntry *lease = lease_from_item(item);
 
@@ -121,11 +117,7 @@ lease_restart_all(const StoreVersion *v, int64_t now_ms)
 void
 lease_promote(const StoreVersion *v, int64_t now_ms, int64_t grace_ms)
 {
-	CowCursor	cursor;
-	const CowItem *item;
-
-	for (item = cowtree_seek(&v->leases, &cursor, BYTES_EMPTY); item != NULL;
-		 item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &v->leases)
 	{
 		const LeaseEntry *lease = lease_from_item(item);
 		int64_t		granted_ms = lease->granted_sec * 1000;

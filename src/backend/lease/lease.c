@@ -258,11 +258,7 @@ lease_load(StoreVersion *draft, Bytes key, Bytes record)
 const KvVersion *
 lease_load_keys(StoreVersion *draft)
 {
-	CowCursor	cursor;
-	const CowItem *item;
-
-	for (item = cowtree_seek(&draft->keys, &cursor, BYTES_EMPTY); item != NULL;
-		 item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &draft->keys)
 	{
 		const KvVersion *kv = kvversion_from_item(item);
 

@@ -35,11 +35,8 @@ MemberCounts
 member_count(const StoreVersion *v, uint64_t except_id)
 {
 	MemberCounts counts = {0};
-	CowCursor	cursor;
-	const CowItem *item;
 
-	for (item = cowtree_seek(&v->members, &cursor, BYTES_EMPTY); item != NULL;
-		 item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &v->members)
 	{
 		MemberInfo	member = member_info(container_of(item, MemberEntry, item));
 
@@ -174,11 +171,8 @@ static ErrCode
 check_witnesses(const StoreVersion *v, const MemberChangeOp *change)
 {
 	uint32_t	nliving = 0;
-	CowCursor	cursor;
-	const CowItem *item;
 
-	for (item = cowtree_seek(&v->members, &cursor, BYTES_EMPTY); item != NULL;
-		 item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &v->members)
 	{
 		const MemberEntry *member = container_of(item, MemberEntry, item);
 
@@ -227,11 +221,7 @@ urls_are_normal(Bytes urls)
 static bool
 urls_are_taken(const StoreVersion *v, const MemberChangeOp *change)
 {
-	CowCursor	cursor;
-	const CowItem *item;
-
-	for (item = cowtree_seek(&v->members, &cursor, BYTES_EMPTY); item != NULL;
-		 item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &v->members)
 	{
 		MemberInfo	other = member_info(container_of(item, MemberEntry, item));
 

@@ -126,7 +126,7 @@ take_scheme(Bytes *text, PeerUrl *url)
 	{
 		size_t		n = strlen(schemes[i].prefix);
 
-		if (text->len < n || memcmp(text->data, schemes[i].prefix, n) != 0)
+		if (!bytes_has_prefix(*text, schemes[i].prefix))
 			continue;
 		*url = schemes[i].url;
 		*text = skip(*text, n);

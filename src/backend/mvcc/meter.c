@@ -128,10 +128,7 @@ meter_add(StoreVersion *draft, const KvVersion *kv)
 void
 meter_recount(StoreVersion *draft)
 {
-	CowCursor	cursor;
-
-	for (const CowItem *item = cowtree_seek(&draft->meters, &cursor, BYTES_EMPTY);
-		 item != NULL; item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &draft->meters)
 		atomic_store(&((Meter *) item)->bytes, count_prefix(draft, cowitem_key(item)));
 }
 

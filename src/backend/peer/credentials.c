@@ -16,6 +16,7 @@
 #include <pthread.h>
 
 /* lib and utils */
+#include "lib/errtext.h"
 #include "lib/filemark.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
@@ -193,9 +194,8 @@ credentials_may_follow(PeerRules old, PeerRules new, char *error, size_t error_s
 {
 	if ((new.has_tls || !old.has_tls) && (new.has_ca || !old.has_ca))
 		return true;
-	snprintf(error, error_size,
-			 "peer_cert_file and peer_trusted_ca_file can be removed only by a restart");
-	return false;
+	return errtext_fail(error, error_size,
+						"peer_cert_file and peer_trusted_ca_file can be removed only by a restart");
 }
 
 PeerRules
@@ -288,10 +288,7 @@ load(const PeerSettings *from, char *error, size_t error_size)
 	if (!credentials_may_follow(in_force.rules, fresh.rules, error, error_size))
 		return false;
 	if (problem != NULL)
-	{
-		snprintf(error, error_size, "%s", problem);
-		return false;
-	}
+		return errtext_fail(error, error_size, "%s", problem);
 	fresh.rules.admits_clients = fresh.rules.has_ca &&
 		!is_set(tls->allowed_common_names) && !is_set(tls->allowed_hostnames) &&
 		tls_authorities_overlap(tls->trusted_ca_file, from->clients_ca_file);

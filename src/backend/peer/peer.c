@@ -12,6 +12,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "lib/errtext.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
@@ -173,11 +174,8 @@ check_listeners(const Listener *list, int n, bool has_peers, char *error,
 	for (const Listener *listener = list; listener < list + n; listener++)
 	{
 		if (listener->is_tls && !rules.has_tls)
-		{
-			snprintf(error, error_size, "peer URL %s needs peer_cert_file and peer_key_file, or peer_auto_tls",
-					 listener->url);
-			return false;
-		}
+			return errtext_fail(error, error_size, "peer URL %s needs peer_cert_file and peer_key_file, or peer_auto_tls",
+								listener->url);
 		if (has_peers && !authenticates(listener) && !is_local(listener) &&
 			!rules.allows_unauthenticated)
 		{

@@ -37,6 +37,7 @@
 #include <openssl/evp.h>
 
 /* lib and utils */
+#include "lib/errtext.h"
 #include "lib/filemark.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
@@ -104,11 +105,8 @@ certwatch_start(char *error, size_t error_size)
 
 	vault_fd = keyvault_create();
 	if (vault_fd < 0)
-	{
-		snprintf(error, error_size, "could not create memory for keys: %s",
-				 strerror(errno));
-		return false;
-	}
+		return errtext_fail(error, error_size, "could not create memory for keys: %s",
+							strerror(errno));
 	first = load_settled(error, error_size);
 	if (first == NULL)
 		return false;
@@ -230,10 +228,9 @@ store_key(const void *arg, char *error, size_t error_size)
 		return false;
 	if (tls_key_id(fresh, id) && keyvault_put(vault_fd, vault_place, id, key))
 		return true;
-	snprintf(error, error_size,
-			 "key_file \"%s\": the key could not be kept for the signer: %s",
-			 options.key_file, strerror(errno));
-	return false;
+	return errtext_fail(error, error_size,
+						"key_file \"%s\": the key could not be kept for the signer: %s",
+						options.key_file, strerror(errno));
 }
 
 /* False if the files are not usable; the old context stays in force then. */

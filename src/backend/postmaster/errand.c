@@ -12,6 +12,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+/* lib and utils */
+#include "lib/errtext.h"
+
 /* this layer and below */
 #include "errand.h"
 
@@ -26,11 +29,8 @@ errand_run(ErrandFn work, const void *arg, char *error, size_t error_size)
 
 	Assert(error_size > 0);
 	if (pipe2(errors, O_CLOEXEC | O_NONBLOCK) != 0)
-	{
-		snprintf(error, error_size, "could not create a pipe: %s",
-				 strerror(errno));
-		return false;
-	}
+		return errtext_fail(error, error_size, "could not create a pipe: %s",
+							strerror(errno));
 	pid = fork();
 	if (pid == 0)
 	{

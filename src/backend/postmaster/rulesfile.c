@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/errtext.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
@@ -126,9 +127,8 @@ read_file(const char *setting, const char *path, const char *name, Buf *text,
 		close(fd);
 		errno = 0;
 	}
-	snprintf(error, error_size, "%s \"%s\": %s", setting, path,
-			 errno != 0 ? strerror(errno) : "this is no file of at most 1 MiB");
-	return false;
+	return errtext_fail(error, error_size, "%s \"%s\": %s", setting, path,
+						errno != 0 ? strerror(errno) : "this is no file of at most 1 MiB");
 }
 
 /* In a child. */
@@ -152,11 +152,8 @@ try_rules(const void *arg, char *error, size_t error_size)
 		all |= functions;
 	}
 	if (guc_audit_required && (all & MODULE_HAS(MODULE_AUDIT)) == 0)
-	{
-		snprintf(error, error_size, "audit_required is on, but the setting \"modules\" names no module "
-				 "that keeps an audit");
-		return false;
-	}
+		return errtext_fail(error, error_size, "audit_required is on, but the setting \"modules\" names no module "
+							"that keeps an audit");
 	while (rules_current() != NULL &&
 		   (rule = hba_next_module(rules_current(), rule)) != NULL)
 	{

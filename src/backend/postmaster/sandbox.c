@@ -32,6 +32,7 @@
 #include <seccomp.h>
 
 /* lib and utils */
+#include "lib/errtext.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
@@ -58,10 +59,7 @@ sandbox_prepare(char *error, size_t error_size)
 	if (!guc_backend_sandbox || !is_possible())
 		return true;
 	if (!compile())
-	{
-		snprintf(error, error_size, "could not make the filter for system calls");
-		return false;
-	}
+		return errtext_fail(error, error_size, "could not make the filter for system calls");
 	if (errand_run(try_filter, NULL, error, error_size))
 		return true;
 	filter.len = 0;
@@ -105,15 +103,11 @@ try_filter(const void *unused, char *error, size_t error_size)
 	static uint8_t page[4096] __attribute__((aligned(4096)));
 
 	if (!install(instructions))
-	{
-		snprintf(error, error_size, "the system has no filters for system "
-				 "calls: %s", strerror(errno));
-		return false;
-	}
+		return errtext_fail(error, error_size, "the system has no filters for system "
+							"calls: %s", strerror(errno));
 	if (mprotect(page, sizeof(page), PROT_READ) != 0 && errno == EPERM)
 		return true;
-	snprintf(error, error_size, "the filter for system calls has no effect");
-	return false;
+	return errtext_fail(error, error_size, "the filter for system calls has no effect");
 }
 
 /* Sanitizers and injection points open files and send signals at any moment. */

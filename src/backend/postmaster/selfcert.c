@@ -22,6 +22,7 @@
 #include <openssl/x509.h>
 
 /* lib and utils */
+#include "lib/errtext.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
@@ -57,19 +58,13 @@ selfcert_prepare(const Listener *listeners, int n, char *error,
 		return true;
 	if (snprintf(cert_path, sizeof(cert_path), "%s/fixtures/client/cert.pem",
 				 guc_data_dir) >= (int) sizeof(cert_path) - 4)
-	{
-		snprintf(error, error_size, "the name of the data directory is too long");
-		return false;
-	}
+		return errtext_fail(error, error_size, "the name of the data directory is too long");
 	snprintf(key_path, sizeof(key_path), "%s/fixtures/client/key.pem",
 			 guc_data_dir);
 	if (access(cert_path, F_OK) == 0 && access(key_path, F_OK) == 0)
 		return true;
 	if (!collect_hosts(listeners, n, names, sizeof(names)))
-	{
-		snprintf(error, error_size, "auto_tls: the names of the listeners are too long");
-		return false;
-	}
+		return errtext_fail(error, error_size, "auto_tls: the names of the listeners are too long");
 	if (!errand_run(make_certificate, names, error, error_size))
 		return false;
 	elog_info("auto_tls: made the self-signed certificate %s for %s", cert_path,
@@ -111,9 +106,8 @@ make_certificate(const void *names, char *error, size_t error_size)
 		snprintf(reason, sizeof(reason), "%s", strerror(errno));
 	else
 		tls_error_text(reason, sizeof(reason));
-	snprintf(error, error_size, "auto_tls: could not make \"%s\": %s", cert_path,
-			 reason);
-	return false;
+	return errtext_fail(error, error_size, "auto_tls: could not make \"%s\": %s", cert_path,
+						reason);
 }
 
 /* False with errno set. */

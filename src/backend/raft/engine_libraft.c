@@ -40,6 +40,7 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/buf.h"
+#include "lib/errtext.h"
 #include "utils/elog.h"
 #include "utils/mmgr.h"
 
@@ -171,20 +172,14 @@ check_start(const EngineStart *start, char *error, size_t error_size)
 	if (start->applied_index == 0 || start->applied_term == 0 ||
 		engine_configuration_decode(start->configuration, members,
 									ENGINE_MAX_MEMBERS) == 0)
-	{
-		snprintf(error, error_size, "the tables hold no cluster "
-				 "configuration: the data directory was not initialised");
-		return false;
-	}
+		return errtext_fail(error, error_size, "the tables hold no cluster "
+							"configuration: the data directory was not initialised");
 	if (start->first_index == 0 ||
 		start->first_index > start->applied_index + 1 ||
 		start->first_index + start->nentries <= start->applied_index)
-	{
-		snprintf(error, error_size, "the log (first index %" PRIu64 ", %u "
-				 "entries) does not reach the tables' index %" PRIu64,
-				 start->first_index, start->nentries, start->applied_index);
-		return false;
-	}
+		return errtext_fail(error, error_size, "the log (first index %" PRIu64 ", %u "
+							"entries) does not reach the tables' index %" PRIu64,
+							start->first_index, start->nentries, start->applied_index);
 	for (uint32_t i = 0; i < start->nentries; i++)
 	{
 		const LogEntry *entry = &start->entries[i];
@@ -195,22 +190,16 @@ check_start(const EngineStart *start, char *error, size_t error_size)
 			 entry->term != start->applied_term) ||
 			(entry->type == ENTRY_CONFIGURATION &&
 			 !configuration_fits(start, entry)))
-		{
-			snprintf(error, error_size, "the log's entry at index %" PRIu64
-					 " (term %" PRIu64 ") does not fit what stands before it",
-					 entry->index, entry->term);
-			return false;
-		}
+			return errtext_fail(error, error_size, "the log's entry at index %" PRIu64
+								" (term %" PRIu64 ") does not fit what stands before it",
+								entry->index, entry->term);
 		term = entry->term;
 	}
 	if (start->term < term || start->term < start->applied_term)
-	{
-		snprintf(error, error_size, "the vote file knows term %" PRIu64
-				 ", but the log holds entries of term %" PRIu64
-				 ": it is older than the log", start->term,
-				 term > start->applied_term ? term : start->applied_term);
-		return false;
-	}
+		return errtext_fail(error, error_size, "the vote file knows term %" PRIu64
+							", but the log holds entries of term %" PRIu64
+							": it is older than the log", start->term,
+							term > start->applied_term ? term : start->applied_term);
 	return true;
 }
 

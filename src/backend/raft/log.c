@@ -35,6 +35,7 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/buf.h"
+#include "lib/errtext.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
@@ -459,11 +460,8 @@ list_dir(RaftLog *log, char *error, size_t error_size)
 	struct dirent *e;
 
 	if (dir == NULL)
-	{
-		snprintf(error, error_size, "could not open log directory \"%s\": %s",
-				 log->dir, strerror(errno));
-		return false;
-	}
+		return errtext_fail(error, error_size, "could not open log directory \"%s\": %s",
+							log->dir, strerror(errno));
 	while ((e = readdir(dir)) != NULL)
 	{
 		char		path[PATH_BYTES];
@@ -689,11 +687,8 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 	log->chain = scan.chain;
 	log->fd = log->io->open(path, O_RDWR | O_CLOEXEC, 0);
 	if (log->fd < 0)
-	{
-		snprintf(error, error_size, "could not open log segment \"%s\": %s",
-				 path, strerror(errno));
-		return false;
-	}
+		return errtext_fail(error, error_size, "could not open log segment \"%s\": %s",
+							path, strerror(errno));
 	return true;
 }
 

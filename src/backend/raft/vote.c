@@ -27,6 +27,7 @@
 
 /* lib and utils */
 #include "lib/buf.h"
+#include "lib/errtext.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
 
@@ -100,11 +101,8 @@ vote_load(const char *dir, uint64_t *term, uint64_t *voted_for, char *error,
 	if (fd >= 0)
 		close(fd);
 	if (rc != 0 && rc != ENOENT)
-	{
-		snprintf(error, error_size, "could not read vote file \"%s\": %s", path,
-				 strerror(rc));
-		return false;
-	}
+		return errtext_fail(error, error_size, "could not read vote file \"%s\": %s", path,
+							strerror(rc));
 	if (rc == ENOENT)
 	{
 		snprintf(error, error_size, "vote file \"%s\" is missing; a member must "

@@ -159,10 +159,8 @@ static void
 put_password_hashes(const StoreVersion *v, Buf *out)
 {
 	uint8_t		phc[AUTH_MAX_PHC_BYTES];
-	CowCursor	cursor;
 
-	for (const CowItem *item = cowtree_seek(&v->users, &cursor, BYTES_EMPTY);
-		 item != NULL; item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &v->users)
 		buf_put_bytes(out, user_phc(container_of(item, UserEntry, item), phc));
 	secret_wipe(phc, sizeof(phc));
 }
@@ -186,11 +184,9 @@ put_logins(const StoreVersion *v, Buf *out)
 static void
 put_member_tree(const CowTree *tree, Buf *out)
 {
-	CowCursor	cursor;
 	Buf			value = {0};
 
-	for (const CowItem *item = cowtree_seek(tree, &cursor, BYTES_EMPTY);
-		 item != NULL; item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, tree)
 	{
 		MemberInfo	info = member_info(container_of(item, MemberEntry, item));
 		SnapRecord	record = {.table = SNAP_MEMBERS,.key = cowitem_key(item)};
@@ -207,10 +203,8 @@ static void
 put_alarms(const StoreVersion *v, Buf *out)
 {
 	static const uint8_t version = TABLES_RECORD_VERSION;
-	CowCursor	cursor;
 
-	for (const CowItem *item = cowtree_seek(&v->alarms, &cursor, BYTES_EMPTY);
-		 item != NULL; item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &v->alarms)
 	{
 		SnapRecord	record = {SNAP_ALARMS, cowitem_key(item), {&version, 1}};
 
@@ -250,10 +244,7 @@ list_versions(StateList *list, const StoreVersion *v)
 static void
 list_compacted(StateList *list, const StoreVersion *v)
 {
-	CowCursor	cursor;
-
-	for (const CowItem *item = cowtree_seek(&v->keys, &cursor, BYTES_EMPTY);
-		 item != NULL; item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &v->keys)
 	{
 		const KvVersion *kv = kvversion_from_item(item);
 

@@ -38,6 +38,14 @@ bytes_from_cstr(const char *s)
 	return bytes_make(s, s == NULL ? 0 : strlen(s));
 }
 
+static inline bool
+bytes_has_prefix(Bytes text, const char *prefix)
+{
+	size_t		n = strlen(prefix);
+
+	return text.len >= n && memcmp(text.data, prefix, n) == 0;
+}
+
 /* Below, at or above 0; a prefix comes first.  This is etcd's order of keys. */
 static inline int
 bytes_compare(Bytes a, Bytes b)

@@ -21,6 +21,7 @@
 #include <time.h>
 
 /* lib and utils */
+#include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
@@ -81,7 +82,7 @@ static ApplyState *apply_state;
 
 /* protected by lock */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static pthread_cond_t has_work;
+static pthread_cond_t has_work = PTHREAD_COND_INITIALIZER;
 static RaftEntry *head;
 static RaftEntry *tail;
 static WatchJobs watch_jobs = STAILQ_HEAD_INITIALIZER(watch_jobs);
@@ -117,19 +118,10 @@ static void trim_if_asked(void);
 void
 applythread_start(ApplyState *apply, uint64_t index)
 {
-	pthread_condattr_t attr;
-	int			rc;
-
 	apply_state = apply;
 	atomic_store(&applied_index, index);
 	buf_init(&configuration, NULL);
-	pthread_condattr_init(&attr);
-	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-	pthread_cond_init(&has_work, &attr);
-	pthread_condattr_destroy(&attr);
-	rc = pthread_create(&thread, NULL, applythread_main, NULL);
-	if (rc != 0)
-		elog_fatal("could not start the apply thread: %s", strerror(rc));
+	thread = thread_start(applythread_main, "the apply thread");
 }
 
 void
@@ -281,18 +273,13 @@ static bool
 take_entries(RaftEntry **first, WatchJobs *jobs, int64_t idle_ms)
 {
 	int64_t		until_ms = clock_monotonic_ms() + idle_ms;
-	struct timespec until = {
-		.tv_sec = until_ms / 1000,
-		.tv_nsec = until_ms % 1000 * 1000000,
-	};
 	bool		is_time = false;
 	bool		go_on;
 
 	pthread_mutex_lock(&lock);
 	while (head == NULL && STAILQ_EMPTY(&watch_jobs) && !is_stopping &&
 		   !is_time && !wants_trim)
-		is_time = pthread_cond_timedwait(&has_work, &lock,
-										 &until) == ETIMEDOUT;
+		is_time = !thread_wait_until(&has_work, &lock, until_ms);
 	*first = head;
 	head = tail = NULL;
 	STAILQ_CONCAT(jobs, &watch_jobs);

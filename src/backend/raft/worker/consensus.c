@@ -181,13 +181,11 @@ consensus_step(const NodeEvent *event)
 void
 consensus_wake(void)
 {
-	uint64_t	one = 1;
-
 	/* force.c makes checkpoints before this thread has begun */
 	if (wake_fd < 0)
 		return;
 	/* EAGAIN: the counter, which nobody reads, is full after 2^64 calls */
-	if (write(wake_fd, &one, sizeof(one)) < 0 && errno != EAGAIN)
+	if (eventfd_write(wake_fd, 1) < 0 && errno != EAGAIN)
 		elog_error("could not wake the consensus thread: %s", strerror(errno));
 }
 
@@ -245,9 +243,8 @@ wait_for_events(bool has_more)
 			read_signals();
 		else if (fd == peer_fd())
 			peer_receive();
-		else if (fd == ring_submission_fd() &&
-				 read(fd, &count, sizeof(count)) < 0)
-			(void) 0;			/* EAGAIN: the count was zero */
+		else if (fd == ring_submission_fd())
+			(void) eventfd_read(fd, &count);	/* EAGAIN: the count was zero */
 		else if (fd == me.death_fd)
 		{
 			/* store memory is lost; the log has all acknowledged entries */

@@ -137,10 +137,7 @@ remove_others(StoreVersion *draft, uint64_t own_id)
 static uint64_t
 find_other(const StoreVersion *v, uint64_t own_id)
 {
-	CowCursor	cursor;
-
-	for (const CowItem *item = cowtree_seek(&v->members, &cursor, BYTES_EMPTY);
-		 item != NULL; item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &v->members)
 	{
 		uint64_t	id = container_of(item, MemberEntry, item)->id;
 

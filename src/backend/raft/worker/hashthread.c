@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
@@ -64,11 +65,9 @@ hashthread_submit(void)
 {
 	StoreHold  *hold = xcalloc(1, sizeof(*hold));
 	StoreHold  *replaced;
-	int			rc;
 
-	if (!is_started &&
-		(rc = pthread_create(&thread, NULL, hashthread_main, NULL)) != 0)
-		elog_fatal("could not start the hash thread: %s", strerror(rc));
+	if (!is_started)
+		thread = thread_start(hashthread_main, "the hash thread");
 	is_started = true;
 	(void) store_hold_in_worker(hold);
 	pthread_mutex_lock(&lock);

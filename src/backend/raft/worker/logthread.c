@@ -19,6 +19,7 @@
 
 /* lib and utils */
 #include "lib/array.h"
+#include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
@@ -51,7 +52,7 @@ static RaftLog *raft_log;
 
 /* protected by lock */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static pthread_cond_t has_work;
+static pthread_cond_t has_work = PTHREAD_COND_INITIALIZER;
 static EntryQueue queued;
 static uint64_t trim_to;		/* 0: nothing to trim */
 static uint64_t persisted;		/* serial; 0: nothing new */
@@ -80,17 +81,8 @@ static void queue_add(EntryQueue *queue, RaftEntry *const *entries, uint32_t n);
 void
 logthread_start(RaftLog *log)
 {
-	pthread_condattr_t attr;
-	int			rc;
-
 	raft_log = log;
-	pthread_condattr_init(&attr);
-	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-	pthread_cond_init(&has_work, &attr);
-	pthread_condattr_destroy(&attr);
-	rc = pthread_create(&thread, NULL, logthread_main, NULL);
-	if (rc != 0)
-		elog_fatal("could not start the log thread: %s", strerror(rc));
+	thread = thread_start(logthread_main, "the log thread");
 }
 
 void
@@ -222,16 +214,12 @@ static void
 wait_for_work(void)
 {
 	int64_t		until_ms = clock_monotonic_ms() + IDLE_MS;
-	struct timespec until = {
-		.tv_sec = until_ms / 1000,
-		.tv_nsec = until_ms % 1000 * 1000000,
-	};
 
 	while (has_no_work())
 	{
 		if (has_spare)
 			pthread_cond_wait(&has_work, &lock);
-		else if (pthread_cond_timedwait(&has_work, &lock, &until) == ETIMEDOUT)
+		else if (!thread_wait_until(&has_work, &lock, until_ms))
 			return;
 	}
 }

@@ -187,10 +187,7 @@ roster_hand_over(void)
 static bool
 add_or_promote(const StoreVersion *v)
 {
-	CowCursor	cursor;
-
-	for (const CowItem *item = cowtree_seek(&v->members, &cursor, BYTES_EMPTY);
-		 item != NULL; item = cowtree_next(&cursor))
+	COWTREE_FOREACH(item, &v->members)
 	{
 		MemberInfo	info = member_info(container_of(item, MemberEntry, item));
 		const EngineMember *known = find_member(&newest, info.id);
@@ -291,12 +288,10 @@ connect_members(const StoreVersion *v, char *error, size_t error_size)
 	uint64_t   *removed = xcalloc(most, sizeof(*removed));
 	uint32_t	nmembers = 0;
 	uint32_t	nremoved = 0;
-	CowCursor	cursor;
 
 	for (size_t t = 0; t < lengthof(trees); t++)
 	{
-		for (const CowItem *item = cowtree_seek(trees[t], &cursor, BYTES_EMPTY);
-			 item != NULL; item = cowtree_next(&cursor))
+		COWTREE_FOREACH(item, trees[t])
 		{
 			MemberInfo	info = member_info(container_of(item, MemberEntry, item));
 

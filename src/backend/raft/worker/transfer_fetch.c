@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -107,16 +108,12 @@ static Outcome fail(Fetch *f, Outcome outcome, const char *fmt,...)
 void
 transfer_fetch(uint64_t from, uint64_t min_index)
 {
-	int			rc;
-
 	if (has_thread)
 		return;
 	thread_from = from;
 	thread_min_index = min_index;
 	buf_printf(&told_urls, "%s", peer_told_urls(from));
-	rc = pthread_create(&thread, NULL, fetch_main, NULL);
-	if (rc != 0)
-		elog_fatal("could not start the fetch thread: %s", strerror(rc));
+	thread = thread_start(fetch_main, "the fetch thread");
 	has_thread = true;
 }
 

@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 
@@ -36,15 +37,12 @@ void
 usage_start(void)
 {
 	pthread_t	thread;
-	int			rc;
 
 	atomic_store(&store_raft_status()->usage.started_ms,
 				 clock_ms(CLOCK_BOOTTIME));
 	/* so that the first backend finds numbers */
 	publish();
-	rc = pthread_create(&thread, NULL, usage_main, NULL);
-	if (rc != 0)
-		elog_fatal("could not start the usage thread: %s", strerror(rc));
+	thread = thread_start(usage_main, "the usage thread");
 	/* the thread ends with the process */
 	pthread_detach(thread);
 }

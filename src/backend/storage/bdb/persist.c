@@ -39,6 +39,7 @@
 #include <time.h>
 
 /* lib and utils */
+#include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
@@ -213,7 +214,6 @@ tables_write_meta(const PersistMeta *meta, MetaPutFn put, void *arg)
 void
 persist_open_and_load(const PersistOptions *options, PersistMeta *meta)
 {
-	pthread_condattr_t attr;
 	TableReader reader;
 	int			rc;
 
@@ -224,12 +224,9 @@ persist_open_and_load(const PersistOptions *options, PersistMeta *meta)
 		elog_fatal_hint(NULL, tables_hint(rc),
 						"could not open the tables in \"%s\": %s",
 						options->dir, options->ops->text(NULL, rc));
-	pthread_condattr_init(&attr);
-	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
 	pthread_mutex_init(&persist.lock, NULL);
-	pthread_cond_init(&persist.has_work, &attr);
-	pthread_cond_init(&persist.has_room, &attr);
-	pthread_condattr_destroy(&attr);
+	pthread_cond_init(&persist.has_work, NULL);
+	pthread_cond_init(&persist.has_room, NULL);
 
 	reader = (TableReader) {.ops = options->ops, .env = persist.env};
 	tables_read_meta(&reader, meta);
@@ -243,12 +240,8 @@ persist_open_and_load(const PersistOptions *options, PersistMeta *meta)
 void
 persist_start_thread(void)
 {
-	int			rc;
-
 	Assert(persist.env != NULL && !persist.has_thread);
-	rc = pthread_create(&persist.thread, NULL, persist_main, NULL);
-	if (rc != 0)
-		elog_fatal("could not start the persist thread: %s", strerror(rc));
+	persist.thread = thread_start(persist_main, "the persist thread");
 	persist.has_thread = true;
 }
 
@@ -515,17 +508,11 @@ take_batches(BatchQueue *batches)
 	while (TAILQ_EMPTY(&persist.queue) && !persist.is_stopping && !is_time &&
 		   !defragment_is_due())
 	{
-		int64_t		deadline = checkpoint_deadline_ms();
-		struct timespec until = {
-			.tv_sec = deadline / 1000,
-			.tv_nsec = deadline % 1000 * 1000000,
-		};
-
 		if (!persist.is_dirty)
 			pthread_cond_wait(&persist.has_work, &persist.lock);
 		else
-			is_time = pthread_cond_timedwait(&persist.has_work, &persist.lock,
-											 &until) == ETIMEDOUT;
+			is_time = !thread_wait_until(&persist.has_work, &persist.lock,
+										 checkpoint_deadline_ms());
 	}
 	linger();
 	if (persist.is_stopping && clock_monotonic_ms() >= persist.stop_until_ms)
@@ -552,17 +539,12 @@ static void
 linger(void)
 {
 	int64_t		until_ms = persist.waiting_since_ms + LINGER_MS;
-	struct timespec until = {
-		.tv_sec = until_ms / 1000,
-		.tv_nsec = until_ms % 1000 * 1000000,
-	};
 
 	while (!TAILQ_EMPTY(&persist.queue) &&
 		   persist.waiting_bytes < LINGER_BYTES &&
 		   !persist.is_full && !persist.is_stopping)
 	{
-		if (pthread_cond_timedwait(&persist.has_work, &persist.lock,
-								   &until) == ETIMEDOUT)
+		if (!thread_wait_until(&persist.has_work, &persist.lock, until_ms))
 			return;
 	}
 }

@@ -31,6 +31,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
@@ -464,17 +465,12 @@ release_extent(void *arg, size_t offset)
 static void
 populate_start(void)
 {
-	pthread_condattr_t attr;
 	sigset_t	all;
 	sigset_t	old;
-	int			rc;
 
 	Assert(!populate.is_running);
 	pthread_mutex_init(&populate.mutex, NULL);
-	pthread_condattr_init(&attr);
-	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-	pthread_cond_init(&populate.changed, &attr);
-	pthread_condattr_destroy(&attr);
+	pthread_cond_init(&populate.changed, NULL);
 	populate.stop = false;
 	populate.wanted = size_min(HEADER_BYTES + POPULATE_AHEAD_BYTES,
 							   reserved_bytes);
@@ -484,11 +480,9 @@ populate_start(void)
 	/* other threads handle the signals */
 	sigfillset(&all);
 	pthread_sigmask(SIG_SETMASK, &all, &old);
-	rc = pthread_create(&populate.thread, NULL, populate_main, NULL);
+	populate.thread = thread_start(populate_main,
+								   "the thread that populates the store");
 	pthread_sigmask(SIG_SETMASK, &old, NULL);
-	if (rc != 0)
-		elog_fatal("could not start the thread that populates the store: %s",
-				   strerror(rc));
 	pthread_setname_np(populate.thread, "store populate");
 	populate.is_running = true;
 }
@@ -532,13 +526,12 @@ populate_wait(size_t done, bool failed)
 {
 	size_t		wanted;
 	int64_t		until_ms = clock_monotonic_ms() + POPULATE_RETRY_MS;
-	struct timespec until = {.tv_sec = until_ms / 1000,
-							 .tv_nsec = until_ms % 1000 * 1000000};
-	int			rc = 0;
+	bool		is_time = false;
 
 	pthread_mutex_lock(&populate.mutex);
-	while (!populate.stop && failed && rc == 0)
-		rc = pthread_cond_timedwait(&populate.changed, &populate.mutex, &until);
+	while (!populate.stop && failed && !is_time)
+		is_time = !thread_wait_until(&populate.changed, &populate.mutex,
+									 until_ms);
 	while (!populate.stop && populate.wanted <= done)
 		pthread_cond_wait(&populate.changed, &populate.mutex);
 	wanted = populate.stop ? 0 : populate.wanted;

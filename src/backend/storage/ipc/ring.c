@@ -153,13 +153,11 @@ ring_reap(int slot)
 {
 	RingControl *control = ring_control((uint32_t) slot);
 	uint64_t	head = atomic_load(&control->head);
-	uint64_t	one = 1;
 
 	Assert(control_generation(slot) % 2 == 0);
 	atomic_store(&control->head, 0);
 	/* the dead owner may have taken the worker's flag without waking it */
-	if (write(ring_places.worker_eventfd, &one, sizeof(one)) < 0)
-		(void) 0;
+	(void) eventfd_write(ring_places.worker_eventfd, 1);
 	/* a wrong head does no harm: it only decides whether the pages stay */
 	if (head > KEEP_BYTES)
 		ring_release_memory(slot);

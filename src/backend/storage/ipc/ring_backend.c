@@ -8,6 +8,7 @@
 #include "server.h"
 
 /* system */
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 /* lib and utils */
@@ -231,7 +232,6 @@ wake_worker(void)
 	RingShared *shared = ring_places.shared;
 	_Atomic uint64_t *word = &shared->pending[slot / 64];
 	uint64_t	bit = UINT64_C(1) << slot % 64;
-	uint64_t	one = 1;
 
 	if ((atomic_load(word) & bit) == 0)
 		atomic_fetch_or(word, bit);
@@ -241,8 +241,7 @@ wake_worker(void)
 		return;
 	(void) INJECTION_POINT("ring-flag-taken");
 	/* fails only if the counter is full, and then the eventfd is readable */
-	if (write(ring_places.worker_eventfd, &one, sizeof(one)) < 0)
-		(void) 0;
+	(void) eventfd_write(ring_places.worker_eventfd, 1);
 }
 
 /* ---- sleeping ---- */

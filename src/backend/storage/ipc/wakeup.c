@@ -80,8 +80,7 @@ wakeup_clear(int slot)
 	uint64_t	count;
 
 	/* EAGAIN: the counter is 0 */
-	if (read(wakeup_fd(slot), &count, sizeof(count)) < 0)
-		(void) 0;
+	(void) eventfd_read(wakeup_fd(slot), &count);
 }
 
 int
@@ -94,11 +93,8 @@ wakeup_fd(int slot)
 void
 wakeup_send(int slot)
 {
-	uint64_t	one = 1;
-
 	/* EAGAIN when the counter is full, and then the owner has an edge to see */
-	if (write(wakeup_fd(slot), &one, sizeof(one)) < 0)
-		(void) 0;
+	(void) eventfd_write(wakeup_fd(slot), 1);
 }
 
 /* If that fails, eventfd() tells whether it was needed. */

@@ -16,6 +16,7 @@
 #include <ctype.h>
 
 /* lib and utils */
+#include "lib/errtext.h"
 #include "lib/units.h"
 
 /* this layer and below */
@@ -87,36 +88,24 @@ guc_parse_int(const GucEntry *entry, const char *text, int64_t *value,
 		int64_t		sum;
 
 		if (factor == 0 || !unit_parse(kind, text, &sum))
-		{
-			snprintf(reason, reason_size, "\"%s\" is not %s", text,
-					 is_time ? "a time such as 500ms, 5s or 2h" :
-					 factor != 0 ? "a size such as 4096, 64MB or 2GiB" :
-					 "a whole number");
-			return false;
-		}
+			return errtext_fail(reason, reason_size, "\"%s\" is not %s", text,
+								is_time ? "a time such as 500ms, 5s or 2h" :
+								factor != 0 ? "a size such as 4096, 64MB or 2GiB" :
+								"a whole number");
 		number = sum / factor;
 		if (sum % factor != 0 && is_time)
 			number += sum < 0 ? -1 : 1;
 		else if (sum % factor != 0)
-		{
-			snprintf(reason, reason_size, "\"%s\" is not a whole number of %s",
-					 text, entry->unit);
-			return false;
-		}
+			return errtext_fail(reason, reason_size, "\"%s\" is not a whole number of %s",
+								text, entry->unit);
 	}
 	else if (errno == ERANGE)
-	{
-		snprintf(reason, reason_size, "\"%s\" is too large a number", text);
-		return false;
-	}
+		return errtext_fail(reason, reason_size, "\"%s\" is too large a number", text);
 	if (number < entry->min || number > entry->max)
-	{
-		snprintf(reason, reason_size,
-				 "%lld%s%s is outside the range %" PRId64 " to %" PRId64,
-				 number, entry->unit[0] != '\0' ? " " : "", entry->unit,
-				 entry->min, entry->max);
-		return false;
-	}
+		return errtext_fail(reason, reason_size,
+							"%lld%s%s is outside the range %" PRId64 " to %" PRId64,
+							number, entry->unit[0] != '\0' ? " " : "", entry->unit,
+							entry->min, entry->max);
 	*value = number;
 	return true;
 }

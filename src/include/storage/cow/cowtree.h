@@ -83,6 +83,16 @@ extern const CowItem *cowtree_seek(const CowTree *tree, CowCursor *cursor,
 extern const CowItem *cowtree_next(CowCursor *cursor);
 
 /*
+ * Loop over all items in the order of their keys; declares `item`.  The outer
+ * loop runs once and only holds the cursor, so `break` works as usual.
+ */
+#define COWTREE_FOREACH(item, tree) \
+	for (CowCursor item##_cursor, *item##_at = &item##_cursor; \
+		 item##_at != NULL; item##_at = NULL) \
+		for (const CowItem *item = cowtree_seek(tree, item##_at, BYTES_EMPTY); \
+			 item != NULL; item = cowtree_next(item##_at))
+
+/*
  * The same for living items only.  The cursor skips parts of the tree that
  * have only tombstones, however large they are.
  */
