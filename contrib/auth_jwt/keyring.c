@@ -3,8 +3,9 @@
  *	  The issuer's keys, kept up to date.
  *
  * They come from a JWKS (RFC 7517), which is a file or lies at a URL.  The file
- * is read when it has changed, the URL every refresh_seconds, and when a token
- * names an unknown key.  Anybody can make up such a token, so the last is done
+ * is read when it has changed.  An issuer does not announce that it has removed
+ * a key, so the URL is read again and again (pause_ms()).  It is also read when a
+ * token names an unknown key.  Anybody can make up such a token, so that is done
  * at most once in refetch_seconds.
  *
  * If the JWKS cannot be read, the keys stay good for max_stale_seconds.
@@ -14,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include <claviger/clock.h>
 #include <claviger/file.h>
@@ -24,6 +26,8 @@
 
 #define MAX_JWKS_BYTES (256 * 1024)
 #define MAX_KEYS 100
+/* logins wait during a fetch, so the pause is at least so many times as long */
+#define PAUSE_PER_FETCH 4
 
 typedef enum Match
 {
@@ -40,8 +44,12 @@ static int64_t read_ms = INT64_MIN / 2; /* when we last tried to read the JWKS *
 static bool is_readable;		/* and could read it */
 static int64_t confirmed_ms;	/* when the keys were last known to be the issuer's */
 static WatchedFile file;		/* jwks_file */
+static int64_t fetch_ms;		/* how long the last reading took */
+static int64_t max_age_seconds; /* what the URL said about caching */
+static int64_t refetched_ms = INT64_MIN / 2;	/* last read for an unknown key, or in vain */
 
 static bool is_url(void);
+static int64_t pause_ms(void);
 static void read_keys(void);
 static json_t *read_file(void);
 static json_t *read_url(void);
@@ -78,10 +86,7 @@ keyring_start(void)
 int64_t
 keyring_refresh(void)
 {
-	const char *pause = is_readable ? "refresh_seconds" : "refetch_seconds";
-
-	if (clock_now_ms() - read_ms >= clav_setting_int(pause) * 1000 ||
-		(!is_url() && file_is_new(&file)))
+	if (clock_now_ms() - read_ms >= pause_ms() || (!is_url() && file_is_new(&file)))
 		read_keys();
 	else if (!is_url() && is_readable)
 		confirmed_ms = clock_now_ms();
@@ -98,9 +103,10 @@ keyring_verify(const Token *token, const Algorithm *algorithm)
 	Match		result = match(token, algorithm);
 
 	if (result == MATCH_NO_KEY && is_url() &&
-		clock_now_ms() - read_ms >= clav_setting_int("refetch_seconds") * 1000)
+		clock_now_ms() - refetched_ms >= clav_setting_int("refetch_seconds") * 1000)
 	{
 		read_keys();
+		refetched_ms = read_ms;
 		result = match(token, algorithm);
 	}
 	if (!is_readable && (jwks == NULL || clock_now_ms() - confirmed_ms >
@@ -130,16 +136,33 @@ is_url(void)
 	return clav_setting("jwks_url")[0] != '\0';
 }
 
+/* The time from the end of the last reading to the next one. */
+static int64_t
+pause_ms(void)
+{
+	if (!is_readable)
+		return clav_setting_int("refetch_seconds") * 1000;
+	if (!is_url())
+		return clav_setting_int("refresh_seconds") * 1000;
+	return MAX(MAX(clav_setting_int("refresh_ms"), fetch_ms * PAUSE_PER_FETCH),
+			   MIN(max_age_seconds, clav_setting_int("refresh_seconds")) * 1000);
+}
+
 /* Read the JWKS.  If it cannot be read, the keys stay unchanged. */
 static void
 read_keys(void)
 {
+	int64_t		begun_ms = clock_now_ms();
 	json_t	   *new_jwks = is_url() ? read_url() : read_file();
 
 	read_ms = clock_now_ms();
+	fetch_ms = read_ms - begun_ms;
 	is_readable = new_jwks != NULL;
 	if (!is_readable)
+	{
+		refetched_ms = read_ms;
 		return;
+	}
 	confirmed_ms = read_ms;
 	if (json_equal(new_jwks, jwks))
 		json_decref(new_jwks);
@@ -179,6 +202,7 @@ read_url(void)
 	clav_count("fetches_total", 1);
 	if (!https_ask(&request, &answer))
 		return NULL;
+	max_age_seconds = answer.max_age_seconds;
 	if (answer.status == 200)
 		result = parse(answer.text, answer.text_bytes);
 	else

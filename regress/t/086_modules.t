@@ -10,6 +10,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'fault'))
 import faults
 import claviger
+import webservice
 from claviger import b64, error_of
 from faults import auth, get, put, token_of, wait_for
 from watching import Stream
@@ -176,6 +177,25 @@ def revocation(server, keys, good):
     print('# ended %.0f ms after its time' % ((time.time() - end) * 1000))
 
 
+def revocation_at_url():
+    """With the default options.  The key goes just after a reading, which is the worst moment."""
+    keys = [make_key('five')]
+    webservice.make_certificates()
+    service = webservice.Service(lambda handler, body: (200, json.dumps({'keys': keys})))
+    server = start('host root all password\nhost all all auth_jwt jwks_url=%s ca_file=%s roles_claim=roles\n' %
+                   (service.url, webservice.path('ca.pem')))
+    watch = Stream(claviger.Client(server, token=sign('five', sub='eve', roles=['r'])))
+    TAP.ok(not watch.create(key=b'ak').canceled, 'a watch with a key from a URL')
+    before = service.requests
+    claviger.wait_until(lambda: service.requests > before, 10, 0.002)
+    keys.clear()
+    begun = time.monotonic()
+    TAP.ok(watch.ended(10), 'it ends when the URL no longer has the key')
+    print('# revoked at the URL after %.0f ms' % ((time.monotonic() - begun) * 1000))
+    server.kill9()
+    service.stop()
+
+
 def naughty_modules():
     server = start('host root all password\nhost all all naughty\n', ['--module-timeout', '1000'])
     log_in = lambda user, password='good': text_of(lambda: token_of(server, user, password))
@@ -209,6 +229,7 @@ def naughty_modules():
 def main():
     transcript_t4()
     two_issuers()
+    revocation_at_url()
     rules_change()
     naughty_modules()
     TAP.done()

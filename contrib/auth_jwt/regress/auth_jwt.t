@@ -279,17 +279,18 @@ def check_url(one, two):
     service = Service(answer)
     options = dict(jwks_url=service.url, ca_file=path('ca.pem'), timeout_ms=500)
     first, second, strange = token('rsa'), token('two', 'ES256'), token('stranger', 'RS256')
-    module = Module('auth_jwt', refetch_seconds=2, **options)
+    module = Module('auth_jwt', refetch_seconds=2, refresh_ms=600000, **options)
     check(module, 'keys from a URL', first, 'ok')
+    check(module, 'an unknown key', strange, 'refused')
     state['answer'] = 200, jwks(one, two)
     check(module, 'a new key leads to no new request at once', second, 'refused', 'no key that fits')
-    TAP.equal(service.requests, 1, 'there was one request')
+    TAP.equal(service.requests, 2, 'one request at the start, one for the first unknown key')
     time.sleep(2)
     check(module, 'but after refetch_seconds', second, 'ok')
     begin = time.monotonic()
     for _ in range(100):
         module.login(token=strange)
-    TAP.ok(service.requests <= 2 + (time.monotonic() - begin) / 2, 'strangers cannot flood the issuer', service.requests)
+    TAP.ok(service.requests <= 3 + (time.monotonic() - begin) / 2, 'strangers cannot flood the issuer', service.requests)
 
     for name, wrong in (('status 500', (500, jwks(one))), ('a redirect', (302, '')), ('no JSON', (200, '<html>')),
                         ('a long answer', (200, '[' * 300000)), ('too many keys', (200, jwks(*[one] * 101)))):
@@ -331,12 +332,17 @@ def check_stopped_url(one):
 def check_removal_at_url(one, two):
     state = [jwks(one, two)]
     service = Service(lambda handler, body: (200, state[0]))
+    service.headers['Cache-Control'] = 'public, Max-Age=99999999999999999999999, must-revalidate'
+    polite = Module('auth_jwt', jwks_url=service.url, ca_file=path('ca.pem'))
+    check(polite, 'an issuer that asks for long pauses', token(), 'ok')
     module = Module('auth_jwt', jwks_url=service.url, ca_file=path('ca.pem'), refresh_seconds=1)
     check(module, 'two keys', token(), 'ok')
     state[0] = jwks(two)
     TAP.ok(module.wait_for(lambda: module.rechecks == 1, 3),
            'a key that the URL no longer has: all clients are checked again')
     check(module, 'its tokens are refused', token(), 'refused', 'no key that fits')
+    check(polite, 'with the default of refresh_seconds the issuer was not asked again', token(), 'ok')
+    polite.stop()
     module.stop()
     service.stop()
 
