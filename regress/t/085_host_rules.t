@@ -144,7 +144,7 @@ def test_listener_for_both():
 
 def test_mistakes(server):
     said = set_rules(server, 'host all all password\nhost all all nosuchmodule\n')
-    TAP.ok(said and 'claviger_hba.conf line 2: module nosuchmodule' in said, 'clav_ctl reload names the line', str(said))
+    TAP.ok(said and 'claviger_hba.conf line 2 column 14: module nosuchmodule' in said, 'clav_ctl reload names the line', str(said))
     TAP.equal(text_of(lambda: token_of(server, 'alice', 'anything')), None, 'and the old rules stay')
     said = set_rules(server, 'host all all auth_delay\n')
     TAP.ok(said and 'no authentication method' in said, 'a module that is no method', str(said))
@@ -173,7 +173,7 @@ def test_mistakes(server):
         started = True
     except RuntimeError:
         started = False
-    TAP.ok(not started and 'line 2: module nosuchmodule' in faults.log_since(server, log), 'a start is refused')
+    TAP.ok(not started and 'line 2 column 14: module nosuchmodule' in faults.log_since(server, log), 'a start is refused')
     with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
         file.write('host all all password\n')
     server.start()

@@ -457,6 +457,7 @@ read_mask(const HbaWord *word, bool is_ipv4, unsigned *bits)
 static bool
 read_method(HbaReader *reader, const HbaLine *line, const HbaWord *word, Rule *rule)
 {
+	rule->rule.method_column = word->column;
 	for (size_t i = 0; i < lengthof(method_names); i++)
 	{
 		if (hbaword_is(word, method_names[i]))

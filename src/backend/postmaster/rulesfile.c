@@ -159,7 +159,8 @@ try_rules(const void *arg, char *error, size_t error_size)
 	{
 		char		place[64];
 
-		snprintf(place, sizeof(place), HBA_FILE " line %d", rule->line);
+		snprintf(place, sizeof(place), HBA_FILE " line %d column %d",
+				 rule->line, rule->method_column);
 		if (!try_module(rule->module, rule->settings, true, place, error, error_size))
 			return false;
 	}

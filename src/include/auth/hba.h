@@ -49,6 +49,7 @@ typedef struct HbaOrigin
 typedef struct HbaRule
 {
 	int			line;
+	int			method_column;
 	Bytes		text;			/* as in the file */
 	HbaMethod	method;
 	const char *module;			/* MODULE */
