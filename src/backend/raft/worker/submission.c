@@ -55,6 +55,11 @@
 /* an operation with more steps is expensive */
 #define CHEAP_STEPS 256
 /*
+ * A further expensive operation is taken while those in the log have fewer steps.
+ * The last one comes on top, and a step through cold memory takes twice as long.
+ */
+#define EXPENSIVE_STEPS (ADMISSION_BUDGET_STEPS / 4)
+/*
  * What a user is charged for the entry itself.  With these figures one user has
  * less than half of MAX_PENDING_ENTRIES and of MAX_PENDING_BYTES.
  */
@@ -302,8 +307,7 @@ static bool
 may_take_expensive(void)
 {
 	return consensus->is_stopping ||
-		submission_unapplied_load().steps + me.batch_steps <
-		ADMISSION_BUDGET_STEPS;
+		submission_unapplied_load().steps + me.batch_steps < EXPENSIVE_STEPS;
 }
 
 /*
