@@ -29,6 +29,7 @@
 /* this layer and below */
 #include "etcdserverpb.pb-c.h"
 #include "lease/lease.h"
+#include "mvcc/meter.h"
 #include "mvcc/mvcc.h"
 #include "mvcc/vlog.h"
 #include "storage/cow/store.h"
@@ -1778,6 +1779,60 @@ test_estimate_of_comparisons(void **state)
 	assert_true(steps_of_txn(range) >= 200000);
 }
 
+/* A tombstone is a copy of its key, also behind many short keys. */
+static void
+test_estimate_of_tombstones(void **state)
+{
+	static uint8_t long_key[1 << 18];
+	LogOp		delete = {.kind = LOGOP_DELETE, .delete.range =
+		keyrange_make(B("a"), B("l"))};
+	PutOp		leased = {.key = {long_key, sizeof(long_key)}, .lease = 7};
+	MvccWrite	w;
+	char		key[16];
+
+	put_long_keys();
+	assert_true(steps_of(&delete) >= sizeof(long_key));
+	for (int i = 0; i < 300; i++)
+	{
+		snprintf(key, sizeof(key), "a%03d", i);
+		put(key, "v");
+	}
+	assert_true(steps_of(&delete) >= sizeof(long_key));
+	delete.delete.range = keyrange_make(B("a"), B("a005"));
+	assert_true(steps_of(&delete) < 256);
+
+	mvcc_write_begin(&w, store_draft(), NULL, scratch);
+	assert_int_equal(mvcc_put(&w, &leased, NULL), ERR_NONE);
+	mvcc_write_end(&w);
+	assert_true(steps_of(&(LogOp) {.kind = LOGOP_LEASE_REVOKE, .lease.id = 7}) >=
+				sizeof(long_key) / 32);
+}
+
+/* Members remove compacted versions at different times, but must decide alike. */
+static void
+test_ceiling_ignores_removal(void **state)
+{
+	uint64_t	size = 2 * LEASE_LIVE_BYTES + 3 * (sizeof(KvVersion) + 1) + 3;
+
+	put("a", "old");
+	put("a", "new");
+	put_long_keys();
+	delete_from("k");
+	put("b", "its tombstone stays");
+	delete_from("b");
+	assert_true(meter_store_exceeds(store_draft(), 0, size));
+	assert_int_equal(mvcc_compact_begin(store_draft(),
+										store_draft()->kv_revision), ERR_NONE);
+	do
+	{
+		assert_false(meter_store_exceeds(store_draft(), 0, size));
+		assert_true(meter_store_exceeds(store_draft(), 1, size));
+		store_draft()->retained_since = 0;
+		store_publish();
+	} while (!mvcc_compact_step(store_draft(), 1, NULL));
+	assert_int_equal(meter_store_claimed(store_draft()), size);
+}
+
 /* Values that are not there yet count as if they were. */
 static void
 test_estimate_before_a_put(void **state)
@@ -2177,6 +2232,10 @@ main(void)
 		cmocka_unit_test_setup_teardown(test_sort_of_long_keys, setup,
 										teardown),
 		cmocka_unit_test_setup_teardown(test_estimate_of_comparisons, setup,
+										teardown),
+		cmocka_unit_test_setup_teardown(test_estimate_of_tombstones, setup,
+										teardown),
+		cmocka_unit_test_setup_teardown(test_ceiling_ignores_removal, setup,
 										teardown),
 		cmocka_unit_test_setup_teardown(test_estimate_before_a_put, setup,
 										teardown),

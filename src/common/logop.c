@@ -21,7 +21,7 @@
  * A new field needs a new entry version, so that a member of an older release
  * refuses the entry instead of misreading it.  A field at the very end needs
  * none, because trailing bytes are refused too: a lease grant ends with
- * max_owned unless that is 0.
+ * max_owned unless that is 0.  The ceiling follows in the same way.
  */
 #include "server.h"
 
@@ -111,6 +111,7 @@ static void put_keyrange(Buf *out, const KeyRange *range);
 static void put_int(Buf *out, int64_t v);
 
 static bool get_operation(Decoder *d, LogOp *op);
+static bool get_ceiling(Decoder *d, LogOp *op);
 static bool get_member_change(Decoder *d, MemberChangeOp *change);
 static bool get_txn(Decoder *d, TxnOp *txn, unsigned depth);
 static bool get_kvops(Decoder *d, KvOp **ops, uint32_t n, unsigned depth);
@@ -138,6 +139,23 @@ logop_encode(const LogOp *op, Buf *out)
 	buf_put_u16(out, (uint16_t) op->kind);
 	identity_encode(&op->identity, out);
 	put_operation(out, op);
+	logop_encode_ceiling(op, out);
+}
+
+bool
+logop_takes_ceiling(const LogOp *op)
+{
+	return op->identity.user.len > 0 &&
+		(op->kind == LOGOP_PUT || op->kind == LOGOP_TXN ||
+		 (op->kind == LOGOP_LEASE_GRANT && op->lease.max_owned > 0));
+}
+
+void
+logop_encode_ceiling(const LogOp *op, Buf *out)
+{
+	Assert(op->ceiling == 0 || logop_takes_ceiling(op));
+	if (op->ceiling > 0)
+		buf_put_varint(out, op->ceiling);
 }
 
 void
@@ -188,7 +206,8 @@ logop_decode(Bytes data, LogOp *op, MemContext *mcx)
 	op->kind = (LogOpKind) kind;
 	return get_identity(&d, &op->identity) &&
 		version == version_for(&op->identity) &&
-		get_operation(&d, op) && cursor_left(&d.cur) == 0;
+		get_operation(&d, op) && get_ceiling(&d, op) &&
+		cursor_left(&d.cur) == 0;
 }
 
 LogOpKind
@@ -649,6 +668,13 @@ get_operation(Decoder *d, LogOp *op)
 			return get_uint(d, &op->alarm.member_id);
 	}
 	return false;
+}
+
+static bool
+get_ceiling(Decoder *d, LogOp *op)
+{
+	return cursor_left(&d->cur) == 0 ||
+		(logop_takes_ceiling(op) && get_uint(d, &op->ceiling) && op->ceiling > 0);
 }
 
 static bool

@@ -34,7 +34,11 @@
  * making a new version, its entry in the version log and its row in the tables
  */
 #define CHANGE_STEPS 16
-/* an answer is copied several times: this many of its bytes take a step */
+/*
+ * This many bytes take a step.  Those of an answer count too, although apply
+ * only lends most of them (lend.c).  The excess delays nobody for long, because
+ * the charge ends when the operation is applied.
+ */
 #define BYTES_PER_STEP 32
 
 /* puts or compares in a transaction that needs no estimate */
@@ -52,6 +56,7 @@ typedef struct Look
 	const MvccUnapplied *unapplied;
 	ReadBudget	budget;			/* one for all ranges of the operation */
 	bool		is_over;		/* the budget is spent */
+	ReadBudget	delete_budget;	/* one for all deletes */
 } Look;
 
 static bool copies_old_value(const PutOp *op);
@@ -64,6 +69,8 @@ static uint64_t range_steps(Look *look, const RangeOp *op);
 static uint64_t new_bytes(const Look *look, const RangeOp *op);
 static uint64_t delete_steps(Look *look, const DeleteOp *op);
 static uint64_t lease_steps(const StoreVersion *v, int64_t id);
+static uint64_t tombstone_steps(const StoreVersion *v, uint64_t nkeys,
+								uint64_t nseen, uint64_t seen_bytes);
 static uint64_t count_keys(const StoreVersion *v, const KeyRange *range);
 
 /*
@@ -104,6 +111,7 @@ mvcc_estimate_steps(const StoreVersion *v, const LogOp *op,
 		},
 	};
 
+	look.delete_budget = look.budget;
 	switch (op->kind)
 	{
 		case LOGOP_PUT:
@@ -259,8 +267,17 @@ new_bytes(const Look *look, const RangeOp *op)
 static uint64_t
 delete_steps(Look *look, const DeleteOp *op)
 {
-	uint64_t	steps = 1 + CHANGE_STEPS * count_keys(look->v, &op->range);
+	uint64_t	nkeys = count_keys(look->v, &op->range);
+	uint64_t	nseen = 0;
+	uint64_t	bytes = 0;
+	uint64_t	steps;
+	RangeScan	scan;
+	const KvVersion *kv;
 
+	mvcc_scan_begin(&scan, look->v, &op->range, 0, &look->delete_budget);
+	for (; nseen < nkeys && (kv = mvcc_scan_next(&scan)) != NULL; nseen++)
+		bytes += kvversion_key(kv).len;
+	steps = tombstone_steps(look->v, nkeys, nseen, bytes);
 	if (op->prev_kv)
 		steps += range_steps(look, &(RangeOp) {.range = op->range});
 	return steps;
@@ -270,8 +287,30 @@ static uint64_t
 lease_steps(const StoreVersion *v, int64_t id)
 {
 	const LeaseEntry *lease = lease_find(v, id);
+	uint64_t	nseen = 0;
+	uint64_t	bytes = 0;
+	LeaseKeyCursor cursor;
 
-	return 1 + (lease == NULL ? 0 : CHANGE_STEPS * lease_nkeys(lease));
+	if (lease == NULL)
+		return 1;
+	for (const KvVersion *kv = lease_keys_seek(lease, &cursor, BYTES_EMPTY);
+		 kv != NULL && nseen < LOOK_KEYS; kv = lease_keys_next(&cursor), nseen++)
+		bytes += kvversion_key(kv).len;
+	return tombstone_steps(v, lease_nkeys(lease), nseen, bytes);
+}
+
+/*
+ * Each tombstone is a copy of its key.  A key that was not visited counts as the
+ * longest one, but all together as no more than the store has.
+ */
+static uint64_t
+tombstone_steps(const StoreVersion *v, uint64_t nkeys, uint64_t nseen,
+				uint64_t seen_bytes)
+{
+	uint64_t	bytes = seen_bytes + (nkeys - nseen) * v->longest_key;
+
+	return 1 + CHANGE_STEPS * nkeys +
+		size_min(bytes, v->tombstones_due) / BYTES_PER_STEP;
 }
 
 /*

@@ -9,6 +9,7 @@
 #include "server.h"
 
 /* this layer and below */
+#include "lease/lease.h"
 #include "mvcc/meter.h"
 #include "mvcc/mvcc.h"
 
@@ -18,6 +19,9 @@
  */
 #define VERSION_BYTES 64
 
+static_assert(sizeof(KvVersion) == 56 && LEASE_LIVE_BYTES == 256,
+			  "meter_store_exceeds() must decide alike in all releases");
+
 typedef struct Meter
 {
 	CowItem		item;			/* the prefix */
@@ -26,11 +30,21 @@ typedef struct Meter
 	uint8_t		prefix[];
 } Meter;
 
-static uint64_t txn_cost(const StoreVersion *v, const TxnOp *txn, Bytes prefix);
-static uint64_t branch_cost(const StoreVersion *v, const KvOp *ops, uint32_t n,
-							Bytes prefix);
-static uint64_t put_cost(const StoreVersion *v, const PutOp *put, Bytes prefix);
+/* a walk over the puts of an operation */
+typedef struct Costing
+{
+	const StoreVersion *v;
+	Bytes		prefix;
+	bool		counts_tombstones;
+	bool		has_kept_value; /* result: a put has ignore_value */
+} Costing;
+
+static uint64_t op_cost(Costing *costing, const LogOp *op);
+static uint64_t txn_cost(Costing *costing, const TxnOp *txn);
+static uint64_t branch_cost(Costing *costing, const KvOp *ops, uint32_t n);
+static uint64_t put_cost(Costing *costing, const PutOp *put);
 static uint64_t count_prefix(const StoreVersion *v, Bytes prefix);
+static uint64_t count_retained(const StoreVersion *v);
 static uint64_t version_bytes(const KvVersion *kv);
 static size_t common_length(Bytes a, Bytes b);
 
@@ -45,9 +59,38 @@ meter_read(const StoreVersion *v, Bytes prefix)
 uint64_t
 meter_cost(const StoreVersion *v, const LogOp *op, Bytes prefix)
 {
-	if (op->kind == LOGOP_PUT)
-		return put_cost(v, &op->put, prefix);
-	return op->kind == LOGOP_TXN ? txn_cost(v, &op->txn, prefix) : 0;
+	return op_cost(&(Costing) {.v = v,.prefix = prefix}, op);
+}
+
+/* An overwrite needs no further tombstone, but finding that out costs a search. */
+MeterClaim
+meter_claim(const StoreVersion *v, const LogOp *op)
+{
+	Costing		costing = {.v = v,.counts_tombstones = true};
+	uint64_t	bytes = op->kind == LOGOP_LEASE_GRANT ? LEASE_LIVE_BYTES :
+		op_cost(&costing, op);
+
+	return (MeterClaim) {.bytes = bytes,.may_grow = costing.has_kept_value};
+}
+
+/*
+ * Members remove compacted versions at their own pace, so live_bytes is only an
+ * upper bound of the common size.  retained_bytes leaves those versions out.
+ * It is counted at most once for each compaction, and only near the ceiling.
+ */
+bool
+meter_store_exceeds(StoreVersion *draft, uint64_t claim, uint64_t ceiling)
+{
+	if (likely(meter_store_claimed(draft) + claim <= ceiling))
+		return false;
+	if (draft->retained_since != draft->compacted_revision)
+	{
+		draft->retained_bytes = count_retained(draft);
+		draft->retained_since = draft->compacted_revision;
+	}
+	Assert(draft->retained_bytes <= draft->live_bytes);
+	return draft->retained_bytes + draft->tombstones_due +
+		(uint64_t) draft->leases.nitems * LEASE_LIVE_BYTES + claim > ceiling;
 }
 
 void
@@ -133,40 +176,50 @@ meter_recount(StoreVersion *draft)
 }
 
 static uint64_t
-txn_cost(const StoreVersion *v, const TxnOp *txn, Bytes prefix)
+op_cost(Costing *costing, const LogOp *op)
 {
-	uint64_t	success = branch_cost(v, txn->success, txn->nsuccess, prefix);
-	uint64_t	failure = branch_cost(v, txn->failure, txn->nfailure, prefix);
+	if (op->kind == LOGOP_PUT)
+		return put_cost(costing, &op->put);
+	return op->kind == LOGOP_TXN ? txn_cost(costing, &op->txn) : 0;
+}
+
+static uint64_t
+txn_cost(Costing *costing, const TxnOp *txn)
+{
+	uint64_t	success = branch_cost(costing, txn->success, txn->nsuccess);
+	uint64_t	failure = branch_cost(costing, txn->failure, txn->nfailure);
 
 	return success > failure ? success : failure;
 }
 
 static uint64_t
-branch_cost(const StoreVersion *v, const KvOp *ops, uint32_t n, Bytes prefix)
+branch_cost(Costing *costing, const KvOp *ops, uint32_t n)
 {
 	uint64_t	cost = 0;
 
 	for (uint32_t i = 0; i < n; i++)
 	{
 		if (ops[i].kind == KVOP_PUT)
-			cost += put_cost(v, &ops[i].put, prefix);
+			cost += put_cost(costing, &ops[i].put);
 		else if (ops[i].kind == KVOP_TXN)
-			cost += txn_cost(v, &ops[i].txn, prefix);
+			cost += txn_cost(costing, &ops[i].txn);
 	}
 	return cost;
 }
 
 /* A put with ignore_value is short, but stores the old value once more. */
 static uint64_t
-put_cost(const StoreVersion *v, const PutOp *put, Bytes prefix)
+put_cost(Costing *costing, const PutOp *put)
 {
+	uint64_t	bare = VERSION_BYTES + put->key.len;
 	const KvVersion *old;
 
-	if (common_length(prefix, put->key) < prefix.len)
+	if (common_length(costing->prefix, put->key) < costing->prefix.len)
 		return 0;
-	old = put->ignore_value ? mvcc_get(v, put->key, 0) : NULL;
-	return old != NULL ? version_bytes(old) :
-		VERSION_BYTES + put->key.len + put->value.len;
+	costing->has_kept_value |= put->ignore_value;
+	old = put->ignore_value ? mvcc_get(costing->v, put->key, 0) : NULL;
+	return (costing->counts_tombstones ? 2 * bare : bare) +
+		(old != NULL ? old->value_len : put->value.len);
 }
 
 static uint64_t
@@ -185,6 +238,28 @@ count_prefix(const StoreVersion *v, Bytes prefix)
 			bytes += version_bytes(kv);
 		if (kv != NULL && !kvversion_is_tombstone(kv))
 			bytes += version_bytes(kv);
+	}
+	return bytes;
+}
+
+/*
+ * The versions that every copy of the state has (snapshot/walk.c).  Tombstones of
+ * the compacted revision are among them: they stay until the next compaction.
+ */
+static uint64_t
+count_retained(const StoreVersion *v)
+{
+	uint64_t	bytes = 0;
+
+	COWTREE_FOREACH(item, &v->keys)
+	{
+		const KvVersion *kv = kvversion_from_item(item);
+
+		for (; kv != NULL && kv->mod_revision > v->compacted_revision; kv = kvversion_prev(kv))
+			bytes += kvversion_size(kv);
+		if (kv != NULL &&
+			(!kvversion_is_tombstone(kv) || kv->mod_revision == v->compacted_revision))
+			bytes += kvversion_size(kv);
 	}
 	return bytes;
 }

@@ -56,12 +56,20 @@ static RaftEntry **entry_at(const RaftNode *node, uint64_t index);
 RaftEntry *
 raft_entry_create(Bytes data)
 {
-	RaftEntry  *entry = xmalloc(sizeof(*entry) + data.len);
+	return raft_entry_create_joined(data, BYTES_EMPTY);
+}
+
+RaftEntry *
+raft_entry_create_joined(Bytes data, Bytes suffix)
+{
+	RaftEntry  *entry = xmalloc(sizeof(*entry) + data.len + suffix.len);
 
 	memset(entry, 0, sizeof(*entry));
 	if (data.len > 0)
 		memcpy(entry->bytes, data.data, data.len);
-	entry->log.data = bytes_make(entry->bytes, data.len);
+	if (suffix.len > 0)
+		memcpy(entry->bytes + data.len, suffix.data, suffix.len);
+	entry->log.data = bytes_make(entry->bytes, data.len + suffix.len);
 	return entry;
 }
 

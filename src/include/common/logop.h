@@ -103,6 +103,8 @@ typedef struct LogOp
 {
 	LogOpKind	kind;
 	Identity	identity;
+	uint64_t	ceiling;		/* bytes up to which a user without the role root
+								 * may fill the store by this entry; 0: any */
 	union
 	{
 		PutOp		put;		/* LOGOP_PUT */
@@ -186,6 +188,10 @@ typedef struct LogOp
 } LogOp;
 
 extern void logop_encode(const LogOp *op, Buf *out);
+
+/* The ceiling is the last field, so it can be appended to an entry without one. */
+extern bool logop_takes_ceiling(const LogOp *op);
+extern void logop_encode_ceiling(const LogOp *op, Buf *out);
 
 /*
  * An identity as in an entry, for what is sent to the raft worker but not

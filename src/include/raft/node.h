@@ -69,6 +69,7 @@ typedef struct RaftEntry
 
 /* a copy of data as an entry without index; free() releases it */
 extern RaftEntry *raft_entry_create(Bytes data);
+extern RaftEntry *raft_entry_create_joined(Bytes data, Bytes suffix);
 /* The command as it was submitted; empty for the other types of entries. */
 extern Bytes raft_entry_command(const LogEntry *entry);
 

@@ -12,6 +12,13 @@
  * log.  The accounts are forgotten when the store is below the reserve again,
  * and at a restart.
  *
+ * A delete stores its keys again and is never refused.  So each living key
+ * counts with its later tombstone.
+ *
+ * The check does not see the entries that are on their way, here or at other
+ * members.  So each entry gets a ceiling, which apply enforces: 99 % if its
+ * whole cost is known and taken from a portion, else 96 %.
+ *
  * Thread: consensus.
  */
 #include "server.h"
@@ -23,12 +30,12 @@
 
 /* this layer and below */
 #include "auth/authstate.h"
-#include "lease/lease.h"
 #include "mvcc/meter.h"
 #include "reserve.h"
 
 /* Parts of the quota.  etcd's usual alert fires where the reserve begins. */
 #define RESERVE_PARTS 20
+#define CHARGED_PARTS 25
 #define ADMIN_PARTS 100
 #define PORTION_PARTS 400
 
@@ -44,36 +51,38 @@ static Account *accounts;
 static uint32_t naccounts;
 static uint32_t cap_accounts;
 
-static ErrCode admit(const StoreVersion *v, const LogOp *op, uint64_t unapplied_bytes);
+static ErrCode admit(const StoreVersion *v, LogOp *op);
 static ErrCode refuse(Account *account);
 static Account *find_account(Bytes user);
 static void forget_accounts(void);
 
 ErrCode
-reserve_admit(const LogOp *op, uint64_t unapplied_bytes)
+reserve_admit(LogOp *op)
 {
 	ErrCode		error;
 
 	if (op->identity.user.len == 0)
 		return ERR_NONE;
-	error = admit(store_pin(), op, unapplied_bytes);
+	error = admit(store_pin(), op);
 	store_unpin();
 	return error;
 }
 
 static ErrCode
-admit(const StoreVersion *v, const LogOp *op, uint64_t unapplied_bytes)
+admit(const StoreVersion *v, LogOp *op)
 {
 	uint64_t	quota = (uint64_t) guc_effective_quota();
 	uint64_t	begin = quota - quota / RESERVE_PARTS;
-	uint64_t	cost = op->kind == LOGOP_LEASE_GRANT ? LEASE_LIVE_BYTES :
-		meter_cost(v, op, BYTES_EMPTY);
-	uint64_t	after = v->live_bytes + unapplied_bytes + cost;
+	MeterClaim	claim = meter_claim(v, op);
+	uint64_t	cost = claim.bytes;
+	uint64_t	after = meter_store_claimed(v) + cost;
 	Account    *account;
 
 	/* only a backend that was taken over reports this for a limited user */
 	if (op->kind == LOGOP_QUOTA_REACHED && auth_is_limited(v, &op->identity, NULL))
 		return ERR_NO_SPACE;
+	if (cost > 0 && logop_takes_ceiling(op))
+		op->ceiling = quota - quota / CHARGED_PARTS;
 	if (likely(after <= begin))
 	{
 		forget_accounts();
@@ -88,6 +97,8 @@ admit(const StoreVersion *v, const LogOp *op, uint64_t unapplied_bytes)
 		after > quota - quota / ADMIN_PARTS)
 		return refuse(account);
 	account->bytes += cost;
+	if (op->ceiling > 0 && cost == claim.bytes && !claim.may_grow)
+		op->ceiling = quota - quota / ADMIN_PARTS;
 	return ERR_NONE;
 }
 

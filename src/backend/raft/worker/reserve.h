@@ -9,10 +9,9 @@
 #include "utils/errcodes.h"
 
 /*
- * Charge an operation to its user, or return ERR_NO_SPACE.  The caller has
- * checked that the identity is proved.  unapplied_bytes: of the entries that
- * will be applied before this one.
+ * Charge an operation to its user and set its ceiling, or return ERR_NO_SPACE.
+ * The caller has checked that the identity is proved.
  */
-extern ErrCode reserve_admit(const LogOp *op, uint64_t unapplied_bytes);
+extern ErrCode reserve_admit(LogOp *op);
 
 #endif							/* RAFT_WORKER_RESERVE_H */

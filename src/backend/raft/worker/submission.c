@@ -468,7 +468,8 @@ check_logop(const RaftWaiter *who)
 {
 	ErrCode		error;
 
-	if (!me.op_is_sound || me.op.kind == LOGOP_MEMBER_PUBLISH ||
+	if (!me.op_is_sound || me.op.ceiling != 0 ||
+		me.op.kind == LOGOP_MEMBER_PUBLISH ||
 		me.op.kind == LOGOP_COMPARE)
 		return ERR_INTERNAL;
 	if (me.op.kind == LOGOP_AUTHENTICATE || me.op.kind == LOGOP_AUTHENTICATE_GRANT)
@@ -483,8 +484,7 @@ check_logop(const RaftWaiter *who)
 	error = check_sender(who, &me.op.identity);
 	if (error != ERR_NONE)
 		return error;
-	return reserve_admit(&me.op,
-						 submission_unapplied_load().bytes + me.batch_bytes);
+	return reserve_admit(&me.op);
 }
 
 static ErrCode
@@ -577,15 +577,21 @@ open_peer_port(const RaftWaiter *who)
 	return ERR_NO_PEER_PORT;
 }
 
-/* A checkpoint is encoded again, because leases_admit() may have cut it. */
+/*
+ * Appends the ceiling that reserve_admit() has chosen.  A checkpoint is encoded
+ * again, because leases_admit() may have cut it.
+ */
 static RaftEntry *
 make_entry(const Submission *s)
 {
 	Buf			encoded;
 
-	if (me.op.kind != LOGOP_LEASE_CHECKPOINT)
-		return raft_entry_create(s->payload);
 	buf_init(&encoded, me.scratch);
+	if (me.op.kind != LOGOP_LEASE_CHECKPOINT)
+	{
+		logop_encode_ceiling(&me.op, &encoded);
+		return raft_entry_create_joined(s->payload, buf_bytes(&encoded));
+	}
 	logop_encode(&me.op, &encoded);
 	return raft_entry_create(buf_bytes(&encoded));
 }

@@ -1,0 +1,91 @@
+#!/usr/bin/python3
+"""A user without a limit on bytes cannot exceed the quota, or use up the room of the others."""
+import os
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'fault'))
+import faults
+from faults import claviger
+from cluster import Cluster, pb
+
+TAP = claviger.Tap()
+NO_SPACE = 'etcdserver: mvcc: database space exceeded'
+QUOTA = 2000000
+ALL = dict(key=b'\0', range_end=b'\0')
+BELOW_Z = dict(key=b'\0', range_end=b'z')
+
+points = faults.Points([('apply-before-batch', 'hold')])
+cluster = Cluster(3, ['--quota-backend-bytes=%d' % QUOTA], env=points.env())
+cluster.start().enable_auth()
+first = cluster[0]
+first.call('Auth/RoleAdd', name='all')
+first.call('Auth/RoleGrantPermission', name='all', perm=dict(permType=2, **ALL))
+tokens = {'root': None}
+for name in ('bob', 'eve'):
+    first.call('Auth/UserAdd', name=name, password=name)
+    first.call('Auth/UserGrantRole', user=name, role='all')
+    tokens[name] = first.login(name, name)
+
+
+def ask(user, method, member=first, **fields):
+    """The text of the error, or None."""
+    error = claviger.error_of(lambda: member.call(method, token=tokens[user], **fields))
+    return error and error[1]
+
+
+def others_go_on(what):
+    """Also empties the store."""
+    cluster.wait_applied()
+    size = first.status().dbSize
+    TAP.ok(0.8 < size / QUOTA < 0.97, what + ': the store is nearly full', str(size))
+    TAP.equal([ask(user, 'KV/Put', key=b'k') for user in ('bob', 'root')], [None] * 2, 'the others go on')
+    first.call('KV/DeleteRange', **BELOW_Z)
+    # a compaction keeps the tombstones of its own revision, so that has a short key
+    revision = first.call('KV/DeleteRange', **ALL).header.revision
+    cluster.wait_applied()
+    TAP.equal({member.status().header.revision for member in cluster}, {revision}, 'the members agree')
+    first.call('Maintenance/Alarm', action='DEACTIVATE', memberID=first.status().header.member_id, alarm='NOSPACE')
+    first.call('KV/Compact', revision=revision, physical=True)
+    cluster.wait(lambda: all(member.status().dbSize < QUOTA / 10 for member in cluster), 'the compaction')
+    first.put('z', '')
+
+
+def long_keys(method, **fields):
+    ask('eve', 'Lease/LeaseGrant', ID=1, TTL=9000)
+    answers = {ask('eve', 'KV/Put', key=bytes([i]) * 90000, lease=1) for i in range(20)}
+    TAP.equal((answers, ask('eve', method, **fields)), ({None, NO_SPACE}, None), 'puts are refused, but not ' + method)
+    others_go_on('long keys')
+
+
+def at_once(members, **put):
+    """All puts are in the log before the first one is applied."""
+    def proposed():
+        return sum(claviger.metric(member, 'claviger_proposals_total') for member in cluster)
+
+    cluster.wait_applied()
+    before = proposed()
+    hold = points.arm('apply-before-batch', 'hold')
+    with ThreadPoolExecutor(len(members)) as pool:
+        calls = [pool.submit(ask, 'eve', 'KV/Put', member, **put) for member in members]
+        claviger.wait_until(lambda: proposed() + sum(call.done() for call in calls) >= before + len(calls))
+        os.unlink(hold)
+
+
+first.put('z', '')
+long_keys('KV/DeleteRange', **BELOW_Z)
+long_keys('KV/Txn', success=[pb.RequestOp(request_delete_range=BELOW_Z)])
+long_keys('Lease/LeaseRevoke', ID=1)
+
+ask('eve', 'KV/Put', key=b'v', value=bytes(300000))
+cluster[2].restart()
+cluster.leader()
+at_once([first] * 8, key=b'v', ignore_value=True)
+others_go_on('ignore_value')
+
+ask('eve', 'KV/Put', key=b'v', value=bytes(850000))
+at_once(list(cluster), key=b'v', ignore_value=True)
+others_go_on('a put at each member')
+
+TAP.equal(cluster.stop(), [0] * 3, 'the members stop cleanly')
+TAP.done()
