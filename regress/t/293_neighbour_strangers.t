@@ -27,6 +27,7 @@ def burst(server, token, n, size):
 
 
 def attack(server, name, pieces, settings=b''):
+    """Of 2 MB, the idle process takes up to 0.4."""
     wire = Wire(server, settings=settings)
     wire.sees(lambda: wire.frames)
     wire.memory()
@@ -36,7 +37,7 @@ def attack(server, name, pieces, settings=b''):
     wire.send(frame(PING, 0, 0, bytes(8)))
     is_read = wire.sees(lambda: any(f[:2] == (PING, ACK) for f in wire.frames))
     wire.memory()
-    TAP.ok(is_read and (claviger.SANITIZER or wire.peak - before < 3 * MB),
+    TAP.ok(is_read and (claviger.SANITIZER or wire.peak - before < 1.6 * MB),
            '%s: the backend grows by %.1f MB' % (name, (wire.peak - before) / MB), (is_read, wire.goaway()))
     wire.close()
 

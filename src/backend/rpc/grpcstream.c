@@ -55,8 +55,12 @@
 /* sum of the small first windows; their buffers take a quarter more */
 #define CROWD_MAX_BYTES (16 * 1024 * 1024)
 #define CROWD_WINDOW_MIN_BYTES 1024
-/* held and reserved for a stranger; held beside a reservation in any case */
-#define STRANGER_MAX_BYTES (2 * 1024 * 1024)
+/*
+ * Held and reserved for a stranger; held beside a reservation in any case.  The
+ * first is half of the 2 MB that a stranger may cost: the state of its streams,
+ * holes in the heap and the process itself take the rest.
+ */
+#define STRANGER_MAX_BYTES (1024 * 1024)
 #define STRANGER_MIN_HELD_BYTES (512 * 1024)
 /* a stranger that holds more than this gets the narrow first window */
 #define NARROW_FROM_BYTES (128 * 1024)
