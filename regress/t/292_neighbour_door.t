@@ -56,6 +56,56 @@ def without_grace():
     TAP.equal(server.stop(), 0, 'stops in order')
 
 
+def attempt(server, name):
+    """A new connection of a user without rights, or None if it has no place."""
+    visitor = Visitor(server)
+    try:
+        if visitor.log_in(name).post() == 403:
+            return visitor
+    except AssertionError:
+        pass
+    return visitor.http.close()
+
+
+def shares():
+    server = claviger.Server(['--max-connections=6', '--reserved-connections=2', '--handshake-timeout=600000'] +
+                             claviger.CHEAP_LOGINS).start()
+    enable_auth(server)
+    alice = [attempt(server, 'alice') for _ in range(6)]
+    root = Visitor(server).log_in('root')
+    root.post('auth/user/add', {'name': 'bob', 'password': 'p'})
+    TAP.equal((all(alice), news(alice)), (True, []), 'one user may have all places')
+    bob = []
+    for n in (1, 2):
+        bob.append(attempt(server, 'bob'))
+        TAP.ok(bob[-1] and wait_until(lambda: len(news(alice)) == n), 'another user takes place %d from her' % n)
+    TAP.equal(attempt(server, 'bob'), None, 'but none from a user who has not far more')
+    TAP.equal(len(news(alice)), 2, 'a refused connection closes no other')
+    TAP.equal(server.stop(), 0, 'stops in order')
+
+
+def strangers_again():
+    """Without a reserve, only a stranger makes room."""
+    server = claviger.Server(['--max-connections=4', '--reserved-connections=0'] + claviger.CHEAP_LOGINS).start()
+    enable_auth(server)
+    root = Visitor(server).log_in('root')
+    root.post('auth/user/add', {'name': 'bob', 'password': 'p'})
+    root.post('auth/disable', {})
+    early = [Visitor(server) for _ in range(3)]
+    TAP.equal([v.post() for v in early] + [Visitor(server).post()], [200] * 3 + [429], 'full without authentication')
+    root.post('auth/enable', {})
+    root.log_in('root')
+    early[0].log_in('alice')
+    alice = [early[0], attempt(server, 'alice'), attempt(server, 'alice')]
+    TAP.equal((all(alice), news(early)), (True, [1, 2]), 'with authentication, those that have not logged in make room')
+    root.post('auth/user/delete', {'name': 'alice'})
+    bob = []
+    TAP.ok(wait_until(lambda: bob.append(attempt(server, 'bob')) or sum(map(bool, bob)) == 3),
+           'so do all connections of a deleted user')
+    TAP.equal((Visitor(server).post(), root.post()), (429, 200), 'and no others')
+    TAP.equal(server.stop(), 0, 'stops in order')
+
+
 def by_address():
     server = claviger.Server(['--max-anonymous-per-address=2', '--load-balancers=::1, 127.0.0.8/30'])
     server.args += ['--max-connections=20', '--listen-console=']
@@ -78,5 +128,7 @@ def by_address():
 
 
 without_grace()
+shares()
+strangers_again()
 by_address()
 TAP.done()

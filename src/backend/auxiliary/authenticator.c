@@ -107,6 +107,7 @@ work(void)
 	next_ms = modules_work();
 	note_hooks();
 	next_ms = clock_earlier(next_ms, pulse_work());
+	lapses_work();
 	tokens_work();
 	next_ms = clock_earlier(next_ms, idletime_work());
 	/* after the tokens, which may add a grant with an end */
@@ -259,7 +260,7 @@ answer(const Asker *asker, const Verdict *verdict)
 	Assert(verdict->error == ERR_NONE || verdict->error == ERR_PASSWORD_REFUSED ||
 		   verdict->text.len == 0);
 	if (verdict->error == ERR_NONE && verdict->identity.user.len > 0)
-		proof_note_accepted(asker->slot, asker->generation);
+		lapses_note_accepted(asker, &verdict->identity);
 	text.len = 0;
 	verdict_encode(verdict, &text);
 	mailbox_answer(asker->lane, asker->slot, asker->id, buf_bytes(&text));

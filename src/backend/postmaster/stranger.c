@@ -27,6 +27,8 @@
 
 /* this layer and below */
 #include "auth/authorize.h"
+#include "auth/proof.h"
+#include "census.h"
 #include "comm/outqueue.h"
 #include "request/arrival.h"
 #include "request/lifecycle.h"
@@ -59,6 +61,7 @@ extern size_t __sanitizer_get_current_allocated_bytes(void);
 
 static ErrCode on_decision(const StoreVersion *v, const Identity *identity,
 						   ErrCode decision);
+static bool may_stay(const StoreVersion *v, const Identity *identity);
 static void on_login(void);
 static void become_known(void);
 static void want_permit(bool is_wanted);
@@ -136,11 +139,7 @@ stranger_holds_too_much(void)
 static ErrCode
 on_decision(const StoreVersion *v, const Identity *identity, ErrCode decision)
 {
-	AccessOp	need = {.need = NEED_ADMIN};
-	const AccessList admin = {.ops = &need,.n = 1};
-
-	if (stranger.is_reserved &&
-		(!v->auth_enabled || authorize(v, identity, &admin) != ERR_NONE))
+	if (stranger.is_reserved && !may_stay(v, identity))
 	{
 		if (!stranger.is_turned_away)
 			counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
@@ -150,6 +149,28 @@ on_decision(const StoreVersion *v, const Identity *identity, ErrCode decision)
 	if (v->auth_enabled ? identity->kind != IDENTITY_NONE : decision == ERR_NONE)
 		become_known();
 	return decision;
+}
+
+/*
+ * In a reserved place.  An administrator keeps it.  For a user with few places,
+ * this asks the door for an ordinary one.
+ */
+static bool
+may_stay(const StoreVersion *v, const Identity *identity)
+{
+	AccessOp	need = {.need = NEED_ADMIN};
+	const AccessList access = {.ops = &need,.n = 1};
+
+	if (!v->auth_enabled)
+		return false;
+	if (authorize(v, identity, &access) == ERR_NONE)
+		return true;
+	need.need = NEED_IDENTITY;
+	if (stranger.is_turned_away || authorize(v, identity, &access) != ERR_NONE ||
+		census_find_victim(proof_user_key(control_own_slot())) < 0)
+		return false;
+	atomic_store(&control_self()->wants_place, true);
+	return true;
 }
 
 /* IdentityOps.logged_in.  In a reserved place the next request decides. */
@@ -168,6 +189,8 @@ become_known(void)
 	outbox_set_room(OUTBOX_MAX_BYTES);
 	atomic_store(&control_self()->claims_identity, true);
 	want_permit(false);
+	if (stranger.is_reserved)
+		(void) eventfd_write(stranger.bell_fd, 1);
 	close(stranger.bell_fd);
 }
 

@@ -13,7 +13,7 @@
 extern void stranger_begin(const BackendStart *start, bool has_user);
 /* do the limits on memory still apply? */
 extern bool stranger_is_limited(void);
-/* the client has a reserved place and is no administrator: end the session */
+/* the client has a reserved place and may not stay: end the session */
 extern bool stranger_is_turned_away(void);
 
 /* measure the memory, after input or output; the next two give the result */

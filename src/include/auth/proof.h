@@ -28,6 +28,8 @@
 
 /* tokens that one connection can use at a time without asking again */
 #define PROOF_TOKENS 32
+/* for proof_get(): the user of the last login, which proves no right */
+#define PROOF_LAST_LOGIN (PROOF_TOKENS + 1)
 /* roles and limits of an identity together */
 #define PROOF_MAX_RIGHTS_BYTES 2048
 
@@ -89,10 +91,27 @@ extern void proof_revoke_token(int slot, uint32_t place);
 extern uint32_t proof_take_revoked(void);
 
 /* Authenticator: it has accepted a password or a token of this client. */
-extern void proof_note_accepted(int slot, uint64_t generation);
+extern void proof_note_accepted(int slot, uint64_t generation, Bytes user);
+extern void proof_set_last_login(int slot, uint64_t generation,
+								 const Identity *identity);
 
 /* Has the slot's client ever shown a good password, token or certificate? */
 extern bool proof_has_any(int slot);
+
+/* Authenticator: no user of this generation's client exists; 0 clears the mark. */
+extern void proof_set_lapsed(int slot, uint64_t generation);
+/* proof_has_any(), and the slot has no such mark */
+extern bool proof_has_user(int slot);
+
+/* The postmaster asks the authenticator to bring the marks up to date. */
+extern void proof_request_review(void);
+extern bool proof_take_review_request(void);
+
+/*
+ * A hash of the name that the slot's client has proved last; 0: none.  It serves
+ * to count connections, never to give a right.
+ */
+extern uint64_t proof_user_key(int slot);
 
 /* How many places, from 0 on, the client of the slot has used. */
 extern uint32_t proof_count(int slot);

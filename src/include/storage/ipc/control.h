@@ -88,6 +88,7 @@ typedef struct ProcSlot
 
 	/* atomic: the owner writes, and postmaster/door.c reads with suspicion */
 	_Atomic bool claims_identity;
+	_Atomic bool wants_place;	/* an ordinary one for its reserved one */
 	_Atomic bool wants_permit;
 	/* atomic: the postmaster's answer; it never reads this back */
 	_Atomic bool has_permit;

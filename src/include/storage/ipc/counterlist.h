@@ -5,7 +5,7 @@
  * No include guard: expanded where needed.
  */
 COUNTER(COUNTER_CONNECTIONS, "claviger_connections_total", "Connections accepted.")
-COUNTER(COUNTER_CONNECTIONS_DISMISSED, "claviger_connections_dismissed_total", "Connections without an identity that were closed to make room.")
+COUNTER(COUNTER_CONNECTIONS_DISMISSED, "claviger_connections_dismissed_total", "Connections that were closed to make room.")
 COUNTER(COUNTER_CONNECTIONS_REFUSED, "claviger_connections_refused_total", "Connections refused because all slots were taken.")
 COUNTER(COUNTER_HANDSHAKES_FAILED, "claviger_tls_handshakes_failed_total", "TLS handshakes that failed or timed out.")
 COUNTER(COUNTER_REQUESTS, "claviger_requests_total", "Requests begun.")
