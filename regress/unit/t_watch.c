@@ -747,20 +747,77 @@ test_many_matches_wake_everybody(void **state)
 	registry_put_op(&ops, REGISTRY_ADD, &other);
 	assert_true(registry_take(2, 3, buf_bytes(&ops)));
 	ops.len = 0;
-	for (int i = 0; i < 10000; i++)
+	for (int i = 0; i < 32; i++)
 		registry_put_op(&ops, REGISTRY_ADD, &all);
 	assert_true(registry_take(3, 3, buf_bytes(&ops)));
 
 	write_many(0, 2);
 	registry_notify(store_draft());
 	assert_int_equal(slots[2].watch_from, 0);
-	write_many(0, NKEYS);
+	for (int i = 0; i < 120; i++)
+		write_many(0, NKEYS);
 	registry_notify(store_draft());
-	assert_in_range(slots[2].watch_from, 3, NKEYS);
+	assert_in_range(slots[2].watch_from, 3, 120 * NKEYS);
 
 	registry_fini();
 	registry_init(store_draft());
 	buf_free(&ops);
+	world_close();
+}
+
+/* Register n different ranges, each of which holds all keys of the tests. */
+static void
+register_overlapping(uint32_t slot, int n)
+{
+	Buf			ops;
+
+	buf_init(&ops, NULL);
+	for (int i = 0; i < n; i++)
+	{
+		char		end[32];
+		KeyRange	range;
+
+		snprintf(end, sizeof(end), "z%d-%u", i, slot);
+		range = keyrange_make(B("!"), bytes_from_cstr(end));
+		registry_put_op(&ops, REGISTRY_ADD, &range);
+	}
+	generations[slot] = 3;
+	assert_true(registry_take(slot, 3, buf_bytes(&ops)));
+	buf_free(&ops);
+}
+
+/* One backend in each batch loses its ranges, and none misses the change. */
+static void
+test_overlapping_ranges_become_all(void **state)
+{
+	world_open();
+	register_overlapping(2, 1000);
+	register_overlapping(3, 1000);
+	for (int i = 0; i < 2; i++)
+	{
+		uint64_t	position = store_draft()->log.end;
+
+		slots[2].watch_from = slots[3].watch_from = 0;
+		write_many(0, 1);
+		registry_notify(store_draft());
+		assert_int_equal(store_raft_status()->watch_ranges, i == 0 ? 1001 : 2);
+		assert_int_equal(slots[2].watch_from, position + 1);
+		assert_int_equal(slots[3].watch_from, position + 1);
+	}
+	registry_fini();
+	registry_init(store_draft());
+	world_close();
+}
+
+static void
+test_sweep_is_cut_into_slices(void **state)
+{
+	world_open();
+	register_overlapping(2, 3000);
+	generations[2]++;
+	assert_true(registry_sweep());
+	while (registry_sweep())
+		assert_null(registry_check());
 	world_close();
 }
 
@@ -778,6 +835,8 @@ main(void)
 		cmocka_unit_test(test_sweep),
 		cmocka_unit_test(test_many_matches_wake_everybody),
 		cmocka_unit_test(test_random),
+		cmocka_unit_test(test_overlapping_ranges_become_all),
+		cmocka_unit_test(test_sweep_is_cut_into_slices),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,7 +8,11 @@
  * of all keys for it.  That backend is woken too often, but misses nothing.
  *
  * When a backend dies, its ranges stay behind.  The generation of its process
- * slot has changed then; registry_sweep() finds and removes them.
+ * slot has changed then; registry_sweep() finds them.
+ *
+ * Taking 100 000 ranges out of the tree would stop all writers for 0.2 s.  So the
+ * ranges of a slot are only retired together: they stay in the tree without
+ * effect until registry_sweep() or a new range frees them.
  *
  * Thread: apply.
  */
@@ -31,11 +35,15 @@
 /* a backend beyond either limit is registered for all keys */
 #define SLOT_MAX_RANGES 100000
 #define SLOT_MAX_BYTES ((size_t) 16 * 1024 * 1024)
+/* so is a backend with more ranges that hold the same changed key */
+#define SLOT_MAX_MATCHES 32
 /* steps of one notification, a few ms; beyond them all backends are woken */
 #define NOTIFY_MAX_STEPS 100000
 /* a matching range takes one step, and one more for so many bytes of the key */
 #define KEY_BYTES_PER_STEP 256
 #define SWEEP_MS 1000
+/* that one call of registry_sweep() frees: up to 2000 ranges, a few ms */
+#define SWEEP_BYTES ((size_t) 256 * 1024)
 /* a compaction waits at most this long for late watches */
 #define GATE_MS 1000
 
@@ -43,24 +51,31 @@ typedef struct RangeItem
 {
 	WatchItem	item;			/* first */
 	uint32_t	slot;
-	LIST_ENTRY(RangeItem) link; /* ranges of the slot */
+	uint64_t	epoch;			/* retired if not that of the slot */
+	TAILQ_ENTRY(RangeItem) link;	/* ranges of the slot, or retired ones */
 } RangeItem;
 
 typedef struct SlotRanges
 {
 	uint64_t	generation;		/* of the backend that owns them */
-	LIST_HEAD(, RangeItem) items;
+	uint64_t	epoch;			/* counts calls of drop_slot() */
+	TAILQ_HEAD(, RangeItem) items;
 	uint64_t	n;
 	size_t		bytes;
 	bool		is_all;
 	uint64_t	told;			/* the last registry_notify() that woke it */
+	uint64_t	matched;		/* position of the last version in its ranges */
+	uint32_t	nmatches;		/* ranges that hold that version's key */
 } SlotRanges;
 
-/* the search for the ranges that contain one version's key */
+/* the search for the ranges that contain the keys of new versions */
 typedef struct Search
 {
 	uint64_t	position;
-	uint64_t	nmatches;
+	uint64_t	match_steps;	/* for each range that holds this key */
+	uint64_t	steps;
+	int			crowded_slot;	/* beyond SLOT_MAX_MATCHES; -1: none */
+	bool		is_over;
 } Search;
 
 static struct
@@ -68,7 +83,8 @@ static struct
 	WatchTree	tree;
 	SlotRanges *slots;
 	uint32_t	nslots;
-	uint64_t	nranges;
+	uint64_t	nranges;		/* without the retired ones */
+	TAILQ_HEAD(, RangeItem) retired;
 	uint64_t	notified;		/* position */
 	uint64_t	auth_stamp;
 	uint64_t	turn;			/* counts notifications */
@@ -85,6 +101,9 @@ static void remove_range(uint32_t slot, const KeyRange *range);
 static void take_all(uint32_t slot);
 static void drop(RangeItem *item);
 static void drop_slot(uint32_t slot);
+static bool free_retired(size_t bytes);
+static size_t item_destroy(RangeItem *item);
+static bool is_retired(const RangeItem *item);
 static bool is_alive(uint32_t slot);
 static void tell_from(const VersionLog *log, uint64_t position);
 static void tell_item(WatchItem *item, void *arg);
@@ -140,6 +159,9 @@ registry_init(const StoreVersion *v)
 	Assert(registry.slots == NULL);
 	registry.nslots = control_sizes()->nslots;
 	registry.slots = xcalloc(registry.nslots, sizeof(*registry.slots));
+	for (uint32_t i = 0; i < registry.nslots; i++)
+		TAILQ_INIT(&registry.slots[i].items);
+	TAILQ_INIT(&registry.retired);
 	registry.notified = v->log.end;
 	registry.auth_stamp = store_auth_stamp(v);
 	atomic_store(&store_raft_status()->watch_notified, v->log.end);
@@ -150,6 +172,7 @@ registry_fini(void)
 {
 	for (uint32_t i = 0; i < registry.nslots; i++)
 		drop_slot(i);
+	(void) free_retired(SIZE_MAX);
 	free(registry.slots);
 	memset(&registry, 0, sizeof(registry));
 }
@@ -228,20 +251,18 @@ registry_gate(int64_t revision)
 	return is_open || now_ms >= registry.gate_ms;
 }
 
-void
+bool
 registry_sweep(void)
 {
-	int64_t		now_ms;
-
-	if (registry.nranges == 0)
-		return;
-	now_ms = clock_monotonic_ms();
-	if (now_ms < registry.swept_ms + SWEEP_MS)
-		return;
-	registry.swept_ms = now_ms;
-	for (uint32_t i = 0; i < registry.nslots; i++)
-		if (registry.slots[i].n > 0 && !is_alive(i))
-			drop_slot(i);
+	if (registry.nranges > 0 &&
+		clock_monotonic_ms() >= registry.swept_ms + SWEEP_MS)
+	{
+		registry.swept_ms = clock_monotonic_ms();
+		for (uint32_t i = 0; i < registry.nslots; i++)
+			if (registry.slots[i].n > 0 && !is_alive(i))
+				drop_slot(i);
+	}
+	return free_retired(SWEEP_BYTES);
 }
 
 const char *
@@ -278,10 +299,13 @@ add(uint32_t slot, const KeyRange *range)
 		take_all(slot);
 		return;
 	}
+	/* the tree does not grow while it has retired ranges */
+	(void) free_retired(bytes);
 	item = xcalloc(1, sizeof(*item));
 	item->slot = slot;
+	item->epoch = ranges->epoch;
 	(void) watchtree_add(&registry.tree, range, &item->item);
-	LIST_INSERT_HEAD(&ranges->items, item, link);
+	TAILQ_INSERT_HEAD(&ranges->items, item, link);
 	ranges->n++;
 	ranges->bytes += bytes;
 	registry.nranges++;
@@ -299,7 +323,7 @@ remove_range(uint32_t slot, const KeyRange *range)
 		return;
 	LIST_FOREACH(item, &node->items, link)
 	{
-		if (((RangeItem *) item)->slot == slot)
+		if (((RangeItem *) item)->slot == slot && !is_retired((RangeItem *) item))
 		{
 			drop((RangeItem *) item);
 			return;
@@ -329,24 +353,56 @@ drop(RangeItem *item)
 	SlotRanges *ranges = &registry.slots[item->slot];
 
 	Assert(ranges->n > 0 && registry.nranges > 0);
-	LIST_REMOVE(item, link);
+	TAILQ_REMOVE(&ranges->items, item, link);
 	ranges->n--;
-	ranges->bytes -= sizeof(RangeItem) +
-		watchtree_range_bytes(&item->item.node->range);
+	ranges->bytes -= item_destroy(item);
 	registry.nranges--;
 	atomic_store(&store_raft_status()->watch_ranges, registry.nranges);
-	(void) watchtree_remove(&registry.tree, &item->item);
-	free(item);
 }
 
+/* Retire all ranges of a slot, in constant time. */
 static void
 drop_slot(uint32_t slot)
 {
 	SlotRanges *ranges = &registry.slots[slot];
 
-	while (!LIST_EMPTY(&ranges->items))
-		drop(LIST_FIRST(&ranges->items));
-	*ranges = (SlotRanges) {0};
+	TAILQ_CONCAT(&registry.retired, &ranges->items, link);
+	registry.nranges -= ranges->n;
+	atomic_store(&store_raft_status()->watch_ranges, registry.nranges);
+	*ranges = (SlotRanges) {.epoch = ranges->epoch + 1};
+	TAILQ_INIT(&ranges->items);
+}
+
+/* Free retired ranges of at least this size.  Returns true if some are left. */
+static bool
+free_retired(size_t bytes)
+{
+	RangeItem  *item;
+	size_t		freed = 0;
+
+	while ((item = TAILQ_FIRST(&registry.retired)) != NULL && freed < bytes)
+	{
+		TAILQ_REMOVE(&registry.retired, item, link);
+		freed += item_destroy(item);
+	}
+	return item != NULL;
+}
+
+/* Take the item out of the tree.  Returns the bytes that it counted for. */
+static size_t
+item_destroy(RangeItem *item)
+{
+	size_t		bytes = sizeof(*item) + watchtree_range_bytes(&item->item.node->range);
+
+	(void) watchtree_remove(&registry.tree, &item->item);
+	free(item);
+	return bytes;
+}
+
+static bool
+is_retired(const RangeItem *item)
+{
+	return item->epoch != registry.slots[item->slot].epoch;
 }
 
 /* Does the slot still belong to the backend that sent its ranges? */
@@ -363,31 +419,50 @@ is_alive(uint32_t slot)
 /*
  * Tell of all versions from this position on.  One client can make each key
  * match thousands of ranges, while all writers wait.  So after NOTIFY_MAX_STEPS
- * the backends search the remaining versions themselves.
+ * the backends search the remaining versions themselves.  The same happens when a
+ * backend exceeds SLOT_MAX_MATCHES, which it can do only once.
  */
 static void
 tell_from(const VersionLog *log, uint64_t position)
 {
-	for (uint64_t steps = 0; position < log->end && steps < NOTIFY_MAX_STEPS;
-		 position++)
+	Search		search = {.crowded_slot = -1};
+
+	for (; position < log->end && !search.is_over; position++)
 	{
 		Bytes		key = kvversion_key(vlog_get(log, position));
-		Search		search = {.position = position};
 
-		watchtree_find(&registry.tree, key, tell_item, &search);
-		steps += search.nmatches * (1 + key.len / KEY_BYTES_PER_STEP);
+		search.position = position;
+		search.match_steps = 1 + key.len / KEY_BYTES_PER_STEP;
+		watchtree_find_until(&registry.tree, key, tell_item, &search,
+							 &search.is_over);
 	}
-	if (position < log->end)
-		tell_everybody(position);
+	if (search.is_over)
+		tell_everybody(search.position);
+	if (search.crowded_slot >= 0)
+		take_all((uint32_t) search.crowded_slot);
 }
 
 static void
 tell_item(WatchItem *item, void *arg)
 {
 	Search	   *search = arg;
+	uint32_t	slot = ((RangeItem *) item)->slot;
+	SlotRanges *ranges = &registry.slots[slot];
 
-	search->nmatches++;
-	tell(((RangeItem *) item)->slot, search->position);
+	search->steps += search->match_steps;
+	if (search->steps >= NOTIFY_MAX_STEPS)
+		search->is_over = true;
+	if (is_retired((RangeItem *) item))
+		return;
+	if (ranges->matched != search->position)
+		ranges->nmatches = 0;
+	ranges->matched = search->position;
+	if (++ranges->nmatches > SLOT_MAX_MATCHES)
+	{
+		search->crowded_slot = (int) slot;
+		search->is_over = true;
+	}
+	tell(slot, search->position);
 }
 
 /*

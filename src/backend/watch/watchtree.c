@@ -25,7 +25,8 @@ static WatchNode *node_delete(WatchNode *root, const WatchNode *node);
 static void split(WatchNode *root, const KeyRange *range, WatchNode **left,
 				  WatchNode **right);
 static WatchNode *merge(WatchNode *left, WatchNode *right);
-static void find(const WatchNode *node, Bytes key, WatchTreeFn fn, void *arg);
+static void find(const WatchNode *node, Bytes key, WatchTreeFn fn, void *arg,
+				 const bool *is_over);
 static const char *check(const WatchNode *node, const KeyRange **before,
 						 uint64_t *n);
 
@@ -83,7 +84,16 @@ watchtree_lookup(const WatchTree *tree, const KeyRange *range)
 void
 watchtree_find(const WatchTree *tree, Bytes key, WatchTreeFn fn, void *arg)
 {
-	find(tree->root, key, fn, arg);
+	const bool	never = false;
+
+	find(tree->root, key, fn, arg, &never);
+}
+
+void
+watchtree_find_until(const WatchTree *tree, Bytes key, WatchTreeFn fn,
+					 void *arg, const bool *is_over)
+{
+	find(tree->root, key, fn, arg, is_over);
 }
 
 const char *
@@ -245,14 +255,15 @@ merge(WatchNode *left, WatchNode *right)
 
 /* Recurses to the left only, so the depth is the height of the tree. */
 static void
-find(const WatchNode *node, Bytes key, WatchTreeFn fn, void *arg)
+find(const WatchNode *node, Bytes key, WatchTreeFn fn, void *arg,
+	 const bool *is_over)
 {
 	WatchItem  *item;
 
 	while (node != NULL && !keyrange_is_past(&node->farthest->range, key))
 	{
-		find(node->left, key, fn, arg);
-		if (bytes_compare(node->range.begin, key) > 0)
+		find(node->left, key, fn, arg, is_over);
+		if (*is_over || bytes_compare(node->range.begin, key) > 0)
 			return;
 		if (!keyrange_is_past(&node->range, key))
 			LIST_FOREACH(item, &node->items, link)

@@ -75,9 +75,9 @@ extern bool registry_gate(int64_t revision);
 
 /*
  * Remove the ranges of dead backends.  Looks once a second; may be called more
- * often.
+ * often.  Returns true if it has left some for the next call.
  */
-extern void registry_sweep(void);
+extern bool registry_sweep(void);
 
 /* tests: NULL if the tree is sound, else what is wrong */
 extern const char *registry_check(void);

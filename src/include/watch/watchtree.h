@@ -69,6 +69,10 @@ extern WatchNode *watchtree_lookup(const WatchTree *tree,
 extern void watchtree_find(const WatchTree *tree, Bytes key, WatchTreeFn fn,
 						   void *arg);
 
+/* the same, but visits no further range once fn has set *is_over */
+extern void watchtree_find_until(const WatchTree *tree, Bytes key, WatchTreeFn fn,
+								 void *arg, const bool *is_over);
+
 /*
  * check order, priorities and farthest ranges; NULL if sound, else what is
  * wrong

@@ -43,6 +43,8 @@
 #define BATCH_ENTRIES 1024
 /* Stop a batch then, so that early requests do not wait for slow ones. */
 #define BATCH_MS 20
+/* Stop registering watches then, and apply the entries that wait. */
+#define WATCHES_MS 5
 /* between steps of background removal; while memory waits for readers; else */
 #define BUSY_IDLE_MS 1
 #define QUIET_IDLE_MS 20
@@ -259,6 +261,8 @@ applythread_main(void *arg)
 		/* after each batch too, because a busy server is never idle */
 		idle_ms = idle_round(&quiet);
 	}
+	while (!STAILQ_EMPTY(&jobs))
+		take_watches(&jobs);
 	mvcc_compact_set_gate(NULL);
 	memory_fini();
 	registry_fini();
@@ -278,7 +282,7 @@ take_entries(RaftEntry **first, WatchJobs *jobs, int64_t idle_ms)
 
 	pthread_mutex_lock(&lock);
 	while (head == NULL && STAILQ_EMPTY(&watch_jobs) && !is_stopping &&
-		   !is_time && !wants_trim)
+		   STAILQ_EMPTY(jobs) && !is_time && !wants_trim)
 		is_time = !thread_wait_until(&has_work, &lock, until_ms);
 	*first = head;
 	head = tail = NULL;
@@ -292,15 +296,20 @@ take_entries(RaftEntry **first, WatchJobs *jobs, int64_t idle_ms)
  * Register what backends watch, between two batches.  The registry reports
  * every version that is published from now on.  Earlier changes are in the
  * version that a backend pins after it has its answer.
+ *
+ * Jobs for which there is no time stay in the list.  A backend sends one job at
+ * a time, so the backends take turns.
  */
 static void
 take_watches(WatchJobs *jobs)
 {
 	WatchJob   *job;
+	int64_t		until_ms;
 
 	if (STAILQ_EMPTY(jobs))
 		return;
-	while ((job = STAILQ_FIRST(jobs)) != NULL)
+	until_ms = clock_monotonic_ms() + WATCHES_MS;
+	while ((job = STAILQ_FIRST(jobs)) != NULL && clock_monotonic_ms() < until_ms)
 	{
 		bool		is_sound = registry_take(job->slot, job->generation,
 											 bytes_make(job->ops, job->len));
@@ -445,6 +454,7 @@ static int64_t
 idle_round(uint32_t *quiet)
 {
 	bool		is_more = apply_idle_step(apply_state);
+	bool		is_sweeping;
 	size_t		waiting;
 
 	(void) INJECTION_POINT("apply-idle");
@@ -452,7 +462,7 @@ idle_round(uint32_t *quiet)
 	if (has_changes)
 		submit_changes();
 	ring_collect_bodies();
-	registry_sweep();
+	is_sweeping = registry_sweep();
 	transfer_sweep();
 	waiting = store_reclaim();
 	memory_look();
@@ -461,6 +471,8 @@ idle_round(uint32_t *quiet)
 		return BUSY_IDLE_MS;
 	atomic_store(&store_raft_status()->removed_revision,
 				 store_draft()->compacted_revision);
+	if (is_sweeping)
+		return BUSY_IDLE_MS;
 	if (waiting > 0 || *quiet < QUIET_ROUNDS)
 	{
 		(*quiet)++;
