@@ -22,10 +22,16 @@
  *
  * Rate.  The lessor proposes at most RATE revokes per second, as etcd does, and
  * at most OUTSTANDING of them have no answer yet.  So many leases that expire
- * together do not fill the queue of the log.  Leases with keys are revoked
- * first, because clients may wait for the deletion of the keys, while any
- * client may create many leases without keys.  Then the earliest deadline comes
- * first.
+ * together do not fill the queue of the log.
+ *
+ * Order.  The owners of expired leases take turns; leases without an owner count
+ * as those of one.  Of one owner, leases with keys are revoked first, because
+ * clients may wait for the deletion of the keys.  Then the earliest deadline
+ * comes first.
+ *
+ * Work.  The lessor has one budget in the raft worker, like a user, and its
+ * revokes wait in one ring.  So that one owner cannot fill the ring with large
+ * revokes, an owner misses its turns while OWNER_KEYS of its keys are on their way.
  *
  * Checkpoints.  Deadlines are kept in memory only, so after a restart each
  * lease would have its full time again.  Therefore the remaining time of a
@@ -40,6 +46,10 @@
  */
 #include "server.h"
 
+/* system */
+#include <search.h>
+#include <sys/queue.h>
+
 /* lib and utils */
 #include "lib/array.h"
 #include "utils/clock.h"
@@ -47,6 +57,7 @@
 #include "utils/errcodes.h"
 #include "utils/guc.h"
 #include "utils/injection.h"
+#include "utils/mmgr.h"
 
 /* this layer and below */
 #include "auxiliary/auxiliary.h"
@@ -62,6 +73,8 @@
 /* revokes per second, and revokes that have no answer yet */
 #define RATE 1000
 #define OUTSTANDING 256
+/* keys in the unanswered revokes of one owner: about 10 ms of apply */
+#define OWNER_KEYS 4096
 /* pause after a revoke that failed */
 #define BACK_OFF_MS 1000
 /* leases in one log entry */
@@ -85,9 +98,33 @@ typedef struct DueHeap
 	uint32_t	cap;
 } DueHeap;
 
-/* leases that can expire before the next walk, by whether they had keys */
-static DueHeap due_with_keys;
-static DueHeap due_empty;
+typedef struct Owner
+{
+	/*
+	 * The address of the LeaseOwner, never followed.  A user who gets a used
+	 * address only inherits a place in the turns.
+	 */
+	uintptr_t	id;
+	TAILQ_ENTRY(Owner) link;
+
+	/* leases that can expire before the next walk, by whether they had keys */
+	DueHeap		with_keys;
+	DueHeap		empty;
+
+	/* revokes that have no answer yet, and their keys */
+	uint32_t	nrevoking;
+	uint64_t	nkeys_revoking;
+} Owner;
+
+/* a revoke that has no answer yet */
+typedef struct Revoke
+{
+	Owner	   *owner;
+	uint64_t	nkeys;
+} Revoke;
+
+static TAILQ_HEAD(, Owner) turns = TAILQ_HEAD_INITIALIZER(turns);
+static void *owners_by_id;		/* for tsearch() */
 
 static int64_t next_scan_ms;
 static int64_t next_checkpoint_ms;
@@ -107,9 +144,14 @@ static void note_all_rests(void);
 static void scan(int64_t now_ms, int64_t horizon_ms);
 static bool scan_slice(uint64_t *from, int64_t now_ms, int64_t horizon_ms,
 					   bool is_checkpoint);
+static void remember_due(const LeaseEntry *lease, int64_t deadline_ms);
+static void forget_due(void);
+static Owner *owner_of(const LeaseEntry *lease);
+static int	owner_compare(const void *a, const void *b);
 static int64_t revoke_due(int64_t now_ms);
-static DueHeap *next_due(int64_t now_ms);
-static bool revoke(int64_t id);
+static Owner *next_owner(int64_t now_ms, int64_t *next_ms);
+static DueHeap *next_due(Owner *owner, int64_t now_ms);
+static bool revoke(Owner *owner, int64_t id);
 static void on_revoked(void *arg, const Completion *done);
 static void note_rest(const LeaseEntry *lease, int64_t now_ms, bool is_exact);
 static void propose_checkpoint(void);
@@ -137,7 +179,7 @@ look(void)
 
 	if (!auxiliary_is_leader())
 	{
-		due_with_keys.n = due_empty.n = 0;
+		forget_due();
 		next_scan_ms = 0;
 		return PEERS_MS;
 	}
@@ -169,7 +211,7 @@ scan(int64_t now_ms, int64_t horizon_ms)
 	bool		is_checkpoint = now_ms >= next_checkpoint_ms;
 	uint64_t	from = 0;
 
-	due_with_keys.n = due_empty.n = 0;
+	forget_due();
 	while (scan_slice(&from, now_ms, horizon_ms, is_checkpoint))
 		continue;
 	if (!is_checkpoint)
@@ -200,12 +242,8 @@ scan_slice(uint64_t *from, int64_t now_ms, int64_t horizon_ms,
 		const LeaseEntry *lease = lease_from_item(item);
 		int64_t		deadline_ms = atomic_load(&lease->clock->deadline_ms);
 
-		/* the revoke of this lease is outstanding, unless it has failed */
-		if (deadline_ms == LEASE_OVER && nrevoking > 0)
-			continue;
 		if (deadline_ms <= horizon_ms)
-			heap_push(lease_nkeys(lease) > 0 ? &due_with_keys : &due_empty,
-					  (Due) {.deadline_ms = deadline_ms,.id = lease->id});
+			remember_due(lease, deadline_ms);
 		else if (is_checkpoint)
 			note_rest(lease, now_ms, false);
 	}
@@ -213,6 +251,67 @@ scan_slice(uint64_t *from, int64_t now_ms, int64_t horizon_ms,
 		*from = (uint64_t) lease_from_item(item)->id;
 	store_unpin();
 	return item != NULL;
+}
+
+static void
+remember_due(const LeaseEntry *lease, int64_t deadline_ms)
+{
+	Owner	   *owner = owner_of(lease);
+
+	/* the revoke of this lease is outstanding, unless it has failed */
+	if (deadline_ms == LEASE_OVER && owner->nrevoking > 0)
+		return;
+	heap_push(lease_nkeys(lease) > 0 ? &owner->with_keys : &owner->empty,
+			  (Due) {.deadline_ms = deadline_ms,.id = lease->id});
+}
+
+/* Empty all heaps.  An owner that still waits keeps its place in the turns. */
+static void
+forget_due(void)
+{
+	Owner	   *next;
+
+	for (Owner *owner = TAILQ_FIRST(&turns); owner != NULL; owner = next)
+	{
+		bool		is_waiting = owner->with_keys.n + owner->empty.n > 0;
+
+		next = TAILQ_NEXT(owner, link);
+		owner->with_keys.n = owner->empty.n = 0;
+		if (is_waiting || owner->nrevoking > 0)
+			continue;
+		TAILQ_REMOVE(&turns, owner, link);
+		(void) tdelete(owner, &owners_by_id, owner_compare);
+		free(owner->with_keys.items);
+		free(owner->empty.items);
+		free(owner);
+	}
+}
+
+/* Find the owner, or add it at the end of the turns. */
+static Owner *
+owner_of(const LeaseEntry *lease)
+{
+	Owner		key = {.id = (uintptr_t) lease->owner};
+	Owner	  **found = tfind(&key, &owners_by_id, owner_compare);
+	Owner	   *owner;
+
+	if (found != NULL)
+		return *found;
+	owner = xmalloc(sizeof(*owner));
+	*owner = key;
+	if (tsearch(owner, &owners_by_id, owner_compare) == NULL)
+		elog_fatal("out of memory");
+	TAILQ_INSERT_TAIL(&turns, owner, link);
+	return owner;
+}
+
+static int
+owner_compare(const void *a, const void *b)
+{
+	const Owner *left = a;
+	const Owner *right = b;
+
+	return (left->id > right->id) - (left->id < right->id);
 }
 
 /* ---- revoking ---- */
@@ -224,24 +323,50 @@ scan_slice(uint64_t *from, int64_t now_ms, int64_t horizon_ms,
 static int64_t
 revoke_due(int64_t now_ms)
 {
-	DueHeap    *heap;
+	Owner	   *owner;
+	int64_t		next_ms;
 
-	while ((heap = next_due(now_ms)) != NULL)
+	while ((owner = next_owner(now_ms, &next_ms)) != NULL)
 	{
+		DueHeap    *heap = next_due(owner, now_ms);
+
 		if (now_ms < paused_until_ms)
 			return paused_until_ms;
-		if (heap->items[0].deadline_ms > now_ms)
-			return heap->items[0].deadline_ms;
 		/* the next answer wakes this process */
 		if (nrevoking >= OUTSTANDING)
 			return INT64_MAX;
 		if (now_ms < next_revoke_ms)
 			return next_revoke_ms;
-		if (!revoke(heap->items[0].id))
+		if (!revoke(owner, heap->items[0].id))
 			return now_ms + 1;
 		heap_pop(heap);
+		TAILQ_REMOVE(&turns, owner, link);
+		TAILQ_INSERT_TAIL(&turns, owner, link);
 	}
-	return INT64_MAX;
+	return next_ms;
+}
+
+/*
+ * The first owner that has an expired lease and may revoke it.  If there is
+ * none, returns NULL and sets *next_ms as revoke_due() returns it.
+ */
+static Owner *
+next_owner(int64_t now_ms, int64_t *next_ms)
+{
+	Owner	   *owner;
+
+	*next_ms = INT64_MAX;
+	TAILQ_FOREACH(owner, &turns, link)
+	{
+		const DueHeap *heap = next_due(owner, now_ms);
+
+		if (heap == NULL || owner->nkeys_revoking >= OWNER_KEYS)
+			continue;
+		if (heap->items[0].deadline_ms <= now_ms)
+			return owner;
+		*next_ms = clock_earlier(*next_ms, heap->items[0].deadline_ms);
+	}
+	return NULL;
 }
 
 /*
@@ -249,16 +374,16 @@ revoke_due(int64_t now_ms)
  * no lease has expired, the heap with the earliest deadline.
  */
 static DueHeap *
-next_due(int64_t now_ms)
+next_due(Owner *owner, int64_t now_ms)
 {
-	if (due_empty.n == 0)
-		return due_with_keys.n > 0 ? &due_with_keys : NULL;
-	if (due_with_keys.n == 0)
-		return &due_empty;
-	if (due_with_keys.items[0].deadline_ms <= now_ms ||
-		due_with_keys.items[0].deadline_ms <= due_empty.items[0].deadline_ms)
-		return &due_with_keys;
-	return &due_empty;
+	if (owner->empty.n == 0)
+		return owner->with_keys.n > 0 ? &owner->with_keys : NULL;
+	if (owner->with_keys.n == 0)
+		return &owner->empty;
+	if (owner->with_keys.items[0].deadline_ms <= now_ms ||
+		owner->with_keys.items[0].deadline_ms <= owner->empty.items[0].deadline_ms)
+		return &owner->with_keys;
+	return &owner->empty;
 }
 
 /*
@@ -266,7 +391,7 @@ next_due(int64_t now_ms)
  * its heap.
  */
 static bool
-revoke(int64_t id)
+revoke(Owner *owner, int64_t id)
 {
 	static uint32_t in_this_ms;
 	const LeaseEntry *lease = lease_find(store_pin(), id);
@@ -274,6 +399,8 @@ revoke(int64_t id)
 	LogOp		op = {.kind = LOGOP_LEASE_REVOKE,.lease.id = id};
 	bool		is_over = lease != NULL &&
 		atomic_load(&lease->clock->deadline_ms) <= now_ms;
+	uint64_t	nkeys = is_over ? lease_nkeys(lease) : 0;
+	Revoke	   *sent;
 
 	Assert(nrevoking < OUTSTANDING);
 	store_unpin();
@@ -281,10 +408,17 @@ revoke(int64_t id)
 	if (!is_over)
 		return true;
 	(void) INJECTION_POINT("lessor-before-revoke");
-	if (!auxiliary_propose(&op, on_revoked, NULL))
+	sent = xmalloc(sizeof(*sent));
+	*sent = (Revoke) {.owner = owner,.nkeys = nkeys};
+	if (!auxiliary_propose(&op, on_revoked, sent))
+	{
+		free(sent);
 		return false;
+	}
 	(void) INJECTION_POINT("lessor-proposed");
 	nrevoking++;
+	owner->nrevoking++;
+	owner->nkeys_revoking += nkeys;
 	/*
 	 * Allow RATE / 100 revokes every 10 ms.  With one at a time, a timer that
 	 * is only good to 10 ms would allow 100 per second.
@@ -302,8 +436,13 @@ revoke(int64_t id)
 static void
 on_revoked(void *arg, const Completion *done)
 {
-	Assert(nrevoking > 0);
+	Revoke	   *sent = arg;
+
+	Assert(nrevoking > 0 && sent->owner->nrevoking > 0);
 	nrevoking--;
+	sent->owner->nrevoking--;
+	sent->owner->nkeys_revoking -= sent->nkeys;
+	free(sent);
 	/* a client has renewed or revoked the lease */
 	if (done->error == ERR_NONE || done->error == ERR_LEASE_EXIST ||
 		done->error == ERR_LEASE_NOT_FOUND)
