@@ -75,6 +75,8 @@
 #define REFUSER_LIFETIME_MS 3000
 #define SHUTDOWN_LIFETIME_MS 10000
 #define LAST_WORDS_MS 5000
+/* between looks for the answer to a cleanup that takes longer */
+#define CLEANUP_POLL_MS 50
 #define LINGER_MS 1000
 
 typedef struct Backend
@@ -139,6 +141,7 @@ static bool take_settings(void);
 static bool is_still_welcome(void);
 static void end_process(int status) NORETURN;
 static void say_last_words(void);
+static void await_cleanups(void);
 
 /*
  * The process is sealed in attach(), before it reads the client's first byte.
@@ -843,6 +846,7 @@ end_process(int status)
 	(void) INJECTION_POINT("backend-before-exit");
 	if (backend.session != NULL)
 		session_destroy(backend.session);
+	backend.session = NULL;
 	conn_destroy(backend.conn);
 	/* a stranger has no cleanup, and a newcomer may wait for its place */
 	if (backend.has_rings && !(backend.is_ending && stranger_is_limited()))
@@ -864,6 +868,25 @@ say_last_words(void)
 	while (requests_outstanding() > 0 && clock_monotonic_ms() < until)
 	{
 		nanosleep(&(struct timespec) {.tv_nsec = 1000000}, NULL);
+		requests_on_completions();
+	}
+	await_cleanups();
+}
+
+/*
+ * A cleanup may wait in its user's queue for any time.  The user gains nothing
+ * by the slot that it occupies meanwhile: an open connection would occupy the
+ * slot too, and the same signals free it.
+ */
+static void
+await_cleanups(void)
+{
+	struct pollfd death = {.fd = backend.death_fd,.events = POLLIN};
+
+	while (requests_are_cleaning_up() && !backend.is_ending &&
+		   poll(&death, 1, CLEANUP_POLL_MS) <= 0)
+	{
+		on_signals();
 		requests_on_completions();
 	}
 }

@@ -225,6 +225,12 @@ requests_outstanding(void)
 }
 
 bool
+requests_are_cleaning_up(void)
+{
+	return pending_has_cleanup();
+}
+
+bool
 requests_are_congested(void)
 {
 	return pending_unsent_bytes() > UNSENT_MAX_BYTES;

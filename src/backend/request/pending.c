@@ -218,6 +218,19 @@ pending_count(void)
 	return npending;
 }
 
+bool
+pending_has_cleanup(void)
+{
+	const Request *req;
+
+	LIST_FOREACH(req, &pending, pending_link)
+	{
+		if (req->must_arrive)
+			return true;
+	}
+	return false;
+}
+
 /* Copy a record to the end of the queue that waits for room in the ring. */
 static void
 line_up(SubmitKind kind, uint64_t id, Bytes payload)

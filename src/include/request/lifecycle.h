@@ -82,6 +82,8 @@ extern void requests_expire(int64_t now_ms);
 
 /* How many requests wait for the raft worker, the authenticator or a timer? */
 extern uint32_t requests_outstanding(void);
+/* Does one of them clean up after a client (Request.must_arrive)? */
+extern bool requests_are_cleaning_up(void);
 
 /*
  * Does too much of this connection wait for room in the ring?  Then the event

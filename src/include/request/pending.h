@@ -62,5 +62,7 @@ extern Request *pending_find_expired(int64_t now_ms);
 extern int64_t pending_next_expiry_ms(void);
 
 extern uint32_t pending_count(void);
+/* Is a request with must_arrive in the table? */
+extern bool pending_has_cleanup(void);
 
 #endif							/* REQUEST_PENDING_H */

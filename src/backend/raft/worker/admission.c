@@ -28,6 +28,9 @@
 /* this layer and below */
 #include "admission.h"
 
+/* for cleanups: about 250 places in Lock queues */
+#define OVERDRAFT_STEPS (ADMISSION_BUDGET_STEPS / 16)
+
 typedef struct Account
 {
 	Buf			user;
@@ -37,6 +40,7 @@ typedef struct Account
 	/* The difference is in progress.  Only refunded is for other threads. */
 	uint64_t	charged;
 	_Atomic uint64_t refunded;
+	uint64_t	overdrawn;		/* since the budget last had room */
 
 	TAILQ_HEAD(, Sender) queue;
 	TAILQ_ENTRY(Account) turn_link; /* while the queue has a slot */
@@ -85,6 +89,17 @@ admission_begin(uint32_t slot, const Identity *identity)
 		sender->account->nslots++;
 	}
 	return in_progress(sender->account) < ADMISSION_BUDGET_STEPS;
+}
+
+bool
+admission_overdraw(uint32_t slot, uint64_t steps)
+{
+	Account    *account = senders[slot].account;
+
+	if (account->overdrawn + steps > OVERDRAFT_STEPS)
+		return false;
+	account->overdrawn += steps;
+	return true;
 }
 
 void
@@ -144,6 +159,8 @@ void
 admission_charge(RaftWaiter *who, uint64_t steps)
 {
 	who->account = senders[who->slot].account;
+	if (in_progress(who->account) < ADMISSION_BUDGET_STEPS)
+		who->account->overdrawn = 0;
 	who->charge = steps;
 	who->account->charged += steps;
 }

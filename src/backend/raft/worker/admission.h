@@ -25,6 +25,12 @@ extern void admission_init(uint32_t nslots);
  */
 extern bool admission_begin(uint32_t slot, const Identity *identity);
 
+/*
+ * After admission_begin() has refused a cleanup: may it pass nevertheless?  It is
+ * charged like any operation, so the user's next ones wait that much longer.
+ */
+extern bool admission_overdraw(uint32_t slot, uint64_t steps);
+
 /* The operation stays in its ring until admission_next_turn() names the slot. */
 extern void admission_enqueue(uint32_t slot, bool is_expensive);
 /* The slot's operation has gone.  Harmless if the slot does not wait. */

@@ -98,6 +98,8 @@ static Intake me;
 
 static bool next_submission(RaftWaiter *who, Submission *s);
 static RingGateAnswer may_leave_ring(uint32_t slot, const Submission *s);
+static bool cleanup_may_pass(uint32_t slot, const Submission *s);
+static uint64_t charge_of(const Submission *s);
 static RingGateAnswer put_off(uint32_t slot, bool is_expensive);
 static uint64_t estimate(const Submission *s);
 static void forget_largest(void);
@@ -254,7 +256,8 @@ may_leave_ring(uint32_t slot, const Submission *s)
 	if (!me.op_is_sound)
 		return RING_GATE_TAKE;
 	if (!admission_begin(slot, &me.op.identity))
-		return put_off(slot, !mvcc_is_small(&me.op));
+		return cleanup_may_pass(slot, s) ? RING_GATE_TAKE :
+			put_off(slot, !mvcc_is_small(&me.op));
 	if (!mvcc_is_small(&me.op))
 		me.op_steps = estimate(s);
 	if (me.op_steps <= CHEAP_STEPS)
@@ -262,6 +265,33 @@ may_leave_ring(uint32_t slot, const Submission *s)
 	if (may_take_expensive() && (me.serves_queues || !admission_has_queues()))
 		return RING_GATE_TAKE_ONE;
 	return put_off(slot, true);
+}
+
+/*
+ * Other users wait for the removal of a waiter's key from a Lock queue
+ * (command/contend.c), so it may overdraw the budget.  It is known by its form,
+ * because a mark set by a backend would prove no more.  A client that imitates
+ * the form gains the overdraft only.
+ */
+static bool
+cleanup_may_pass(uint32_t slot, const Submission *s)
+{
+	const TxnOp *txn = &me.op.txn;
+
+	if (me.op.kind != LOGOP_TXN || txn->ncompares != 1 || txn->nsuccess != 1 ||
+		txn->nfailure != 0 || txn->compares[0].target != COMPARE_CREATE ||
+		txn->success[0].kind != KVOP_DELETE ||
+		txn->success[0].delete.range.kind != KEYRANGE_POINT)
+		return false;
+	me.op_steps = estimate(s);
+	return me.op_steps <= CHEAP_STEPS && admission_overdraw(slot, charge_of(s));
+}
+
+/* What the operation in me.op takes from its user's budget. */
+static uint64_t
+charge_of(const Submission *s)
+{
+	return me.op_steps + ENTRY_STEPS + s->payload.len / ENTRY_BYTES_PER_STEP;
 }
 
 static RingGateAnswer
@@ -395,8 +425,7 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 		entry->is_leader_only = leases_is_lessors(&me.op);
 		entry->steps = me.op_steps > CHEAP_STEPS ? me.op_steps : 0;
 		me.batch_steps += entry->steps;
-		admission_charge(&entry->waiter, me.op_steps + ENTRY_STEPS +
-						 s->payload.len / ENTRY_BYTES_PER_STEP);
+		admission_charge(&entry->waiter, charge_of(s));
 		batch[(*n)++] = entry;
 		return true;
 	}
