@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'fault'))
 import faults
-from faults import claviger
-from cluster import Cluster, pb
+from faults import claviger, grpc
+from cluster import ROOT_PASSWORD, Cluster, pb
 
 TAP = claviger.Tap()
 NO_SPACE = 'etcdserver: mvcc: database space exceeded'
@@ -72,6 +72,23 @@ def at_once(members, **put):
         os.unlink(hold)
 
 
+def beside_compaction():
+    """A slow backup delays the removal of compacted versions, which apply does not count."""
+    for _ in range(4):
+        revision = first.put('v', 'x' * 300000).header.revision
+    narrow = grpc.insecure_channel(first.endpoint, [('grpc.http2.bdp_probe', 0), ('grpc.http2.lookahead_bytes', 1024)])
+    backup = narrow.unary_stream('/etcdserverpb.Maintenance/Snapshot')(
+        b'', metadata=[('token', first.login('root', ROOT_PASSWORD))])
+    next(backup)
+    first.call('KV/Compact', revision=revision)
+    at_once([first] * 8, key=b'v', ignore_value=True)
+    ask('root', 'KV/Put', key=b'k')
+    TAP.equal(list(first.call('Maintenance/Alarm').alarms), [], 'versions that await their removal raise no alarm')
+    narrow.close()
+    cluster.wait(lambda: first.status().dbSize < QUOTA, 'the removal')
+    others_go_on('beside a compaction')
+
+
 first.put('z', '')
 long_keys('KV/DeleteRange', **BELOW_Z)
 long_keys('KV/Txn', success=[pb.RequestOp(request_delete_range=BELOW_Z)])
@@ -86,6 +103,8 @@ others_go_on('ignore_value')
 ask('eve', 'KV/Put', key=b'v', value=bytes(850000))
 at_once(list(cluster), key=b'v', ignore_value=True)
 others_go_on('a put at each member')
+
+beside_compaction()
 
 TAP.equal(cluster.stop(), [0] * 3, 'the members stop cleanly')
 TAP.done()

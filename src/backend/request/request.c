@@ -37,7 +37,7 @@ static Buf	entry;
 
 static ReqResult submit_entry(Request *req, const LogOp *op);
 static ReqResult begin_wait(Request *req);
-static ReqResult refuse_no_space(Request *req);
+static ReqResult refuse_no_space(Request *req, const LogOp *refused);
 static ReqResult answer_no_space(Request *req, const Completion *done);
 static void go_on_with_verdict(Request *req, const Inquiry *inquiry,
 							   const Verdict *verdict);
@@ -94,7 +94,7 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 
 	Assert(req->state != REQ_RECEIVED && req->state != REQ_ANSWERED);
 	if (error == ERR_NO_SPACE)
-		return refuse_no_space(req);
+		return refuse_no_space(req, op);
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	op->identity = confirm_proposer(req);
@@ -232,18 +232,25 @@ begin_wait(Request *req)
  * The quota is reached.  The first request of an administrator that finds this
  * raises the alarm, and is answered when the alarm is on.  Other users are only
  * refused: they could not clear the alarm.
+ *
+ * Users can exceed the quota while compacted versions await their removal.  That
+ * ends by itself, so it raises no alarm.  The removal may have ended since the
+ * refusal, so the quota is checked again.
  */
 static ReqResult
-refuse_no_space(Request *req)
+refuse_no_space(Request *req, const LogOp *refused)
 {
 	LogOp		op = {
 		.kind = LOGOP_QUOTA_REACHED,
 		.identity = req->identity,
 		.alarm.member_id = atomic_load(&store_raft_status()->member_id),
 	};
+	int64_t		removed = atomic_load(&store_raft_status()->removed_revision);
 	const StoreVersion *v = store_pin();
 	AccessList	admin = {.ops = &(AccessOp) {.need = NEED_ADMIN},.n = 1};
 	bool		raises = !alarm_is_on(v, ALARM_NO_SPACE) &&
+		(!v->auth_enabled || removed >= v->compacted_revision) &&
+		limits_check_quota(v, refused) == ERR_NO_SPACE &&
 		authorize(v, &req->identity, &admin) == ERR_NONE;
 
 	store_unpin();
