@@ -47,7 +47,11 @@ def without_grace():
     crowd = [Visitor(server, 2).get() for _ in range(2)] + [Visitor(server, 2) for _ in range(10)]
     roots = [Visitor(server).log_in('root') for _ in range(2)]
     TAP.equal([root.post() for root in roots], [200, 200], 'root gets the reserved places, although strangers had them')
-    TAP.equal((Visitor(server).post(), news(users + roots)), (429, []), 'then the server refuses, and closes no user')
+    for n in range(1, 5):
+        TAP.ok(wait_until(lambda: len(news(users)) == n), 'root leaves the last reserved place for ordinary place %d' % n)
+        roots.append(Visitor(server).log_in('root'))
+        assert roots[-1].post() == 200
+    TAP.equal((Visitor(server).post(), len(news(users)), news(roots)), (429, 4, []), 'beyond that share the server refuses')
 
     scrapers = [Visitor(server, 2, port).get('/livez') for _ in range(32)]
     Visitor(server, 1, port).get('/livez')

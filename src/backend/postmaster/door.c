@@ -127,6 +127,7 @@ static void end_silence(Gate *gate, Visitor *visitor);
 static void review(Gate *gate);
 static void review_backend(Gate *gate, Visitor *visitor);
 static bool has_identity(int slot);
+static bool settle_reserved(int slot);
 static bool leave_reserve(int slot);
 static void recall_strangers(Gate *gate);
 static Visitor *recall(Gate *gate, int slot);
@@ -444,8 +445,7 @@ review_backend(Gate *gate, Visitor *visitor)
 	if (!atomic_load(&slot->claims_identity) || gate->kind == CHILD_METRICS ||
 		!has_identity(visitor->child.slot))
 		return;
-	if (visitor->child.kind == CHILD_RESERVED && atomic_load(&slot->wants_place) &&
-		!leave_reserve(visitor->child.slot))
+	if (visitor->child.kind == CHILD_RESERVED && !settle_reserved(visitor->child.slot))
 		return;
 	children_set_known(visitor->child.slot, true);
 	visitors_remove(&gate->visitors, visitor);
@@ -456,6 +456,25 @@ static bool
 has_identity(int slot)
 {
 	return !atomic_load(&store_raft_status()->auth_enabled) || proof_has_user(slot);
+}
+
+/*
+ * Find a lasting place for a user in the reserve; false if there is none.  An
+ * administrator may stay, but leaves the last reserved place if possible,
+ * because all further clients need that place to log in.
+ */
+static bool
+settle_reserved(int slot)
+{
+	int			nkept = 0;
+
+	if (atomic_load(&control_slot(slot)->wants_place))
+		return leave_reserve(slot);
+	for (int i = 0; i < (int) control_sizes()->nslots; i++)
+		nkept += children_kind(i) == CHILD_RESERVED && children_get(i).is_known;
+	if (nkept + 1 >= guc_reserved_connections)
+		(void) leave_reserve(slot);
+	return true;
 }
 
 /*
