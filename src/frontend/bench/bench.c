@@ -796,6 +796,7 @@ parse_options(int argc, char **argv, BenchOptions *options)
 		{"label", required_argument, NULL, 'l'},
 		{"quiet", no_argument, NULL, 'q'},
 		{"help", no_argument, NULL, 'h'},
+		{"version", no_argument, NULL, 'V'},
 		{NULL, 0, NULL, 0}
 	};
 	/* in the order of BenchOp */
@@ -804,7 +805,7 @@ parse_options(int argc, char **argv, BenchOptions *options)
 	int			c;
 	bool		ok = true;
 
-	while ((c = getopt_long(argc, argv, "e:o:c:s:t:k:n:v:r:u:Ljqh", long_options,
+	while ((c = getopt_long(argc, argv, "e:o:c:s:t:k:n:v:r:u:LjqhV", long_options,
 							NULL)) != -1)
 	{
 		switch (c)
@@ -874,6 +875,9 @@ parse_options(int argc, char **argv, BenchOptions *options)
 			case 'h':
 				print_help(stdout);
 				exit(0);
+			case 'V':
+				printf("clav_bench %s\n", CLAVIGER_VERSION);
+				exit(0);
 			default:
 				ok = false;
 				break;
@@ -920,16 +924,14 @@ static void
 print_help(FILE *out)
 {
 	fprintf(out, "Usage: clav_bench [OPTION ...]\n\n"
-			"Load on an etcd v3 endpoint; works against etcd as well.\n\n"
+			"clav_bench measures the speed of a Claviger or etcd server.\n\n"
 			"  -e, --endpoint URL      http://host:port or https://host:port\n"
-			"  -o, --op OP             put, range, mixed, login;\n"
-			"                          cas: a Txn that puts if the value is as loaded;\n"
-			"                          keepalive: of a lease on each stream, which\n"
-			"                          stays open;\n"
-			"                          connect: a range on a new connection each\n"
-			"                          time; idle: hold connections, and say so;\n"
-			"                          watch: one writer besides, and on each\n"
-			"                          connection so many watches of its key (-s)\n"
+			"  -o, --op OP             put, range, mixed, login,\n"
+			"                          cas (a Txn that puts if the value is as loaded),\n"
+			"                          keepalive (of a lease on each open stream),\n"
+			"                          connect (a range on a new connection each time),\n"
+			"                          idle (hold connections, and say so),\n"
+			"                          watch (one writer; each stream watches its key)\n"
 			"  -r, --read-percent N    share of ranges in mixed (90)\n"
 			"  -c, --connections N     connections (1)\n"
 			"  -s, --streams N         requests at one time on each (1)\n"
@@ -941,10 +943,11 @@ print_help(FILE *out)
 			"                          the credentials to check\n"
 			"  -L, --load              put every key once before\n"
 			"      --serializable      ranges need no quorum\n"
-			"      --cacert, --cert, --key FILE\n"
+			"      --cacert FILE  --cert FILE  --key FILE\n"
 			"  -j, --json              one line of JSON\n"
 			"      --label TEXT        goes into the JSON\n"
 			"  -q, --quiet             no progress\n"
-			"\nSIGINT ends it early, with its report.  Exit status 1 if any\n"
-			"request failed.\n");
+			"  -h, --help    -V, --version\n"
+			"\nSIGINT ends it early, with its report.\n\n"
+			"Exit status: 0 done, 1 a request failed, 2 wrong use.\n");
 }

@@ -160,10 +160,11 @@ find_command(const char *name)
 static void
 print_help(FILE *out)
 {
-	fprintf(out, "Usage: clav_ctl COMMAND -D DIR [OPTION ...] "
+	fprintf(out, "clav_ctl prepares, starts and stops a Claviger server.\n\n"
+			"Usage: clav_ctl COMMAND -D DIR [OPTION ...] "
 			"[-- SERVER SETTING ...]\n\nCommands:\n");
 	for (size_t i = 0; i < lengthof(commands); i++)
-		fprintf(out, "  %-17s %s\n", commands[i].name, commands[i].text);
+		fprintf(out, "  %-17s  %s\n", commands[i].name, commands[i].text);
 	fprintf(out, "\nOptions:\n"
 			"  -D, --data-dir DIR   data directory (or CLAVIGER_DATA_DIR)\n"
 			"  -l, --log FILE       start: append the server's log to FILE\n"
@@ -176,5 +177,6 @@ print_help(FILE *out)
 			"      --cluster LIST   init: a directory in DIR for each member, with\n"
 			"                       TLS: NAME=HOST[:CLIENT_PORT[:PEER_PORT]],...\n"
 			"      --add MEMBER     init: one more member for the cluster in DIR\n"
+			"  -h, --help    -V, --version\n"
 			"\nExit status: 0 done, 1 failed, 2 wrong use, 3 not running.\n");
 }

@@ -2,14 +2,8 @@
  * main.c
  *	  clav_module: the program in which a module runs.
  *
- *	clav_module --serve FD NAME              started by the server
- *	clav_module NAME                         describe the module
- *	clav_module NAME [OPTION=VALUE ...] login USER    try it, password on stdin
- *	clav_module NAME [OPTION=VALUE ...] token         with a token on stdin
- *	clav_module NAME [OPTION=VALUE ...] password USER is this new password good?
- *	clav_module NAME [OPTION=VALUE ...] limits USER [ROLE ...]     with which rights?
- *	clav_module NAME [OPTION=VALUE ...] audit         with an event on stdin
- *	clav_module NAME [OPTION=VALUE ...] start         are the options good?
+ * The server starts it with --serve FD.  People use it to try a module; see
+ * print_help().
  *
  * The server talks to it through FD; see common/modulewire.h.  Each process
  * serves one module.  It ends with the server's end of the socket, or if the
@@ -71,6 +65,7 @@ static void print_grant(const ModuleReport *report);
 static void print_limits(Bytes limits);
 static void describe(const ClavModule *module);
 static int	usage(void);
+static void print_help(FILE *out);
 
 /*
  * Load a module, then serve the server, describe the module, or try it with the
@@ -86,6 +81,16 @@ main(int argc, char **argv)
 	signal(SIGPIPE, SIG_IGN);
 	argc--;
 	argv++;
+	if (argc == 1 && strcmp(argv[0], "--help") == 0)
+	{
+		print_help(stdout);
+		return 0;
+	}
+	if (argc == 1 && strcmp(argv[0], "--version") == 0)
+	{
+		printf("clav_module %s\n", CLAVIGER_VERSION);
+		return 0;
+	}
 	if (argc >= 2 && strcmp(argv[0], "--dir") == 0)
 	{
 		dir = argv[1];
@@ -417,16 +422,29 @@ describe(const ClavModule *module)
 static int
 usage(void)
 {
-	fprintf(stderr,
-			"clav_module tries a module without a server.\n\n"
-			"  clav_module NAME                               describe it\n"
-			"  clav_module NAME [OPTION=VALUE ...] start      check the options\n"
-			"  clav_module NAME [OPTION=VALUE ...] login USER     with a password on stdin\n"
-			"  clav_module NAME [OPTION=VALUE ...] token          with a token on stdin\n"
-			"  clav_module NAME [OPTION=VALUE ...] password USER  with a new password on stdin\n"
-			"  clav_module NAME [OPTION=VALUE ...] limits USER [ROLE ...]\n"
-			"  clav_module NAME [OPTION=VALUE ...] audit          with an event on stdin\n\n"
-			"Before NAME, --dir DIR says where modules lie; default: ../lib/claviger\n"
-			"beside this program.\n");
+	print_help(stderr);
 	return 2;
+}
+
+static void
+print_help(FILE *out)
+{
+	fprintf(out,
+			"clav_module tries a module without a server.  Without a command it\n"
+			"describes the module.\n"
+			"\n"
+			"usage: clav_module [--dir DIR] NAME [[OPTION=VALUE ...] COMMAND]\n"
+			"\n"
+			"Commands:\n"
+			"  start                   check the module's options\n"
+			"  login USER              check the password on stdin\n"
+			"  token                   check the token on stdin\n"
+			"  password USER           judge the new password on stdin\n"
+			"  limits USER [ROLE ...]  show the limits of this user\n"
+			"  audit                   record the event on stdin\n"
+			"\n"
+			"Options:\n"
+			"  --dir DIR    where modules lie (../lib/claviger beside this program)\n"
+			"  --serve FD   answer a server on this descriptor; only the server uses it\n"
+			"  --help    --version\n");
 }

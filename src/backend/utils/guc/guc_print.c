@@ -24,10 +24,13 @@ guc_print_help(FILE *out)
 			"A key-value server with etcd's v3 API.  On an empty data "
 			"directory it\nmakes a new cluster and serves.\n"
 			"\n"
-			"  --help, --version\n"
+			"  -h, --help    --version\n"
 			"  --check             look whether a start with these settings would "
 			"succeed,\n"
-			"                      change nothing, and end\n");
+			"                      change nothing, and end\n"
+			"  --init-only         create the data directory, and end\n"
+			"  --print-sample      print a settings file with all defaults\n"
+			"  --print-manual      print all settings, and etcd's other flags, in Markdown\n");
 	for (size_t i = 0; i < guc_nentries; i++)
 	{
 		const GucEntry *entry = &guc_entries[i];
