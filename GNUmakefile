@@ -38,7 +38,7 @@ CLAVSQL_SRC := $(wildcard src/frontend/clavsql/*.c)
 CLAVSQL := $(BUILDDIR)/bin/clavsql
 MODULE_SRC := $(wildcard src/frontend/module/*.c)
 MODULE := $(BUILDDIR)/bin/clav_module
-SNAPINPUT_SRC := $(wildcard src/frontend/snapinput/*.c)
+SNAPINPUT_SRC := $(wildcard src/frontend/snapinput/*.c src/frontend/etcdfile/*.c)
 PROGRAMS := $(SERVER) $(RESTORE) $(DUMP) $(MODULE) $(CLAVSQL) $(if $(CTL_SRC),$(CTL)) $(if $(BENCH_SRC),$(BENCH))
 
 UNIT_SRC := $(wildcard regress/unit/t_*.c)

@@ -311,18 +311,20 @@ role_put_perm(RoleEntry *mine, uint32_t perm_type, const KeyRange *range)
 	move_interval(&mine->write, range, was_write, perm_writes(perm_type));
 }
 
-/* Has the role a permission for exactly this range, of any type? */
+/* Has the role a permission for exactly this range?  perm_type may be NULL. */
 bool
-role_has_perm(const RoleEntry *role, const KeyRange *range)
+role_find_perm(const RoleEntry *role, const KeyRange *range, uint32_t *perm_type)
 {
 	size_t		len = pair_size(range);
 	uint8_t    *pair = xmalloc(len);
-	bool		found;
+	const PermEntry *perm;
 
 	pair_write(range, pair);
-	found = cowtree_get(&role->perms, bytes_make(pair, len)) != NULL;
+	perm = (const PermEntry *) cowtree_get(&role->perms, bytes_make(pair, len));
 	free(pair);
-	return found;
+	if (perm != NULL && perm_type != NULL)
+		*perm_type = perm->perm_type;
+	return perm != NULL;
 }
 
 /* Harmless if the role does not have the permission. */

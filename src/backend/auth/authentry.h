@@ -70,7 +70,6 @@ extern void role_drop(const RoleEntry *role);
 /* add, or replace the type of the same (key, range_end) */
 extern void role_put_perm(RoleEntry *mine, uint32_t perm_type,
 						  const KeyRange *range);
-extern bool role_has_perm(const RoleEntry *role, const KeyRange *range);
 extern void role_remove_perm(RoleEntry *mine, const KeyRange *range);
 
 /* add or replace the limit on a prefix; a negative max_bytes removes it */

@@ -54,7 +54,6 @@ static void replace_roles(const Change *change, const UserEntry *old,
 						  const Bytes *roles, uint32_t nroles);
 static void put_role(const Change *change, const RoleEntry *role);
 static Bytes *copy_role_names(const UserEntry *user);
-static bool is_predefined(Bytes role);
 static uint32_t names_insert(Bytes *names, uint32_t n, Bytes name);
 static uint32_t names_remove(Bytes *names, uint32_t n, Bytes name);
 static void bump_revision(const Change *change);
@@ -66,10 +65,26 @@ static void tell_role(const Change *change, Bytes name,
 static void tell_auth(const Change *change);
 static void tell_tokens_void(const Change *change, Bytes user);
 
+/* Such a role works by its name, even if it was not added. */
+bool
+auth_role_is_predefined(Bytes role)
+{
+	static const char *const names[] = {
+		AUTH_ROOT_ROLE, AUTH_ROLE_SNAPSHOT, AUTH_ROLE_COMPACT, AUTH_ROLE_STATUS,
+	};
+
+	for (size_t i = 0; i < lengthof(names); i++)
+	{
+		if (bytes_equal_cstr(role, names[i]))
+			return true;
+	}
+	return false;
+}
+
 bool
 auth_role_is_known(const StoreVersion *v, Bytes name)
 {
-	return is_predefined(name) || auth_role(v, name) != NULL;
+	return auth_role_is_predefined(name) || auth_role(v, name) != NULL;
 }
 
 ErrCode
@@ -361,7 +376,7 @@ role_revoke_permission(const Change *change, const LogOp *op)
 
 	if (old == NULL)
 		return ERR_ROLE_NOT_FOUND;
-	if (!role_has_perm(old, &op->role.range))
+	if (!role_find_perm(old, &op->role.range, NULL))
 		return ERR_PERMISSION_NOT_GRANTED;
 	role = role_copy(old);
 	role_remove_perm(role, &op->role.range);
@@ -522,22 +537,6 @@ names_insert(Bytes *names, uint32_t n, Bytes name)
 	}
 	names[i] = name;
 	return n + 1;
-}
-
-/* Such a role works by its name, even if it was not added. */
-static bool
-is_predefined(Bytes role)
-{
-	static const char *const names[] = {
-		AUTH_ROOT_ROLE, AUTH_ROLE_SNAPSHOT, AUTH_ROLE_COMPACT, AUTH_ROLE_STATUS,
-	};
-
-	for (size_t i = 0; i < lengthof(names); i++)
-	{
-		if (bytes_equal_cstr(role, names[i]))
-			return true;
-	}
-	return false;
 }
 
 /* Returns the new length. */

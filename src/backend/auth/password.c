@@ -70,7 +70,6 @@ typedef struct Phc
 	size_t		hash_len;
 } Phc;
 
-static bool is_bcrypt(Bytes text);
 static uint32_t bcrypt_rounds(Bytes text);
 static PasswordResult check_bcrypt(Bytes password, Bytes text);
 static uint32_t memory_for(const PasswordCost *cost);
@@ -124,7 +123,7 @@ password_check(Bytes password, Bytes phc)
 	uint8_t		hash[MAX_HASH_BYTES];
 	PasswordResult result;
 
-	if (is_bcrypt(phc))
+	if (password_is_bcrypt(phc))
 		return check_bcrypt(password, phc);
 	if (!parse_phc(phc, &stored))
 		return PASSWORD_MALFORMED;
@@ -141,7 +140,7 @@ password_phc_is_sound(Bytes phc)
 {
 	Phc			parsed;
 
-	return is_bcrypt(phc) || parse_phc(phc, &parsed);
+	return password_is_bcrypt(phc) || parse_phc(phc, &parsed);
 }
 
 bool
@@ -152,7 +151,7 @@ password_is_outdated(Bytes phc, const PasswordCost *cost)
 	Phc			parsed;
 
 	if (!parse_phc(phc, &parsed))
-		return is_bcrypt(phc);
+		return password_is_bcrypt(phc);
 	/* one order of all costs, so that members with different settings agree */
 	has = (uint64_t) parsed.cost.memory_kib * parsed.cost.iterations;
 	return has < wanted ||
@@ -164,7 +163,7 @@ password_cost(Bytes phc)
 {
 	Phc			parsed;
 
-	if (is_bcrypt(phc))
+	if (password_is_bcrypt(phc))
 		return BCRYPT_COST << bcrypt_rounds(phc);
 	return parse_phc(phc, &parsed) ? (uint64_t) parsed.cost.memory_kib * parsed.cost.iterations : 0;
 }
@@ -172,8 +171,8 @@ password_cost(Bytes phc)
 /* ---- bcrypt ---- */
 
 /* Is this a well-formed bcrypt hash whose cost is within the limits? */
-static bool
-is_bcrypt(Bytes text)
+bool
+password_is_bcrypt(Bytes text)
 {
 	static const char letters[] =
 		"./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";

@@ -39,15 +39,27 @@ kvrecord_key_decode(Bytes key, int64_t *mod_revision, uint32_t *sub_revision)
 void
 kvrecord_encode(const KvVersion *kv, Buf *out)
 {
-	Bytes		value = kvversion_value(kv);
+	KvRecord	record = {
+		.create_revision = kv->create_revision,
+		.version = kv->version,
+		.lease = kv->lease,
+		.key = kvversion_key(kv),
+		.value = kvversion_value(kv),
+	};
 
+	kvrecord_write(&record, out);
+}
+
+void
+kvrecord_write(const KvRecord *kv, Buf *out)
+{
 	buf_put_u8(out, TABLES_RECORD_VERSION);
-	buf_put_u8(out, kvversion_is_tombstone(kv) ? FLAG_TOMBSTONE : 0);
+	buf_put_u8(out, kv->version == 0 ? FLAG_TOMBSTONE : 0);
 	buf_put_varint(out, (uint64_t) kv->create_revision);
 	buf_put_varint(out, (uint64_t) kv->version);
 	buf_put_varint(out, (uint64_t) kv->lease);
-	buf_put_bytes(out, kvversion_key(kv));
-	buf_append(out, value.data, value.len);
+	buf_put_bytes(out, kv->key);
+	buf_append(out, kv->value.data, kv->value.len);
 }
 
 bool

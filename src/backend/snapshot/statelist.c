@@ -47,7 +47,6 @@ struct StateList
 };
 
 static void put_walked(const StoreVersion *v, Buf *out);
-static void put_password_hashes(const StoreVersion *v, Buf *out);
 static void put_logins(const StoreVersion *v, Buf *out);
 static void put_member_tree(const CowTree *tree, Buf *out);
 static void put_alarms(const StoreVersion *v, Buf *out);
@@ -144,7 +143,7 @@ put_walked(const StoreVersion *v, Buf *out)
 	SnapRecord	record;
 	Buf			hashes = {0};
 
-	put_password_hashes(v, &hashes);
+	snapshot_list_hashes(v, &hashes);
 	snapshot_walk_begin(&walk, v, v->kv_revision, false);
 	snapshot_walk_give_hashes(&walk, buf_bytes(&hashes));
 	while (snapshot_walk_next(&walk, &record) && record.table != SNAP_KEYS)
@@ -153,16 +152,6 @@ put_walked(const StoreVersion *v, Buf *out)
 	if (hashes.len > 0)
 		secret_wipe(hashes.data, hashes.len);
 	buf_free(&hashes);
-}
-
-static void
-put_password_hashes(const StoreVersion *v, Buf *out)
-{
-	uint8_t		phc[AUTH_MAX_PHC_BYTES];
-
-	COWTREE_FOREACH(item, &v->users)
-		buf_put_bytes(out, user_phc(container_of(item, UserEntry, item), phc));
-	secret_wipe(phc, sizeof(phc));
 }
 
 static void

@@ -62,6 +62,16 @@ snapshot_walk_give_hashes(SnapshotWalk *walk, Bytes hashes)
 }
 
 void
+snapshot_list_hashes(const StoreVersion *v, Buf *out)
+{
+	uint8_t		phc[AUTH_MAX_PHC_BYTES];
+
+	COWTREE_FOREACH(item, &v->users)
+		buf_put_bytes(out, user_phc(container_of(item, UserEntry, item), phc));
+	secret_wipe(phc, sizeof(phc));
+}
+
+void
 snapshot_walk_end(SnapshotWalk *walk)
 {
 	buf_free(&walk->record);

@@ -2,7 +2,8 @@
  * restore.c
  *	  clav_restore: makes a new data directory from a snapshot.
  *
- *	1. Check the whole file: hash, blocks, records.
+ *	1. Check the whole file: hash, blocks, records.  The data of an etcd is
+ *	   converted to such a file first (etcdfile/import.c).
  *	2. A child process creates the directory as the server creates an empty one,
  *	   and fills the tables.
  *	3. The child writes the marker of a data directory last.
@@ -35,6 +36,7 @@
 #include "snapshot/check.h"
 
 /* this program */
+#include "../etcdfile/import.h"
 #include "../snapinput/snapinput.h"
 
 #define EXIT_USAGE 2
@@ -104,7 +106,8 @@ main(int argc, char **argv)
 	guc_init_defaults();
 	elog_set_format(LOG_FORMAT_CONSOLE);
 	read_options(argc, argv, &options);
-	file = snapinput_map(options.file);
+	snapinput_open_store();
+	file = import_map(options.file, options.skip_hash_check);
 	check_file(&options, file, &meta, counts);
 	is_new = take_directory(options.data_dir);
 	if (!restore_in_child(&options, file, &meta))
@@ -218,7 +221,6 @@ static void
 check_file(const Options *options, Bytes file, SnapMeta *meta,
 		   uint64_t counts[8])
 {
-	snapinput_open_store();
 	snapinput_check(options->file, file, meta, counts);
 	if (!options->skip_hash_check && !snapinput_hash_matches(file))
 		elog_fatal("snapshot \"%s\" cannot be used: its contents do not match "
@@ -386,6 +388,9 @@ print_help(FILE *out)
 			"  --skip-hash-check               take a file whose SHA-256 does "
 			"not match\n"
 			"  -h, --help    -V, --version\n"
+			"\n"
+			"FILE is a snapshot of Claviger or of etcd 3.4 to 3.7, or the data\n"
+			"directory of an etcd that was stopped cleanly.\n"
 			"\n"
 			"Restore each member from the same file, with the same list, token\n"
 			"and revision options.  Give the server the same name.\n");

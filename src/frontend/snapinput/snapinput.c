@@ -69,6 +69,45 @@ snapinput_map_fd(int fd, const char *path)
 	return bytes_make(data, (size_t) st.st_size);
 }
 
+/* The default is /var/tmp, because /tmp is often memory. */
+FILE *
+snapinput_create_temporary(void)
+{
+	const char *dir = getenv("TMPDIR");
+	char		path[PATH_MAX];
+	FILE	   *file;
+	int			fd;
+
+	if (dir == NULL || dir[0] == '\0')
+		dir = access("/var/tmp", W_OK) == 0 ? "/var/tmp" : "/tmp";
+	snprintf(path, sizeof(path), "%s/claviger-XXXXXX", dir);
+	fd = mkostemp(path, O_CLOEXEC);
+	if (fd < 0 || unlink(path) != 0 || (file = fdopen(fd, "w+")) == NULL)
+		elog_fatal_hint(NULL, SNAPINPUT_TEMPORARY_HINT, "could not make a "
+						"temporary file in \"%s\": %s", dir, strerror(errno));
+	return file;
+}
+
+/* The file is open for reading too, and not empty. */
+bool
+snapinput_append_hash(FILE *file)
+{
+	uint8_t		hash[SNAPFILE_HASH_BYTES];
+	size_t		len;
+	void	   *data;
+
+	if (fflush(file) != 0 || fseeko(file, 0, SEEK_END) != 0)
+		return false;
+	/* snapinput_hash() does not touch the place of the hash */
+	len = (size_t) ftello(file) + sizeof(hash);
+	data = mmap(NULL, len, PROT_READ, MAP_PRIVATE, fileno(file), 0);
+	if (data == MAP_FAILED)
+		return false;
+	snapinput_hash(bytes_make(data, len), hash);
+	(void) munmap(data, len);
+	return fwrite(hash, sizeof(hash), 1, file) == 1 && fflush(file) == 0;
+}
+
 void
 snapinput_hash(Bytes file, uint8_t hash[SNAPFILE_HASH_BYTES])
 {

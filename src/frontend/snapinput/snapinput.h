@@ -6,6 +6,7 @@
 #define SNAPINPUT_H
 
 #include <stdbool.h>
+#include <stdio.h>
 
 #include "snapshot/snapfile.h"
 
@@ -16,6 +17,14 @@
 extern Bytes snapinput_map(const char *path);
 /* the same for an open file; the caller may close the descriptor afterwards */
 extern Bytes snapinput_map_fd(int fd, const char *path);
+
+/* An empty file without a name, for a snapshot.  FATAL on failure. */
+extern FILE *snapinput_create_temporary(void);
+#define SNAPINPUT_TEMPORARY_HINT \
+	"Set TMPDIR to a directory with room for a copy of the data."
+
+/* End a file with its SHA-256, and flush it.  False with errno. */
+extern bool snapinput_append_hash(FILE *file);
 
 /* true if the SHA-256 at the end of the file matches the bytes before it */
 extern bool snapinput_hash_matches(Bytes file);

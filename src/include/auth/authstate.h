@@ -81,6 +81,8 @@ typedef struct ByteLimit
 
 /* ---- looking ---- */
 extern const UserEntry *auth_user(const StoreVersion *v, Bytes name);
+/* root, and the three roles above */
+extern bool auth_role_is_predefined(Bytes role);
 /* Can a user get this role?  Those above can be had without being added. */
 extern bool auth_role_is_known(const StoreVersion *v, Bytes name);
 extern const RoleEntry *auth_role(const StoreVersion *v, Bytes name);
@@ -122,6 +124,9 @@ typedef struct RolePermCursor
 extern void role_perms_begin(const RoleEntry *role, RolePermCursor *cursor);
 extern bool role_perms_next(RolePermCursor *cursor, uint32_t *perm_type,
 							KeyRange *range);
+/* The permission for exactly this range, if any.  perm_type may be NULL. */
+extern bool role_find_perm(const RoleEntry *role, const KeyRange *range,
+						   uint32_t *perm_type);
 
 /* ---- changing (Thread: apply) ---- */
 

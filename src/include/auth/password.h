@@ -67,6 +67,8 @@ extern PasswordResult password_check(Bytes password, Bytes phc);
  * limits?
  */
 extern bool password_phc_is_sound(Bytes phc);
+/* the same for bcrypt alone, the only method that etcd knows */
+extern bool password_is_bcrypt(Bytes text);
 
 /*
  * Should the password get a new hash?  True for bcrypt, and for argon2id whose

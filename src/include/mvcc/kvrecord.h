@@ -36,6 +36,9 @@ typedef struct KvRecord
 	Bytes		value;
 } KvRecord;
 
+/* kvrecord_encode() for a version that is not in a store */
+extern void kvrecord_write(const KvRecord *kv, Buf *out);
+
 /*
  * Decode a record; kv->key and kv->value point into it.  Returns false for what
  * kvrecord_encode() cannot have written: another version, unknown flags, an

@@ -67,6 +67,8 @@ extern void snapshot_walk_begin(SnapshotWalk *walk, const StoreVersion *v,
  * its length (buf_put_bytes()).  They must stay until the end of the walk.
  */
 extern void snapshot_walk_give_hashes(SnapshotWalk *walk, Bytes hashes);
+/* Append that list, in a process that can read the hashes. */
+extern void snapshot_list_hashes(const StoreVersion *v, Buf *out);
 
 /* false at the end; the record is valid until the next call */
 extern bool snapshot_walk_next(SnapshotWalk *walk, SnapRecord *record);

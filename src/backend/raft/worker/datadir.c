@@ -361,8 +361,8 @@ check_contents(const char *data_dir)
 						strerror(errno));
 	if (datadir_has(data_dir, "member"))
 		elog_fatal_hint("Claviger cannot read it and has changed nothing.",
-						"Name another directory with --data-dir, and copy the "
-						"keys with etcdctl make-mirror.",
+						"Name another directory with --data-dir.  clav_restore "
+						"can fill it with the data of this one.",
 						"directory \"%s\" holds the data of an etcd",
 						data_dir);
 	while ((e = readdir(dir)) != NULL)
