@@ -40,6 +40,8 @@ MODULE_SRC := $(wildcard src/frontend/module/*.c)
 MODULE := $(BUILDDIR)/bin/clav_module
 SNAPINPUT_SRC := $(wildcard src/frontend/snapinput/*.c src/frontend/etcdfile/*.c)
 PROGRAMS := $(SERVER) $(RESTORE) $(DUMP) $(MODULE) $(CLAVSQL) $(if $(CTL_SRC),$(CTL)) $(if $(BENCH_SRC),$(BENCH))
+LOGDUMP := $(BUILDDIR)/bin/clav_logdump
+PROGRAMS += $(LOGDUMP)
 
 UNIT_SRC := $(wildcard regress/unit/t_*.c)
 UNIT := $(UNIT_SRC:regress/unit/%.c=$(BUILDDIR)/unit/%)
@@ -111,6 +113,11 @@ $(BENCH): $(BENCH_SRC:%.c=$(BUILDDIR)/%.o) $(TOOL_GROUND) $(PROTO_OBJ)
 	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_BENCH) -lconfig -lyaml -lm
 
 # These write and read what the server's own code knows: records and tables.
+$(LOGDUMP): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/logdump/*.c)) \
+	$(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ)
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_SERVER)
+
 $(RESTORE): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/restore/*.c) $(SNAPINPUT_SRC)) \
 	$(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ)
 	@mkdir -p $(@D)

@@ -42,7 +42,7 @@
 
 /* this layer and below */
 #include "raft/log.h"
-#include "segment.h"
+#include "raft/segment.h"
 
 #define PATH_BYTES 4096
 #define MAX_SPARES 3
@@ -470,8 +470,7 @@ list_dir(RaftLog *log, char *error, size_t error_size)
 		struct stat st;
 
 		snprintf(path, sizeof(path), "%s/%s", log->dir, e->d_name);
-		if (sscanf(e->d_name, "%16" SCNx64 ".log%n", &number, &end) == 1 &&
-			end == 20 && e->d_name[end] == '\0')
+		if (segment_name_decode(e->d_name, &number))
 			add_segment(log, (SegmentInfo) {.number = number});
 		else if (sscanf(e->d_name, "spare-%16" SCNx64 "%n", &number,
 						&end) == 1 &&
@@ -549,22 +548,9 @@ read_headers(RaftLog *log, char *error, size_t error_size)
 		if (got < 0)
 			return false;
 		is_sound = segment_header_decode(bytes_make(bytes, (size_t) got),
-										 &header, &why);
-		if (is_sound && header.number != info->number)
-		{
-			is_sound = false;
-			why = "it carries another segment's number";
-		}
-		if (is_sound && header.cluster_id != log->cluster_id)
-		{
-			is_sound = false;
-			why = "it belongs to another cluster";
-		}
-		if (is_sound && (uint64_t) st.st_size < header.size)
-		{
-			is_sound = false;
-			why = "it is shorter than it was made";
-		}
+										 &header, &why) &&
+			segment_header_fits(&header, info->number, log->cluster_id,
+								(uint64_t) st.st_size, &why);
 		if (!is_sound)
 		{
 			snprintf(error, error_size, "log segment \"%s\" is damaged: %s; "
@@ -657,12 +643,7 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 	else
 		segment_scan(file, &header, deliver, loader, &scan);
 	buf_free(&data);
-	/* Only the segment of log_create() has its name before its first batch. */
-	if (scan.end != SEGMENT_DAMAGED && scan.end_batch == 1 && info->number > 1)
-	{
-		scan.end = SEGMENT_DAMAGED;
-		scan.why = "its first batch is not whole, and was once";
-	}
+	segment_judge_first_batch(info->number, &scan);
 
 	/* damaged entries that a later segment replaces do not count */
 	if (scan.end == SEGMENT_DAMAGED && scan.next_index <= loader->limit)

@@ -73,6 +73,15 @@ raft_entry_command(const LogEntry *entry)
 		bytes_make(cur.pos, cursor_left(&cur)) : entry->data;
 }
 
+bool
+raft_entry_is_forwarded(const LogEntry *entry, uint64_t *origin,
+						uint64_t *ticket)
+{
+	Cursor		cur = cursor_make(entry->data);
+
+	return entry->type == ENTRY_COMMAND && get_tag(&cur, origin, ticket);
+}
+
 /* Take over an entry of NODE_SUBMIT. */
 void
 proposals_add(RaftNode *node, RaftEntry *entry)
@@ -300,13 +309,12 @@ find_origin(Proposals *p, uint64_t origin)
 static bool
 is_same(const RaftNode *node, const RaftEntry *proposal, const LogEntry *entry)
 {
-	Cursor		cur = cursor_make(entry->data);
 	uint64_t	origin;
 	uint64_t	ticket;
 
 	if (proposal->ticket == 0)
 		return proposal->log.index == entry->index;
-	return entry->type == ENTRY_COMMAND && get_tag(&cur, &origin, &ticket) &&
+	return raft_entry_is_forwarded(entry, &origin, &ticket) &&
 		origin == node->origin && ticket == proposal->ticket;
 }
 

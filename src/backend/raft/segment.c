@@ -58,7 +58,7 @@
 
 /* this layer and below */
 #include "raft/engine.h"
-#include "segment.h"
+#include "raft/segment.h"
 
 #define SEGMENT_MAGIC UINT64_C(0x474f4c5247564c43)	/* "CLVGRLOG" */
 #define RECORD_ALIGN 8
@@ -150,6 +150,30 @@ segment_header_decode(Bytes file, SegmentHeader *header, const char **why)
 		header->size >= SEGMENT_HEADER_BYTES;
 }
 
+/* Does a sound header fit its file and its log?  If not, *why says why. */
+bool
+segment_header_fits(const SegmentHeader *header, uint64_t number,
+					uint64_t cluster_id, uint64_t file_bytes, const char **why)
+{
+	*why = NULL;
+	if (header->number != number)
+		*why = "it carries another segment's number";
+	else if (header->cluster_id != cluster_id)
+		*why = "it belongs to another cluster";
+	else if (file_bytes < header->size)
+		*why = "it is shorter than it was made";
+	return *why == NULL;
+}
+
+bool
+segment_name_decode(const char *name, uint64_t *number)
+{
+	int			end = 0;
+
+	return sscanf(name, "%16" SCNx64 ".log%n", number, &end) == 1 &&
+		end == 20 && name[end] == '\0';
+}
+
 SegmentChain
 segment_chain_begin(const SegmentHeader *header)
 {
@@ -216,6 +240,17 @@ segment_scan(Bytes file, const SegmentHeader *header,
 	}
 	scan->end_batch = scan->chain.batch + (left > 0 ? 0 : 1);
 	judge_end(file, scan);
+}
+
+/* Only the segment of log_create() has its name before its first batch. */
+void
+segment_judge_first_batch(uint64_t number, SegmentScan *scan)
+{
+	if (scan->end != SEGMENT_DAMAGED && scan->end_batch == 1 && number > 1)
+	{
+		scan->end = SEGMENT_DAMAGED;
+		scan->why = "its first batch is not whole, and was once";
+	}
 }
 
 /*

@@ -72,6 +72,9 @@ extern RaftEntry *raft_entry_create(Bytes data);
 extern RaftEntry *raft_entry_create_joined(Bytes data, Bytes suffix);
 /* The command as it was submitted; empty for the other types of entries. */
 extern Bytes raft_entry_command(const LogEntry *entry);
+/* False unless a follower has forwarded the command; see node_proposals.c. */
+extern bool raft_entry_is_forwarded(const LogEntry *entry, uint64_t *origin,
+									uint64_t *ticket);
 
 /*
  * A follower forwards no further proposal while so many bytes are in doubt.  Its

@@ -56,6 +56,12 @@ extern void segment_header_encode(SegmentHeader *header,
 /* False, with the reason in *why (a literal), if it is not a sound header. */
 extern bool segment_header_decode(Bytes file, SegmentHeader *header,
 								  const char **why);
+/* The same if the header does not fit its file and its log. */
+extern bool segment_header_fits(const SegmentHeader *header, uint64_t number,
+								uint64_t cluster_id, uint64_t file_bytes,
+								const char **why);
+/* False if this is not the name of a segment's file. */
+extern bool segment_name_decode(const char *name, uint64_t *number);
 extern SegmentChain segment_chain_begin(const SegmentHeader *header);
 
 /* bytes that a record takes */
@@ -75,6 +81,8 @@ extern void segment_batch_encode(SegmentChain *chain, const LogEntry *entries,
 extern void segment_scan(Bytes file, const SegmentHeader *header,
 						 void (*fn) (void *arg, const LogEntry *entry),
 						 void *arg, SegmentScan *scan);
+/* After the scan of a named segment: a first batch that is not whole is damage. */
+extern void segment_judge_first_batch(uint64_t number, SegmentScan *scan);
 
 /*
  * Decode the record at chain->offset and move the chain behind it.  part is the

@@ -1,0 +1,355 @@
+/*
+ * logdump.c
+ *	  clav_logdump: prints the raft log (doc/inspecting.md).
+ *
+ * reader.c delivers the entries, filter.c chooses among them, and describe.c
+ * makes a line of each.  This file has the options and the statistics.
+ */
+#include "server.h"
+
+/* system */
+#include <ctype.h>
+#include <err.h>
+#include <getopt.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "console/keytext.h"
+#include "raft/segment.h"
+
+/* this program */
+#include "filter.h"
+#include "reader.h"
+
+#define EXIT_DAMAGED 1
+#define EXIT_USAGE 2
+#define EXIT_INCOMPLETE 3
+
+enum
+{
+	OPTION_VALUES = 256,
+	OPTION_OFFSETS,
+	OPTION_STATS,
+	OPTION_LIST_KINDS
+};
+
+typedef struct Count
+{
+	uint64_t	entries;
+	uint64_t	replaced;
+	uint64_t	bytes;
+	uint64_t	first_index;
+	uint64_t	last_index;
+} Count;
+
+typedef struct Dump
+{
+	Reader		reader;
+	Filter		filter;
+	bool		with_values;
+	bool		with_offsets;
+	bool		is_stats;
+	Line		line;
+	MemContext *entry_mcx;
+	Count		counts[KIND_COUNT];
+	Count		total;
+} Dump;
+
+static const struct option long_options[] = {
+	{"data-dir", required_argument, NULL, 'D'},
+	{"start", required_argument, NULL, 's'},
+	{"end", required_argument, NULL, 'e'},
+	{"user", required_argument, NULL, 'u'},
+	{"prefix", required_argument, NULL, 'p'},
+	{"kind", required_argument, NULL, 'k'},
+	{"list-kinds", no_argument, NULL, OPTION_LIST_KINDS},
+	{"json", no_argument, NULL, 'j'},
+	{"values", no_argument, NULL, OPTION_VALUES},
+	{"offsets", no_argument, NULL, OPTION_OFFSETS},
+	{"stats", no_argument, NULL, OPTION_STATS},
+	{"help", no_argument, NULL, 'h'},
+	{"version", no_argument, NULL, 'V'},
+	{NULL, 0, NULL, 0}
+};
+
+static void read_options(int argc, char **argv, Dump *dump);
+static void take_option(Dump *dump, int option);
+static uint64_t parse_index(const char *text);
+static Bytes parse_bytes(const char *text, MemContext *mcx);
+static void parse_kinds(char *list, Filter *filter);
+static void take_entry(void *arg, const LogEntry *log, const EntryPlace *place);
+static void print_entry(Dump *dump, const DecodedEntry *entry,
+						const EntryPlace *place);
+static void count_entry(Count *count, const LogEntry *log, bool is_replaced);
+static void print_stats(Dump *dump);
+static void print_count(Line *line, const char *kind, const Count *count);
+static void print_line(Line *line);
+static void print_help(void);
+
+int
+main(int argc, char **argv)
+{
+	MemContext *mcx = mcx_create(NULL, "logdump");
+	Dump		dump = {
+		.reader = {.on_entry = take_entry, .arg = &dump, .mcx = mcx},
+		.filter.last_index = UINT64_MAX,
+		.line.text.mcx = mcx,
+		.entry_mcx = mcx_create(mcx, "entry"),
+	};
+
+	elog_set_process_name("clav_logdump");
+	elog_set_format(LOG_FORMAT_CONSOLE);
+	read_options(argc, argv, &dump);
+	reader_run(&dump.reader);
+	if (dump.is_stats)
+		print_stats(&dump);
+	if (fflush(stdout) != 0 || ferror(stdout))
+		errx(EXIT_INCOMPLETE, "could not write all of the output");
+	mcx_destroy(mcx);
+	if (dump.reader.has_damage)
+		return EXIT_DAMAGED;
+	return dump.reader.has_failed ? EXIT_INCOMPLETE : EXIT_SUCCESS;
+}
+
+/* ---- options ---- */
+
+/* Also passes the paths to the reader.  Exits after a mistake. */
+static void
+read_options(int argc, char **argv, Dump *dump)
+{
+	const char *data_dir = NULL;
+	int			c;
+
+	while ((c = getopt_long(argc, argv, "D:s:e:u:p:k:jhV", long_options,
+							NULL)) != -1)
+	{
+		if (c == 'D')
+			data_dir = optarg;
+		else
+			take_option(dump, c);
+	}
+	if ((data_dir != NULL) == (optind < argc))
+		errx(EXIT_USAGE, "give either --data-dir or the paths of segments");
+	if (dump->filter.first_index > dump->filter.last_index)
+		errx(EXIT_USAGE, "--start is greater than --end");
+	if (data_dir != NULL)
+		reader_add(&dump->reader, data_dir);
+	for (int i = optind; i < argc; i++)
+		reader_add(&dump->reader, argv[i]);
+}
+
+static void
+take_option(Dump *dump, int option)
+{
+	Filter	   *filter = &dump->filter;
+
+	switch (option)
+	{
+		case 's':
+			filter->first_index = parse_index(optarg);
+			break;
+		case 'e':
+			filter->last_index = parse_index(optarg);
+			break;
+		case 'u':
+			filter->has_user = true;
+			filter->user = parse_bytes(optarg, dump->reader.mcx);
+			break;
+		case 'p':
+			filter->has_prefix = true;
+			filter->prefix = parse_bytes(optarg, dump->reader.mcx);
+			break;
+		case 'k':
+			parse_kinds(optarg, filter);
+			break;
+		case 'j':
+			dump->line.is_json = true;
+			break;
+		case OPTION_VALUES:
+			dump->with_values = true;
+			break;
+		case OPTION_OFFSETS:
+			dump->with_offsets = true;
+			break;
+		case OPTION_STATS:
+			dump->is_stats = true;
+			break;
+		case OPTION_LIST_KINDS:
+			for (EntryKind kind = 0; kind < KIND_COUNT; kind++)
+				puts(describe_kind(kind));
+			exit(EXIT_SUCCESS);
+		case 'h':
+			print_help();
+			exit(EXIT_SUCCESS);
+		case 'V':
+			printf("clav_logdump %s\n", CLAVIGER_VERSION);
+			exit(EXIT_SUCCESS);
+		default:
+			exit(EXIT_USAGE);
+	}
+}
+
+static uint64_t
+parse_index(const char *text)
+{
+	char	   *end;
+	uint64_t	index;
+
+	errno = 0;
+	index = strtoull(text, &end, 10);
+	if (!isdigit((unsigned char) text[0]) || errno != 0 || *end != '\0')
+		errx(EXIT_USAGE, "\"%s\" is not an index", text);
+	return index;
+}
+
+static Bytes
+parse_bytes(const char *text, MemContext *mcx)
+{
+	Buf			room = {.mcx = mcx};
+
+	return keytext_bytes(bytes_from_cstr(text), &room);
+}
+
+static void
+parse_kinds(char *list, Filter *filter)
+{
+	const char *name;
+
+	filter->has_kinds = true;
+	while ((name = strsep(&list, ",")) != NULL)
+	{
+		EntryKind	kind = 0;
+
+		while (kind < KIND_COUNT && strcmp(name, describe_kind(kind)) != 0)
+			kind++;
+		if (kind == KIND_COUNT)
+			errx(EXIT_USAGE, "there is no kind \"%s\"; see --list-kinds", name);
+		filter->kinds[kind] = true;
+	}
+}
+
+/* ---- output ---- */
+
+/* Reader.on_entry.  No filter hides the message about an undecodable entry. */
+static void
+take_entry(void *arg, const LogEntry *log, const EntryPlace *place)
+{
+	Dump	   *dump = arg;
+	DecodedEntry entry;
+
+	mcx_reset(dump->entry_mcx);
+	entry = describe_decode(log, dump->entry_mcx);
+	if (entry.kind == KIND_UNDECODABLE && !place->is_replaced)
+	{
+		fflush(stdout);
+		warnx("entry %" PRIu64 " at offset %" PRIu64 " of \"%s\" cannot be "
+			  "decoded; a newer release may have written it", log->index,
+			  place->offset, place->path);
+		dump->reader.has_damage = true;
+	}
+	if (!filter_accepts(&dump->filter, &entry))
+		return;
+	count_entry(&dump->counts[entry.kind], log, place->is_replaced);
+	count_entry(&dump->total, log, place->is_replaced);
+	if (!dump->is_stats)
+		print_entry(dump, &entry, place);
+}
+
+static void
+print_entry(Dump *dump, const DecodedEntry *entry, const EntryPlace *place)
+{
+	Line	   *line = &dump->line;
+
+	line_begin(line);
+	line_flag(line, "replaced", place->is_replaced);
+	describe_entry(line, entry, dump->with_values);
+	if (dump->with_offsets)
+	{
+		line_id(line, "segment", place->segment);
+		line_uint(line, "offset", place->offset);
+		line_uint(line, "record_bytes", segment_record_size(entry->log->data.len));
+	}
+	print_line(line);
+}
+
+static void
+count_entry(Count *count, const LogEntry *log, bool is_replaced)
+{
+	if (count->entries++ == 0)
+		count->first_index = log->index;
+	count->last_index = log->index;
+	count->replaced += is_replaced;
+	count->bytes += segment_record_size(log->data.len);
+}
+
+static void
+print_stats(Dump *dump)
+{
+	if (!dump->line.is_json)
+		printf("%-24s %9s %8s %11s %11s %11s\n", "kind", "entries", "replaced",
+			   "bytes", "first_index", "last_index");
+	for (EntryKind kind = 0; kind < KIND_COUNT; kind++)
+	{
+		if (dump->counts[kind].entries > 0)
+			print_count(&dump->line, describe_kind(kind), &dump->counts[kind]);
+	}
+	print_count(&dump->line, "total", &dump->total);
+}
+
+static void
+print_count(Line *line, const char *kind, const Count *count)
+{
+	if (!line->is_json)
+	{
+		printf("%-24s %9" PRIu64 " %8" PRIu64 " %11" PRIu64 " %11" PRIu64
+			   " %11" PRIu64 "\n", kind, count->entries, count->replaced,
+			   count->bytes, count->first_index, count->last_index);
+		return;
+	}
+	line_begin(line);
+	line_word(line, "kind", kind);
+	line_uint(line, "entries", count->entries);
+	line_uint(line, "replaced", count->replaced);
+	line_uint(line, "bytes", count->bytes);
+	line_uint(line, "first_index", count->first_index);
+	line_uint(line, "last_index", count->last_index);
+	print_line(line);
+}
+
+static void
+print_line(Line *line)
+{
+	line_end(line);
+	if (fwrite(line->text.data, line->text.len, 1, stdout) != 1)
+		err(EXIT_INCOMPLETE, "could not write the output");
+}
+
+static void
+print_help(void)
+{
+	printf("clav_logdump prints the raft log, one line for each entry.\n"
+		   "\n"
+		   "usage: clav_logdump --data-dir DIR [OPTION ...]\n"
+		   "       clav_logdump PATH ... [OPTION ...]\n"
+		   "\n"
+		   "  -D, --data-dir DIR    the data directory; its server may be running\n"
+		   "  -s, --start INDEX     only entries from this index on\n"
+		   "  -e, --end INDEX       only entries up to this index\n"
+		   "  -u, --user NAME       only requests and logins of this user\n"
+		   "  -p, --prefix KEY      only entries about keys with this prefix\n"
+		   "  -k, --kind KIND,...   only entries of these kinds\n"
+		   "  --list-kinds          print the names of all kinds\n"
+		   "  -j, --json            print each line as a JSON object\n"
+		   "  --values              also print the values of keys\n"
+		   "  --offsets             also print the segment and offset of each entry\n"
+		   "  --stats               print counts and sizes by kind instead of entries\n"
+		   "  -h, --help    -V, --version\n"
+		   "\n"
+		   "A PATH is a segment file or a directory of segments.  Password hashes\n"
+		   "and tokens are never printed.\n"
+		   "\n"
+		   "Exit status: 0 no damage, 1 the log is damaged, 2 wrong usage, 3 a file\n"
+		   "could not be read or the output could not be written.\n");
+}
