@@ -123,7 +123,7 @@ $(RESTORE): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/restore/*.c) 
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_SERVER)
 
-$(DUMP): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/dump/*.c) $(SNAPINPUT_SRC)) \
+$(DUMP): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/dump/*.c src/frontend/remote/*.c) $(SNAPINPUT_SRC)) \
 	$(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_SERVER)

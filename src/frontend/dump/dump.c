@@ -28,15 +28,15 @@
 #include "storage/cow/store.h"
 
 /* this program */
+#include "../remote/remote.h"
 #include "../snapinput/snapinput.h"
-#include "fetch.h"
 
 #define EXIT_USAGE 2
 
 typedef struct Options
 {
 	const char *file;			/* or endpoint, for messages */
-	FetchOptions fetch;
+	RemoteOptions fetch;
 	bool		shows_hashes;
 	bool		skip_hash_check;
 	bool		is_summary;
@@ -68,7 +68,7 @@ main(int argc, char **argv)
 	elog_set_process_name("clav_dump");
 	read_options(argc, argv, &options);
 	if (options.fetch.endpoint != NULL)
-		file = snapinput_map_fd(fileno(fetch_snapshot(&options.fetch)),
+		file = snapinput_map_fd(fileno(remote_fetch_snapshot(&options.fetch)),
 								options.file);
 	else
 		file = snapinput_map(options.file);

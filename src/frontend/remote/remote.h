@@ -1,0 +1,71 @@
+/*
+ * remote.h
+ *	  A gRPC client for tools: one connection, one call at a time, blocking.
+ *
+ * A Remote connects and logs in when a call needs it, also after a failure.
+ * Unusable options end the program.  All other failures are returned, and
+ * remote_code() and remote_error() describe the last one.
+ */
+#ifndef REMOTE_H
+#define REMOTE_H
+
+#include <stdio.h>
+
+#include "lib/buf.h"
+
+/* how long a server may be silent when it owes an answer */
+#define REMOTE_TIMEOUT_MS 60000
+
+/* the status codes of gRPC that tools tell apart */
+#define REMOTE_CANCELLED 1
+#define REMOTE_UNKNOWN 2
+#define REMOTE_DEADLINE_EXCEEDED 4
+#define REMOTE_NOT_FOUND 5
+#define REMOTE_RESOURCE_EXHAUSTED 8
+#define REMOTE_FAILED_PRECONDITION 9
+#define REMOTE_OUT_OF_RANGE 11
+#define REMOTE_UNAVAILABLE 14	/* also each failure of the connection */
+#define REMOTE_UNAUTHENTICATED 16
+
+typedef struct RemoteOptions
+{
+	const char *endpoint;		/* host:port, http://host:port or https://... */
+	char	   *user;			/* "name:password", or NULL; heap */
+	const char *ca_file;		/* NULL: the system's */
+	const char *cert_file;		/* NULL: none */
+	const char *key_file;
+} RemoteOptions;
+
+typedef enum RemoteEvent
+{
+	REMOTE_MESSAGE,
+	REMOTE_END,					/* the call has ended without an error */
+	REMOTE_SILENT,				/* nothing arrived in time; the call goes on */
+	REMOTE_FAILED
+} RemoteEvent;
+
+typedef struct Remote Remote;
+
+/* The options must live as long as the Remote. */
+extern Remote *remote_create(const RemoteOptions *options);
+extern void remote_destroy(Remote *remote);
+
+/* A call with one answer, which is valid until the next call. */
+extern bool remote_call(Remote *remote, const char *path, Bytes request,
+						Bytes *answer);
+
+/* A call with many answers.  Each is valid until the next remote_next(). */
+extern bool remote_begin(Remote *remote, const char *path,
+						 const Bytes *requests, size_t nrequests);
+extern RemoteEvent remote_next(Remote *remote, int timeout_ms, Bytes *answer);
+
+/* A snapshot in a temporary file without a name; FATAL on failure. */
+extern FILE *remote_fetch_snapshot(const RemoteOptions *options);
+
+/* Close the connection and keep this reason.  Returns false. */
+extern bool remote_fail(Remote *remote, const char *fmt,...)
+			__attribute__((format(printf, 2, 3)));
+extern int	remote_code(const Remote *remote);
+extern const char *remote_error(const Remote *remote);
+
+#endif							/* REMOTE_H */
