@@ -43,6 +43,10 @@ PROGRAMS := $(SERVER) $(RESTORE) $(DUMP) $(MODULE) $(CLAVSQL) $(if $(CTL_SRC),$(
 LOGDUMP := $(BUILDDIR)/bin/clav_logdump
 PROGRAMS += $(LOGDUMP)
 
+# a shell script
+BACKUP := $(BUILDDIR)/bin/clav_backup
+PROGRAMS += $(BACKUP)
+
 UNIT_SRC := $(wildcard regress/unit/t_*.c)
 UNIT := $(UNIT_SRC:regress/unit/%.c=$(BUILDDIR)/unit/%)
 FUZZ_SRC := $(wildcard regress/fuzz/fuzz_*.c)
@@ -80,6 +84,11 @@ $(MODULE): $(MODULE_SRC:%.c=$(BUILDDIR)/%.o) $(TOOL_GROUND) $(BUILDDIR)/src/comm
 $(CLAVSQL): $(CLAVSQL_SRC:%.c=$(BUILDDIR)/%.o) $(TOOL_GROUND)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_ALL) -o $@ $^ -lpq -ledit -lconfig -lyaml
+
+$(BACKUP): src/frontend/backup/clav_backup.sh src/Makefile.global
+	@mkdir -p $(@D)
+	sed 's/@VERSION@/$(VERSION)/' $< >$@
+	chmod 755 $@
 
 # ---- modules: each sees the installed headers only ----
 MODULE_HEADERS := $(patsubst %,$(BUILDDIR)/include/claviger/%,$(notdir \

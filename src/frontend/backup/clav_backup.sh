@@ -1,0 +1,115 @@
+#!/bin/bash
+# clav_backup: saves a snapshot in a directory, verifies it, and removes old ones.
+#
+# A snapshot gets its final name only when it is verified and synced, and old ones
+# are removed only after that.  So a failure or a kill at any moment costs no
+# snapshot.  etcdctl makes the connection: operators know its variables, which keep
+# passwords out of the command line.
+set -euo pipefail
+shopt -s nullglob
+export LC_ALL=C ETCDCTL_API=3
+umask 077
+
+keep=7
+reserve_mib=512
+
+print_help() {
+	cat <<END
+clav_backup saves a verified snapshot of a running server and removes old ones.
+
+Usage: clav_backup [OPTION ...] DIR
+
+Options:
+  -k, --keep N         number of snapshots that stay in DIR (7)
+  -r, --reserve MIB    fail rather than leave less space on the disk (512)
+  -h, --help           show this help
+  -V, --version        show the version
+
+The server and the user are named as for etcdctl, in ETCDCTL_ENDPOINTS,
+ETCDCTL_USER, ETCDCTL_PASSWORD, ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY.
+The user needs the role clav_snapshot.
+
+Exit status: 0 done, 1 failed, 2 wrong use.
+END
+}
+
+fail() {
+	echo "clav_backup: $1" >&2
+	exit "${2:-1}"
+}
+
+read_options() {
+	local words
+	words=$(getopt -n clav_backup -o k:r:hV -l keep:,reserve:,help,version -- "$@") || exit 2
+	eval set -- "$words"
+	while [ "$1" != -- ]; do
+		case $1 in
+			-k | --keep) keep=$2 ;;
+			-r | --reserve) reserve_mib=$2 ;;
+			-h | --help) print_help; exit ;;
+			-V | --version) echo "clav_backup @VERSION@"; exit ;;
+		esac
+		shift 2
+	done
+	[[ $keep =~ ^[1-9][0-9]{0,8}$ ]] || fail "--keep must be a number, 1 or more" 2
+	[[ $reserve_mib =~ ^(0|[1-9][0-9]{0,11})$ ]] || fail "--reserve must be a number of MiB" 2
+	[[ $# -eq 2 && -n $2 ]] || fail "name one directory; see --help" 2
+	dir=$(realpath -m -- "$2")
+}
+
+# Write a snapshot to the file $1.  The server may use the same disk, and stops
+# when that is full; so the size of the file is limited.
+fetch() {
+	local room_kib output
+	room_kib=$(($(df -k --output=avail "$dir" | tail -n 1) - reserve_mib * 1024))
+	((room_kib > 0)) || fail "no space in $dir beyond the reserve of $reserve_mib MiB"
+	# "snapshot save" alone would wait for a dead server forever.
+	output=$(etcdctl endpoint status 2>&1) || fail "could not ask the server: $output"
+	output=$(ulimit -f "$room_kib" && etcdctl snapshot save "$1" 2>&1) ||
+		fail "could not save a snapshot (with space for $room_kib KiB): ${output##*$'\n'}"
+}
+
+# Verify the snapshot $1, and print its revision.
+verify() {
+	local summary
+	summary=$("$(dirname "$(realpath "$0")")/clav_dump" --summary "$1") &&
+		[[ $summary =~ \"revision\":([0-9]+) ]] &&
+		echo "${BASH_REMATCH[1]}"
+}
+
+# Remove the oldest snapshots.  The new one, $1 with the revision $2, stays even if
+# the clock went back.  Later revisions stay too: a server that has lost its data
+# must not replace the good snapshots with empty ones.
+prune() {
+	local file older=() i
+	for file in "$dir"/*.snap; do
+		[[ $file != "$1" && $file =~ /[0-9]{8}T[0-9]{6}Z-r([0-9]+)\.snap$ ]] || continue
+		if ((10#${BASH_REMATCH[1]} > $2)); then
+			echo "clav_backup: keeping $file: its revision is later than the server's" >&2
+		else
+			older+=("$file")
+		fi
+	done
+	for ((i = 0; i <= ${#older[@]} - keep; i++)); do
+		rm -v "${older[i]}"
+	done
+}
+
+read_options "$@"
+mkdir -p "$dir"
+exec {lock}<"$dir"
+flock -n "$lock" || fail "another clav_backup is working in $dir"
+
+# etcdctl writes to a file with the ending .part first.
+partial=$dir/.incomplete
+rm -f "$partial" "$partial.part"
+trap 'rm -f "$partial" "$partial.part"' EXIT
+
+fetch "$partial"
+sync "$partial"
+revision=$(verify "$partial") || fail "the new snapshot is damaged"
+snapshot=$dir/$(date -u +%Y%m%dT%H%M%SZ)-r$revision.snap
+mv -T "$partial" "$snapshot"
+sync "$dir"
+echo "saved '$snapshot'"
+prune "$snapshot" "$revision"
