@@ -224,7 +224,8 @@ endef
 $(foreach t,$(FUZZ_SRC),$(eval $(call fuzz_rule,$(basename $(notdir $(t))),$(call needs_of,$(t)))))
 
 clean:
-	rm -rf build build-asan build-tsan build-fuzz build-release dist
+	rm -rf build build-asan build-tsan build-fuzz build-release build-deb dist
 
 include src/Makefile.checks
+include src/Makefile.install
 include src/Makefile.tests

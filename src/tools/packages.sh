@@ -14,6 +14,8 @@ PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 	libclang-rt-14-dev nghttp2-client pg-bsd-indent mandoc zsh bash-completion
 	libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev
 	cracklib-runtime slapd faketime postgresql-client-15 iproute2"
+# for make deb, make container and regress/package; not in CI
+PACKAGES_DEB="build-essential debhelper lintian mmdebstrap"
 # what regress/clients tries; prepare_postgresql first, and install_npm
 PACKAGES_CLIENTS="etcd-client etcd-server python3-etcd3 python3-etcd3gw curl
 	postgresql-15 patroni python3-psycopg2 golang-go
@@ -163,4 +165,19 @@ install_libraft() {
 	say "Installing libraft-dev from $suite"
 	apt_install libraft-dev/"$suite" libraft0/"$suite"
 	have_libraft || die "libraft-dev is still older than 0.22.1"
+}
+
+# Make a minimal system of this Debian release in $1, from the machine's own apt
+# sources and with security updates.  Further arguments are for mmdebstrap.
+bootstrap_debian() {
+	local target=$1 codename suite uri sources=()
+	shift
+	command -v mmdebstrap >/dev/null || die "the package mmdebstrap is missing"
+	codename=$(. /etc/os-release && echo "$VERSION_CODENAME")
+	uri=$(own_debian_source "$codename" | awk 'NR == 1 {print $1}')
+	sources+=("deb ${uri:-http://deb.debian.org/debian} $codename main")
+	suite=$codename-security
+	uri=$(own_debian_source "$suite" | awk 'NR == 1 {print $1}')
+	sources+=("deb ${uri:-http://deb.debian.org/debian-security} $suite main")
+	mmdebstrap --variant=apt "$@" "$codename" "$target" "${sources[@]}"
 }

@@ -1,0 +1,231 @@
+#!/usr/bin/python3
+"""The packages of `make container` in a clean Debian, from installation to purge.
+
+Needs root, apt's mirror and cgroup2.  The system runs its own systemd (see boot), because
+the scripts of the packages do most of their work only there.
+"""
+import contextlib
+import glob
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', 'lib'))
+from claviger import TOP, Tap, wait_until
+
+tap = Tap()
+work = pathlib.Path(tempfile.mkdtemp())
+PACKAGES = 'claviger claviger-tools claviger-contrib claviger-dev'
+READ_KEY = 'etcdctl --user root:secret get k'
+BLUE = 'etcdctl --endpoints unix:///run/claviger-blue/socket'
+
+
+class System:
+    """Runs scripts in the namespaces of a process, or on this machine."""
+
+    def __init__(self, pid=None):
+        self.enter = ['nsenter', '-a', '-r', '-w', '-t', str(pid), 'env', '-i', 'PATH=/usr/sbin:/usr/bin',
+                      'DEBIAN_FRONTEND=noninteractive'] if pid else []
+
+    def run(self, script):
+        return subprocess.run(self.enter + ['bash', '-ec', script], text=True, stdin=subprocess.DEVNULL,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+
+    def must(self, script):
+        done = self.run(script)
+        if done.returncode != 0:
+            raise RuntimeError(script + '\n' + done.stdout + self.journal())
+        return done.stdout
+
+    def check(self, name, script, pattern=''):
+        done = self.run(script)
+        is_good = done.returncode == 0 and re.search(pattern, done.stdout, re.S)
+        tap.ok(is_good, name, '' if is_good else done.stdout[-3000:] + self.journal())
+
+    def soon(self, name, script):
+        wait_until(lambda: self.run(script).returncode == 0, 60, 0.3)
+        self.check(name, script)
+
+    def journal(self):
+        return self.run('journalctl -n 15').stdout if self.enter else ''
+
+
+host = System()
+
+
+@contextlib.contextmanager
+def booted(root, name, command):
+    """The running system in root, once its first process has this name."""
+    cgroup = tempfile.mkdtemp(prefix='claviger-test-', dir=host.must('findmnt -fno TARGET -t cgroup2').strip())
+    process = subprocess.Popen(f'echo $$ >{cgroup}/cgroup.procs && exec regress/package/boot {root} {command} >&2',
+                               shell=True, stdin=subprocess.DEVNULL)
+    try:
+        pid = int(wait_until(lambda: host.run(f'pgrep -P {process.pid} {name}').stdout, step=0.2))
+        yield System(pid), pid, process
+    finally:
+        process.kill()
+        process.wait()
+        wait_until(lambda: host.run(f'find {cgroup} -type d -delete').returncode == 0, step=0.2)
+
+
+def install(root):
+    """Install in a chroot, and put the same packages with a higher version in /new."""
+    host.must(f'''. src/tools/packages.sh
+        bootstrap_debian {root} --include=systemd,dbus,logrotate,gcc,make,libssl-dev \
+            --customize-hook='copy-in dist/deb /' \
+            --customize-hook='chroot "$1" sh -c "apt-get install -qy --no-install-recommends /deb/*.deb"'
+        echo 127.0.0.1 localhost >{root}/etc/hosts
+        mkdir {root}/new
+        for package in {PACKAGES}; do
+            dpkg-deb -R dist/deb/${{package}}_*.deb {work}/$package
+            version=$(dpkg-deb -f dist/deb/${{package}}_*.deb Version)
+            sed -i "s/$version/&+1/" {work}/$package/DEBIAN/control
+            dpkg-deb -Znone -b {work}/$package {root}/new
+        done''')
+    tap.equal([p for p in glob.glob('**', root_dir='doc', recursive=True)
+               if not (root / 'usr/share/doc/claviger' / p).exists()], [], 'all of doc/ is packaged')
+
+
+def test_server(s):
+    s.soon('systemd is up', 'systemctl is-active multi-user.target')
+    s.check('each program runs, and has a man page and completions', '''cd /usr/bin
+        for p in clav*; do
+            $p --version
+            ls ../share/{man/man1/$p.1.gz,bash-completion/completions/$p,zsh/vendor-completions/_$p}
+        done''')
+    s.check('systemd accepts the units', 'systemd-analyze verify --man=no /lib/systemd/system/claviger*', r'\A\Z')
+    s.check('nothing starts by itself', 'ls -A /var/lib/claviger; find /etc/systemd -name "clav*"', r'\A\Z')
+    s.check('the server starts without privileges', '''
+        echo CLAVIGER_LOG_OUTPUTS=stderr,/var/log/claviger/server.log >>/etc/default/claviger
+        systemctl enable --now claviger
+        etcdctl put k precious; etcdctl user add backup:sesame; etcdctl user grant-role backup clav_snapshot
+        etcdctl user add root:secret; etcdctl auth enable
+        cat /proc/$(systemctl show -P MainPID claviger)/status''', r'Uid:\t[1-9].*CapBnd:\t0+\n.*Seccomp:\t2')
+    print('#', s.must('systemd-analyze security claviger | tail -n 1').strip())
+    s.check('a reload with a mistake fails, and the server goes on', f'''
+        echo 'nonsense = 1;' >/var/lib/claviger/claviger.conf
+        systemctl reload claviger && exit 1
+        rm /var/lib/claviger/claviger.conf; systemctl reload claviger; {READ_KEY}''', 'precious')
+    s.must('systemctl kill --kill-whom=main -s KILL claviger')
+    s.soon('a killed server returns', f'[ $(systemctl show -P NRestarts claviger) = 1 ]; {READ_KEY}')
+    s.check('an instance without settings does not start', '! systemctl start claviger@typo && ! ls /var/lib/*typo')
+    s.check('an instance has its own keys', f'''
+        printf 'CLAVIGER_%s\\n' LISTEN_CLIENT_URLS=http://localhost:2479,unix:///run/claviger-blue/socket \
+            LOG_OUTPUTS=/var/log/claviger-blue/server.log >/etc/default/claviger-blue
+        systemctl enable --now claviger@blue; {BLUE} put k azure; {READ_KEY}''', 'precious')
+    s.check('an instance runs the directory of clav_ctl init --tls', '''
+        d=/var/lib/claviger-tls
+        install -d -o claviger -g claviger -m 700 $d; runuser -u claviger -- clav_ctl init -D $d --tls
+        echo CLAVIGER_LISTEN_CLIENT_URLS=https://localhost:2579 >/etc/default/claviger-tls
+        printf 'ETCDCTL_%s\\n' ENDPOINTS=https://localhost:2579 CACERT=$d/tls/ca.crt CERT=$d/tls/root.crt \
+            KEY=$d/tls/root.key >/etc/claviger/snapshot-tls.env
+        systemctl start claviger@tls; systemctl start claviger-snapshot@tls; systemctl stop claviger@tls''')
+
+
+def test_modules(s):
+    s.check('the example builds with claviger-dev', '''cp -r /usr/share/doc/claviger-dev/examples /root/example
+        make -C /root/example MODULE_MK=/usr/lib/claviger/module.mk install''')
+    s.check('modules start under the hardening', '''cd /var/lib/claviger
+        echo welcome >/etc/claviger/guests
+        perl -e 'print "ann:", crypt("welcome", q($6$saltsalt$)), ":guest\\n"' >/etc/claviger/users
+        chown claviger /etc/claviger/{guests,users}; chmod 600 /etc/claviger/{guests,users}
+        printf '%s required pam_permit.so\\n' auth account >/etc/pam.d/claviger
+        printf 'host %s\\n' 'root,backup all password' 'pam all auth_pam role=guest' \
+            'ann all auth_file file=/etc/claviger/users' 'web all auth_http url=http://127.0.0.1:1/' \
+            'dir all auth_ldap uri=ldap://127.0.0.1:1 prefix="uid=" suffix=",dc=x"' \
+            'all all example password_file=/etc/claviger/guests' >claviger_hba.conf
+        echo 'modules = "audit_log file=/var/log/claviger/audit; auth_delay; password_policy";' >claviger.conf
+        systemctl reload claviger
+        export ETCDCTL_USER=root:secret; etcdctl role add guest; etcdctl role grant-permission guest read k''')
+    for user in ('guest-1', 'pam', 'ann'):
+        s.check('a module lets in ' + user, f'etcdctl --user {user}:welcome get k', 'precious')
+
+
+def test_logrotate(s):
+    s.check('logrotate runs', 'logrotate -f /etc/logrotate.conf', r'\A\Z')
+    s.soon('the servers and the audit write to new files',
+           READ_KEY + '; for f in /var/log/claviger{/server.log,/audit,-blue/server.log}{,.1}; do test -s $f; done')
+
+
+def test_snapshots(s):
+    s.check('no snapshot without a login', '! systemctl start claviger-snapshot')
+    s.check('an instance must name its server', '''touch /etc/claviger/snapshot-blue.env
+        ! systemctl start claviger-snapshot@blue && [ ! -e /var/backups/claviger/blue ]''')
+    s.must('''printf '%s\\n' ETCDCTL_USER=backup ETCDCTL_PASSWORD=sesame 'SNAPSHOT_OPTIONS=--keep 1 --reserve 0' \
+            >>/etc/claviger/snapshot.env
+        echo ETCDCTL_ENDPOINTS=unix:///run/claviger-blue/socket >/etc/claviger/snapshot-blue.env
+        for d in /run/systemd/system/claviger-snapshot{,@}.timer.d; do
+            mkdir $d; printf '%s\\n' [Timer] OnActiveSec=1 AccuracySec=1 RandomizedDelaySec=0 >$d/soon.conf
+        done
+        systemctl enable --now claviger-snapshot.timer claviger-snapshot@blue.timer''')
+    s.soon('the timers take snapshots', 'ls /var/backups/claviger{,/blue}/*.snap')
+    s.must('rm -r /run/systemd/system/claviger*.d; systemctl daemon-reload')
+    s.check('the password is hidden', '''{ journalctl; systemctl show claviger-snapshot; } | grep sesame && exit 1
+        stat -c %U:%a /etc/claviger/snapshot.env''', 'root:600')
+    s.check('a full disk costs no snapshot', '''d=/var/backups/claviger
+        mount -t tmpfs -o size=1m tmpfs $d; trap "umount $d" EXIT
+        systemctl reset-failed; systemctl start claviger-snapshot
+        cat /dev/zero >$d/filler || before=$(ls -A $d)
+        systemctl start claviger-snapshot && exit 1
+        [ "$(ls -A $d)" = "$before" ]; clav_dump --summary $d/*.snap
+        rm $d/filler; systemctl start claviger-snapshot''')
+    s.check('a snapshot is restored as doc/install.md says', f'''
+        etcdctl --user root:secret put k spoilt
+        systemctl stop claviger
+        mv /var/lib/claviger /var/lib/claviger.old
+        install -d -o claviger -g claviger -m 700 /var/lib/claviger
+        runuser -u claviger -- clav_restore /var/backups/claviger/*.snap --data-dir /var/lib/claviger
+        cp -a /var/lib/claviger.old/*.conf /var/lib/claviger
+        systemctl start claviger; {READ_KEY}''', 'precious')
+
+
+def test_upgrade(s):
+    pids = 'systemctl show -P MainPID claviger claviger@blue'
+    settings = 'cat /etc/default/claviger* /etc/claviger/*; ls -l /etc/claviger; find /etc/systemd -name "clav*" | sort'
+    pids_before, settings_before = s.must(pids).split(), s.must(settings)
+    s.check('upgrade', 'apt-get install -qy /new/*.deb', '4 upgraded')
+    tap.equal(set(s.must(pids).split()) & {'0', *pids_before}, set(), 'running servers are restarted')
+    s.check('a stopped server stays stopped', '! systemctl is-active claviger@tls')
+    s.check('the timer goes on', 'systemctl is-active claviger-snapshot.timer')
+    tap.equal(s.must(settings), settings_before, 'settings survive')
+    s.check('keys and authentication survive', f'{READ_KEY}; {BLUE} get k; ! etcdctl get k', 'precious.*azure')
+
+
+def test_removal(s):
+    s.check('removal keeps the settings', f'''rm /usr/lib/claviger/example.so; apt-get remove -qy {PACKAGES}
+        grep sesame /etc/claviger/snapshot.env''')
+    s.check('and stops all units', 'systemctl list-units --no-legend --state=active -t service,timer "clav*"', r'\A\Z')
+    s.check('logrotate still runs', 'logrotate -f /etc/logrotate.conf', r'\A\Z')
+    s.check('a purge names what it keeps', 'apt-get purge -qy claviger claviger-contrib',
+            'keeping /var/lib/claviger;.*keeping /var/lib/claviger-blue;.*keeping /var/backups/claviger;')
+    s.check('and leaves no file of the packages',
+            'find /usr /etc/systemd /etc/logrotate.d -name "clav*" -o -name "_clav*"; [ ! -e /etc/claviger/snapshot.env ]', r'\A\Z')
+    s.check('a new installation finds the keys', f'''dpkg -i /new/*.deb
+        systemctl is-active claviger && exit 1
+        sed -i /example/d /var/lib/claviger/claviger_hba.conf; systemctl start claviger; {READ_KEY}''', 'precious')
+
+
+def test_container(root):
+    # A container engine provides /etc/hosts.
+    host.must(f'''mkdir {root}; tar -x --numeric-owner -f dist/claviger-rootfs.tar -C {root}
+        echo 127.0.0.1 localhost >{root}/etc/hosts''')
+    command = 'setpriv --reuid 999 --regid 999 --clear-groups --pdeathsig keep claviger --data-dir /var/lib/claviger'
+    for name, script in (('takes', 'etcdctl put k boxed'), ('keeps', 'etcdctl get k | grep boxed')):
+        with booted(root, 'clav', command) as (s, pid, process):
+            s.soon(f'the container {name} a key', script)
+            os.kill(pid, signal.SIGTERM)
+            tap.equal(process.wait(60), 0, 'the server stops in order as process 1')
+
+
+os.chdir(TOP)
+host.check('lintian has no errors or warnings', 'lintian --allow-root --fail-on error,warning dist/deb/*.changes')
+install(work / 'debian')
+with booted(work / 'debian', 'systemd', '/lib/systemd/systemd') as (system, _, _):
+    for test in (test_server, test_modules, test_logrotate, test_snapshots, test_upgrade, test_removal):
+        test(system)
+test_container(work / 'container')
+tap.done()
