@@ -12,7 +12,7 @@ def connect(member, source='127.0.0.1'):
     return socket.create_connection(('127.0.0.1', member.peer_port), 60 * claviger.SLOW, (source, 0))
 
 
-def greet(sock, versions=(1, 1), more=b''):
+def greet(sock, versions=(2, 2), more=b''):
     """Begin a call, as a member that joins does.  Returns the verdict, or None if the connection ends."""
     body = b'CLVP' + struct.pack('<HHBQQQB', *versions, 1, 0, 0, 0, 0) + more
     try:

@@ -22,6 +22,7 @@
  * refuses the entry instead of misreading it.  A field at the very end needs
  * none, because trailing bytes are refused too: a lease grant ends with
  * max_owned unless that is 0.  The ceiling follows in the same way.
+ * Either change needs a new DATA_FORMAT (raft/worker/datadir.h).
  */
 #include "server.h"
 

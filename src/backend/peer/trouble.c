@@ -39,7 +39,7 @@ static const struct
 	const char *hint;
 } refusals[] = {
 	[WIRE_OTHER_VERSION] = {"the two releases have no protocol version in common",
-	"Upgrade the members one release at a time."},
+	"Give all members the same release; see doc/upgrade.md."},
 	[WIRE_OTHER_CLUSTER] = {"cluster ID mismatch",
 	"Compare --initial-cluster and --initial-cluster-token: they must be the same at the first start of all members.  A member that was started with others needs an empty data directory."},
 	[WIRE_WRONG_MEMBER] = {"member ID mismatch",

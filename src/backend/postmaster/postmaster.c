@@ -323,7 +323,9 @@ prepare_data_dir(void)
 	(void) raft_data_dir_is_initialised(guc_data_dir);
 	raft_lock_data_dir(guc_data_dir);
 	had_data = raft_data_dir_is_initialised(guc_data_dir);
-	if (!had_data)
+	if (had_data)
+		raft_raise_data_format(guc_data_dir);
+	else
 		initialise_in_child();
 }
 

@@ -23,7 +23,17 @@
 #define RESTORE_FILE "claviger.restore"
 #define FORCE_FILE "claviger.force"
 #define DIFFERS_FILE "differs"
-#define DATA_FORMAT 1
+
+/*
+ * Raise DATA_FORMAT when the last release could not read a log entry or a record
+ * of this one, or would apply an entry differently.  Raise both versions in
+ * peer/wire.h with it, and add a row to doc/upgrade.md.
+ */
+#define DATA_FORMAT 2
+#define OLDEST_DATA_FORMAT 1
+
+/* from the marker; FATAL unless this release reads that format */
+extern int	datadir_read_format(const char *data_dir);
 
 /* path has PATH_MAX bytes; FATAL if they are too few */
 extern void datadir_path(char *path, const char *dir, const char *name);

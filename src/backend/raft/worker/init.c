@@ -51,6 +51,7 @@ typedef struct NewCluster
 	const RaftFirstState *state;
 } NewCluster;
 
+static void write_marker(const char *data_dir);
 static void write_file(const char *dir, const char *name, const char *text);
 static void sync_dir(const char *dir);
 static void make_empty_dir(const char *data_dir, const char *name);
@@ -97,6 +98,22 @@ raft_restore_data_dir(const char *data_dir, const RaftFirstState *first)
 	mcx_destroy(mcx);
 }
 
+/*
+ * Older data needs no conversion.  The new number only keeps an older release
+ * from starting on a log that it cannot decode.
+ */
+void
+raft_raise_data_format(const char *data_dir)
+{
+	int			format = datadir_read_format(data_dir);
+
+	if (format == DATA_FORMAT)
+		return;
+	write_marker(data_dir);
+	elog_warning("raised the format of data directory \"%s\" from %d to %d; "
+				 "older releases refuse it now", data_dir, format, DATA_FORMAT);
+}
+
 /* ---- making ---- */
 
 /* Announce the work with progress_file, and make the subdirectories. */
@@ -118,10 +135,19 @@ begin_data_dir(const char *data_dir, const char *progress_file)
 static void
 end_data_dir(const char *data_dir, const char *progress_file)
 {
-	char		text[128];
-
 	sync_dir(data_dir);
 	(void) INJECTION_POINT("init-before-marker");
+	write_marker(data_dir);
+	(void) INJECTION_POINT("init-after-marker");
+	if ((errno = datadir_remove(data_dir, progress_file)) != 0)
+		elog_fatal("could not remove \"%s/%s\": %s", data_dir, progress_file,
+				   strerror(errno));
+}
+
+static void
+write_marker(const char *data_dir)
+{
+	char		text[128];
 
 	snprintf(text, sizeof(text), "format %d\nmade by claviger %s\n",
 			 DATA_FORMAT, CLAVIGER_VERSION);
@@ -130,10 +156,6 @@ end_data_dir(const char *data_dir, const char *progress_file)
 	(void) INJECTION_POINT("init-before-rename");
 	if ((errno = datadir_rename(data_dir, MARKER_NEW_FILE, MARKER_FILE)) != 0)
 		elog_fatal("could not create \"%s/%s\": %s", data_dir, MARKER_FILE,
-				   strerror(errno));
-	(void) INJECTION_POINT("init-after-marker");
-	if ((errno = datadir_remove(data_dir, progress_file)) != 0)
-		elog_fatal("could not remove \"%s/%s\": %s", data_dir, progress_file,
 				   strerror(errno));
 }
 
