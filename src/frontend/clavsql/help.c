@@ -56,6 +56,7 @@ help_print_usage(FILE *out)
 		  "  -p, --port PORT           port of its console\n"
 		  "  -U, --user NAME           default: CLAVIGER_USER, else your name on this\n"
 		  "                            machine\n"
+		  "  --username NAME           the same, as psql calls it\n"
 		  "  --password-file FILE      its first line (or CLAVIGER_PASSWORD)\n"
 		  "  -w, --no-password         never ask for a password\n"
 		  "  --sslmode MODE            disable, prefer, require, verify-ca, verify-full\n"
