@@ -50,4 +50,6 @@ for my $path (split /\n/, `find README doc regress src -type f \\( -name '*.[ch]
 }
 ok($cited > 20, 'comments cite doc/reference') or diag $cited;
 is(join("\n", @gone), '', 'each cited file, section and test exists');
+my $index = text('doc/index.md');
+is(join(' ', grep { $_ ne 'index.md' && $index !~ /\(\Q$_\E\)/ } map { s{^doc/}{}r } glob 'doc/*.md'), '', 'doc/index.md lists each chapter');
 done_testing();
