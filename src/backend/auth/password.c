@@ -52,6 +52,7 @@
 
 /* one round takes as long as one pass over so many KiB of argon2 */
 #define BCRYPT_COST UINT64_C(38)
+#define BCRYPT_ETCD_ROUNDS 10	/* the default of its --bcrypt-cost */
 #define BCRYPT_CHARS 60
 #define BCRYPT_PREFIX_CHARS 7	/* "$2a$10$" */
 /* bcrypt ignores what follows; Go's library refuses such passwords */
@@ -169,6 +170,27 @@ password_cost(Bytes phc)
 }
 
 /* ---- bcrypt ---- */
+
+/* "$2b$", because libcrypt and Go differ on some bytes with "$2a$". */
+bool
+password_hash_bcrypt(Bytes password, char phc[PASSWORD_PHC_BYTES])
+{
+	char		salt[CRYPT_GENSALT_OUTPUT_SIZE];
+	struct crypt_data data = {0};
+	const char *made;
+
+	if (password.len == 0 || password.len > BCRYPT_MAX_PASSWORD_BYTES ||
+		memchr(password.data, 0, password.len) != NULL ||
+		crypt_gensalt_rn("$2b$", BCRYPT_ETCD_ROUNDS, NULL, 0, salt,
+						 sizeof(salt)) == NULL)
+		return false;
+	memcpy(data.input, password.data, password.len);
+	made = crypt_rn(data.input, salt, &data, sizeof(data));
+	if (made != NULL)
+		snprintf(phc, PASSWORD_PHC_BYTES, "%s", made);
+	secret_wipe(&data, sizeof(data));
+	return made != NULL;
+}
 
 /* Is this a well-formed bcrypt hash whose cost is within the limits? */
 bool

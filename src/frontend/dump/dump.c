@@ -6,6 +6,8 @@
  * order of the file.  Keys and values that are not UTF-8 are printed in base64,
  * under a name that ends in _base64.  Hashes of passwords are printed only with
  * --show-password-hashes.
+ *
+ * With --format etcd, etcdfile/export.c writes a snapshot for etcd instead.
  */
 #include "server.h"
 
@@ -28,6 +30,8 @@
 #include "storage/cow/store.h"
 
 /* this program */
+#include "../etcdfile/export.h"
+#include "../etcdfile/import.h"
 #include "../remote/remote.h"
 #include "../snapinput/snapinput.h"
 
@@ -40,9 +44,14 @@ typedef struct Options
 	bool		shows_hashes;
 	bool		skip_hash_check;
 	bool		is_summary;
+	bool		is_for_etcd;
+	ExportOptions export;
 } Options;
 
 static void read_options(int argc, char **argv, Options *options);
+static void take_format(Options *options, const char *format);
+static void dump_for_etcd(const Options *options, Bytes file,
+						  const SnapMeta *meta);
 static void dump_meta(const SnapMeta *meta, const uint64_t counts[8]);
 static void dump_records(const Options *options, Bytes file);
 static void dump_auth(const SnapRecord *record);
@@ -66,21 +75,25 @@ main(int argc, char **argv)
 	bool		is_whole;
 
 	elog_set_process_name("clav_dump");
+	elog_set_format(LOG_FORMAT_CONSOLE);
 	read_options(argc, argv, &options);
+	snapinput_open_store();
 	if (options.fetch.endpoint != NULL)
 		file = snapinput_map_fd(fileno(remote_fetch_snapshot(&options.fetch)),
 								options.file);
 	else
-		file = snapinput_map(options.file);
+		file = import_map(options.file, options.skip_hash_check);
 	secret_free(options.fetch.user);
-	snapinput_open_store();
 	snapinput_check(options.file, file, &meta, counts);
 	is_whole = options.skip_hash_check || snapinput_hash_matches(file);
 	if (!is_whole)
 		elog_fatal("snapshot \"%s\" cannot be used: its contents do not match "
 				   "the SHA-256 at its end", options.file);
-	dump_meta(&meta, counts);
-	if (!options.is_summary)
+	if (options.is_for_etcd)
+		dump_for_etcd(&options, file, &meta);
+	else
+		dump_meta(&meta, counts);
+	if (!options.is_for_etcd && !options.is_summary)
 		dump_records(&options, file);
 	if (fflush(stdout) != 0 || ferror(stdout))
 		elog_fatal("could not write: %s", strerror(errno));
@@ -100,13 +113,18 @@ read_options(int argc, char **argv, Options *options)
 		{"show-password-hashes", no_argument, NULL, 'P'},
 		{"skip-hash-check", no_argument, NULL, 'S'},
 		{"summary", no_argument, NULL, 's'},
+		{"format", required_argument, NULL, 'F'},
+		{"output", required_argument, NULL, 'o'},
+		{"root-password-file", required_argument, NULL, 'R'},
+		{"drop-limits", no_argument, NULL, 'L'},
 		{"help", no_argument, NULL, 'h'},
 		{"version", no_argument, NULL, 'V'},
 		{NULL, 0, NULL, 0}
 	};
+	const char *format = "json";
 	int			c;
 
-	while ((c = getopt_long(argc, argv, "e:u:shV", long_options, NULL)) != -1)
+	while ((c = getopt_long(argc, argv, "e:u:o:shV", long_options, NULL)) != -1)
 	{
 		switch (c)
 		{
@@ -134,6 +152,18 @@ read_options(int argc, char **argv, Options *options)
 			case 's':
 				options->is_summary = true;
 				break;
+			case 'F':
+				format = optarg;
+				break;
+			case 'o':
+				options->export.output = optarg;
+				break;
+			case 'R':
+				options->export.root_password_file = optarg;
+				break;
+			case 'L':
+				options->export.drops_limits = true;
+				break;
 			case 'h':
 				print_help(stdout);
 				exit(EXIT_SUCCESS);
@@ -152,6 +182,42 @@ read_options(int argc, char **argv, Options *options)
 	}
 	options->file = options->fetch.endpoint != NULL ?
 		options->fetch.endpoint : argv[optind];
+	take_format(options, format);
+}
+
+/* Exits unless the format is known and the other options fit it. */
+static void
+take_format(Options *options, const char *format)
+{
+	const ExportOptions *export = &options->export;
+	const char *problem = NULL;
+
+	options->is_for_etcd = strcmp(format, "etcd") == 0;
+	if (options->is_for_etcd)
+	{
+		if (export->output == NULL)
+			problem = "--format etcd needs --output FILE";
+		else if (options->is_summary || options->shows_hashes)
+			problem = "--summary and --show-password-hashes need --format json";
+	}
+	else if (strcmp(format, "json") != 0)
+		problem = "--format is json or etcd";
+	else if (export->output != NULL || export->root_password_file != NULL ||
+			 export->drops_limits)
+		problem = "--output, --root-password-file and --drop-limits need "
+			"--format etcd";
+	if (problem == NULL)
+		return;
+	fprintf(stderr, "clav_dump: %s\n", problem);
+	exit(EXIT_USAGE);
+}
+
+static void
+dump_for_etcd(const Options *options, Bytes file, const SnapMeta *meta)
+{
+	export_snapshot(file, &options->export);
+	printf("wrote revision %" PRId64 " to %s, for \"etcdutl snapshot restore\"\n",
+		   meta->revision, options->export.output);
 }
 
 static void
@@ -408,7 +474,16 @@ print_help(FILE *out)
 			"passwords\n"
 			"  --skip-hash-check         read a file whose SHA-256 does not "
 			"match\n"
+			"  --format FORMAT           json (default), or etcd: a snapshot "
+			"for etcd\n"
+			"  -o, --output FILE         the new file, with --format etcd\n"
+			"  --root-password-file FILE\n"
+			"                            root's password in etcd; - is standard "
+			"input\n"
+			"  --drop-limits             accept that roles have no limits in "
+			"etcd\n"
 			"  -h, --help    -V, --version\n"
 			"\n"
-			"A snapshot file is made by: etcdctl snapshot save FILE\n");
+			"A snapshot file is made by: etcdctl snapshot save FILE\n"
+			"FILE may also be a snapshot or a data directory of etcd.\n");
 }

@@ -32,4 +32,17 @@ extern const char *bolt_open(BoltFile *bolt, Bytes file);
 extern const char *bolt_scan(const BoltFile *bolt, const char *bucket,
 							 BoltVisitor visit, void *arg);
 
+/* ---- writing (boltwrite.c) ---- */
+
+typedef struct BoltWriter BoltWriter;
+
+/* The file is empty and can seek.  The caller flushes and closes it. */
+extern BoltWriter *bolt_begin(FILE *file);
+/* Keys come in ascending order, and are copied. */
+extern void bolt_put(BoltWriter *w, Bytes key, Bytes value);
+/* Make a bucket of the keys since the last one.  Names ascend too. */
+extern void bolt_end_bucket(BoltWriter *w, const char *name);
+/* Frees the writer.  Returns 0, or the errno of the first write that failed. */
+extern int	bolt_end(BoltWriter *w);
+
 #endif							/* ETCDFILE_BOLT_H */

@@ -124,6 +124,43 @@ etcdrecord_get_lease(Bytes key, Bytes value, LeaseRecord *lease)
 	return id != 0 && id == fields[LEASE_ID].integer;
 }
 
+void
+etcdrecord_put_version(const KvRecord *kv, Buf *key, Buf *value)
+{
+	etcdrecord_put_revision(kv->mod_revision, kv->sub_revision, key);
+	pbwire_put_bytes(value, KV_KEY, kv->key);
+	if (kv->version == 0)
+	{
+		buf_put_u8(key, DELETION_MARK);
+		return;
+	}
+	pbwire_put_int(value, KV_CREATE_REVISION, kv->create_revision);
+	pbwire_put_int(value, KV_MOD_REVISION, kv->mod_revision);
+	pbwire_put_int(value, KV_VERSION, kv->version);
+	pbwire_put_bytes(value, KV_VALUE, kv->value);
+	pbwire_put_int(value, KV_LEASE, kv->lease);
+}
+
+/*
+ * The remaining time is left out.  An etcd without checkpoints would never
+ * clear it, and give the lease only that time at each renewal.
+ */
+void
+etcdrecord_put_lease(const LeaseEntry *lease, Buf *key, Buf *value)
+{
+	buf_put_u64be(key, (uint64_t) lease->id);
+	pbwire_put_int(value, LEASE_ID, lease->id);
+	pbwire_put_int(value, LEASE_GRANTED, lease->granted_sec);
+}
+
+void
+etcdrecord_put_revision(int64_t revision, uint32_t sub_revision, Buf *out)
+{
+	buf_put_u64be(out, (uint64_t) revision);
+	buf_put_u8(out, REVISION_SEPARATOR);
+	buf_put_u64be(out, sub_revision);
+}
+
 const char *
 etcdrecord_quote(MemContext *mcx, Bytes name)
 {

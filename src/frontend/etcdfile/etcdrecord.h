@@ -53,6 +53,12 @@ extern const char *etcdrecord_take_auth(void *arg, Bytes key, Bytes value);
 extern bool etcdrecord_get_version(Bytes key, Bytes value, KvRecord *kv);
 extern bool etcdrecord_get_lease(Bytes key, Bytes value, LeaseRecord *lease);
 
+/* The reverse; they append. */
+extern void etcdrecord_put_version(const KvRecord *kv, Buf *key, Buf *value);
+extern void etcdrecord_put_lease(const LeaseEntry *lease, Buf *key, Buf *value);
+extern void etcdrecord_put_revision(int64_t revision, uint32_t sub_revision,
+									Buf *out);
+
 /* A name or key for a message: in quotes, in ASCII, and cut if it is long. */
 extern const char *etcdrecord_quote(MemContext *mcx, Bytes name);
 

@@ -30,6 +30,7 @@
 #include "utils/mmgr.h"
 
 /* this program */
+#include "../snapinput/snapinput.h"
 #include "remote.h"
 
 #define READ_BYTES (64 * 1024)
@@ -161,13 +162,11 @@ FILE *
 remote_fetch_snapshot(const RemoteOptions *options)
 {
 	Remote	   *remote = remote_create(options);
-	FILE	   *file = tmpfile();
+	FILE	   *file = snapinput_create_temporary();
 	RemoteEvent event;
 	Bytes		message;
 	Bytes		blob;
 
-	if (file == NULL)
-		elog_fatal("could not make a temporary file: %s", strerror(errno));
 	if (!remote_begin(remote, "/etcdserverpb.Maintenance/Snapshot", &BYTES_EMPTY, 1))
 		elog_fatal("%s", remote->error);
 	while ((event = remote_next(remote, REMOTE_TIMEOUT_MS, &message)) == REMOTE_MESSAGE)
@@ -177,7 +176,8 @@ remote_fetch_snapshot(const RemoteOptions *options)
 			break;
 	}
 	if (ferror(file) || fflush(file) != 0)
-		elog_fatal("could not write to a temporary file: %s", strerror(errno));
+		elog_fatal_hint(NULL, SNAPINPUT_TEMPORARY_HINT,
+						"could not write to a temporary file: %s", strerror(errno));
 	if (event != REMOTE_END)
 		elog_fatal("%s", remote->error);
 	remote_destroy(remote);

@@ -43,6 +43,9 @@ typedef struct PasswordCost
 extern bool password_hash(Bytes password, const PasswordCost *cost,
 						  char phc[PASSWORD_PHC_BYTES]);
 
+/* A hash for etcd.  False unless the password has 1 to 72 bytes, none zero. */
+extern bool password_hash_bcrypt(Bytes password, char phc[PASSWORD_PHC_BYTES]);
+
 /*
  * Make a PHC string that no password matches, because its hash is random, and
  * that takes as long to check as one of password_hash().  Returns false if
