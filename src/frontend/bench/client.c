@@ -27,6 +27,7 @@
 /* this program */
 #include "bench.h"
 
+#define WRITE_BYTES (32 * 1024)
 #define READ_BYTES (64 * 1024)
 #define WINDOW_BYTES (16 * 1024 * 1024)
 #define FRAME_PREFIX_BYTES 5
@@ -61,8 +62,8 @@ struct Client
 	SLIST_HEAD(, Stream) made_streams;	/* all of them */
 	SLIST_HEAD(, Stream) free_streams;	/* those that are not in use */
 	bool		is_repeating;
-	const uint8_t *pending;		/* from nghttp2, not yet sent */
-	size_t		pending_len;
+	Buf			output;			/* frames from nghttp2 */
+	size_t		sent_bytes;		/* of these */
 	bool		wants_write;
 	bool		is_broken;
 };
@@ -75,16 +76,20 @@ static void stream_give(Stream *stream);
 static bool stream_open(Stream *stream, const char *path, Bytes message);
 static void stream_take_answers(Stream *stream);
 static ssize_t transport_read(Client *client, void *data, size_t size);
+static bool gather_frames(Client *client);
 static ssize_t transport_write(Client *client, const void *data, size_t size);
-static ssize_t read_request(nghttp2_session *session, int32_t stream_id,
-							uint8_t *data, size_t length, uint32_t *flags,
-							nghttp2_data_source *source, void *user_data);
+static ssize_t read_request(nghttp2_session *session UNUSED,
+							int32_t stream_id UNUSED, uint8_t *data,
+							size_t length, uint32_t *flags,
+							nghttp2_data_source *source,
+							void *user_data UNUSED);
 static int	on_header(nghttp2_session *session, const nghttp2_frame *frame,
 					  const uint8_t *name, size_t name_len,
-					  const uint8_t *value, size_t value_len, uint8_t flags,
-					  void *user_data);
-static int	on_data(nghttp2_session *session, uint8_t flags, int32_t stream_id,
-					const uint8_t *data, size_t len, void *user_data);
+					  const uint8_t *value, size_t value_len,
+					  uint8_t flags UNUSED, void *user_data UNUSED);
+static int	on_data(nghttp2_session *session, uint8_t flags UNUSED,
+					int32_t stream_id, const uint8_t *data, size_t len,
+					void *user_data UNUSED);
 static int	on_close(nghttp2_session *session, int32_t stream_id,
 					 uint32_t error_code, void *user_data);
 
@@ -136,6 +141,7 @@ client_close(Client *client)
 		buf_free(&stream->response);
 		free(stream);
 	}
+	buf_free(&client->output);
 	free(client);
 }
 
@@ -212,16 +218,12 @@ client_flush(Client *client)
 	{
 		ssize_t		n;
 
-		if (client->pending_len == 0)
-		{
-			n = nghttp2_session_mem_send(client->session, &client->pending);
-			if (n < 0)
-				return false;
-			if (n == 0)
-				return true;
-			client->pending_len = (size_t) n;
-		}
-		n = transport_write(client, client->pending, client->pending_len);
+		if (client->sent_bytes == client->output.len && !gather_frames(client))
+			return false;
+		if (client->output.len == 0)
+			return true;
+		n = transport_write(client, client->output.data + client->sent_bytes,
+							client->output.len - client->sent_bytes);
 		if (n == 0)
 		{
 			client->wants_write = true;
@@ -229,8 +231,7 @@ client_flush(Client *client)
 		}
 		if (n < 0)
 			return false;
-		client->pending += n;
-		client->pending_len -= (size_t) n;
+		client->sent_bytes += (size_t) n;
 	}
 }
 
@@ -453,6 +454,23 @@ transport_read(Client *client, void *data, size_t size)
 	if (n > 0)
 		return n;
 	return n < 0 && errno == EAGAIN ? 0 : -1;
+}
+
+/*
+ * Fill the output anew.  Like gRPC's libraries, the client sends the frames of a
+ * request together; otherwise each request could wake the server twice.
+ */
+static bool
+gather_frames(Client *client)
+{
+	const uint8_t *frame;
+	ssize_t		n = 0;
+
+	client->output.len = client->sent_bytes = 0;
+	while (client->output.len < WRITE_BYTES &&
+		   (n = nghttp2_session_mem_send(client->session, &frame)) > 0)
+		buf_append(&client->output, frame, (size_t) n);
+	return n >= 0;
 }
 
 /*
