@@ -44,18 +44,24 @@ def group_cpu_seconds(group):
     return ticks / TICK
 
 
+def context_switches():
+    """Of the whole machine since its start; those to and from idle count too."""
+    return next(int(line.split()[1]) for line in open('/proc/stat') if line.startswith('ctxt '))
+
+
 def bench_command(server, *args):
     tls = ['--cacert', server.tls + '/cert.pem'] if server.tls else []
     return [BIN + '/clav_bench', '-e', server.url, '-u', 'u:u', '-j', '-q'] + tls + [str(a) for a in args]
 
 
 def bench(server, op, connections, seconds, *more):
-    before = server.cpu_seconds()
+    before, switches = server.cpu_seconds(), context_switches()
     result = run(bench_command(server, '-o', op, '-c', connections, '-t', seconds, *more))
     # 1: some requests failed; the number stands in the answer
     if result.returncode > 1 or not result.stdout:
         sys.exit('clav_bench on %s: %s%s' % (server.name, result.stdout, result.stderr))
     answer = json.loads(result.stdout)
+    answer['switches'] = (context_switches() - switches) / max(1, answer['requests'])
     time.sleep(0.3)         # what backends used counts when they are reaped
     answer['cpu_us'] = (server.cpu_seconds() - before) * 1e6 / max(1, answer['requests'])
     return answer
