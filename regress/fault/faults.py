@@ -40,7 +40,11 @@ class Points:
         return os.path.join(self.dir, point + '-' + action.replace(':', '-'))
 
     def env(self):
-        return {'CLAVIGER_INJECT': ','.join('%s?%s=%s' % (p, self.path(p, a), a) for p, a in self.pairs)}
+        points = ['%s?%s=%s' % (p, self.path(p, a), a) for p, a in self.pairs]
+        # the hold stands for a long batch, and the consensus thread applies only short ones
+        if ('apply-before-batch', 'hold') in self.pairs:
+            points.append('apply-stand-in=error:16')
+        return {'CLAVIGER_INJECT': ','.join(points)}
 
     def arm(self, point, action, pid=None):
         path = self.path(point, action) + ('.%d' % pid if pid else '')

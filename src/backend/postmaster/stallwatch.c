@@ -5,8 +5,8 @@
  * The worker can stall for two reasons:
  *
  *	the process		A signal, a debugger or a frozen cgroup has stopped it.
- *					The consensus thread counts its turns and never waits for
- *					the disk, so its count stays the same.  A new worker helps.
+ *					The count of the consensus thread's turns stays the same; it
+ *					grows even while the disk hangs.  A new worker helps.
  *	the disk		A write of the log, or of the tables, does not finish.
  *					A new worker would wait for the same disk, so this one
  *					stays.

@@ -9,6 +9,9 @@
  * before it answers, a read of the published version sees every acknowledged
  * write.
  *
+ * The consensus thread of a sole member may apply a small batch itself (see
+ * consensus.c).  "Thread: apply" therefore means the holder of role_lock.
+ *
  * When there is nothing to apply, the remains of a compaction are removed
  * step by step, and memory that backends have finished with is collected.
  */
@@ -43,6 +46,12 @@
 #define BATCH_ENTRIES 1024
 /* Stop a batch then, so that early requests do not wait for slow ones. */
 #define BATCH_MS 20
+/*
+ * The consensus thread applies a batch itself up to this size.  A larger one is
+ * better applied while the next one is being synced.
+ */
+#define SMALL_BATCH_ENTRIES 4
+#define SMALL_BATCH_BYTES (32 * 1024)
 /* Stop registering watches then, and apply the entries that wait. */
 #define WATCHES_MS 5
 /* between steps of background removal; while memory waits for readers; else */
@@ -71,6 +80,18 @@ typedef struct WatchJob
 
 typedef STAILQ_HEAD(WatchJobs, WatchJob) WatchJobs;
 
+static bool is_small(const RaftEntry *first, const RaftLoad *load);
+static bool try_apply(RaftEntry *first, const RaftLoad *load);
+static void *applythread_main(void *arg);
+static bool take_entries(RaftEntry **first, WatchJobs *jobs, int64_t idle_ms);
+static void take_watches(WatchJobs *jobs);
+static void apply_batch(RaftEntry *first);
+static void apply_one(RaftEntry *entry, ApplyResult *result);
+static void answer(Applied *a);
+static void submit_changes(void);
+static int64_t idle_round(uint32_t *quiet);
+static bool may_remove(int64_t revision);
+static void trim_if_asked(void);
 static void persist_put_change(void *arg, int table, Bytes key, Bytes value);
 static void persist_remove_change(void *arg, int table, Bytes key);
 
@@ -101,20 +122,11 @@ static _Atomic uint64_t pending_steps;
 static _Atomic bool wants_wakeups;
 static _Atomic bool has_member_change;
 
-/* apply thread only */
+/* protected by role_lock, whose holder acts as the apply thread; before `lock` */
+static pthread_mutex_t role_lock = PTHREAD_MUTEX_INITIALIZER;
 static Applied applied[BATCH_ENTRIES];
 static bool has_changes;		/* given to persist since the last submit */
 
-static void *applythread_main(void *arg);
-static bool take_entries(RaftEntry **first, WatchJobs *jobs, int64_t idle_ms);
-static void take_watches(WatchJobs *jobs);
-static void apply_batch(RaftEntry *first);
-static void apply_one(RaftEntry *entry, ApplyResult *result);
-static void answer(Applied *a);
-static void submit_changes(void);
-static int64_t idle_round(uint32_t *quiet);
-static bool may_remove(int64_t revision);
-static void trim_if_asked(void);
 
 /* The tables stand at index; apply is the thread's until the end. */
 void
@@ -127,7 +139,7 @@ applythread_start(ApplyState *apply, uint64_t index)
 }
 
 void
-applythread_submit(RaftEntry *first, RaftEntry *last)
+applythread_submit(RaftEntry *first, RaftEntry *last, bool may_stand_in)
 {
 	RaftLoad	load = {0};
 
@@ -141,6 +153,8 @@ applythread_submit(RaftEntry *first, RaftEntry *last)
 	atomic_fetch_add(&pending_entries, load.entries);
 	atomic_fetch_add(&pending_bytes, load.bytes);
 	atomic_fetch_add(&pending_steps, load.steps);
+	if (may_stand_in && is_small(first, &load) && try_apply(first, &load))
+		return;
 	pthread_mutex_lock(&lock);
 	if (tail == NULL)
 		head = first;
@@ -237,6 +251,49 @@ applythread_stop(void)
 	buf_free(&configuration);
 }
 
+/* Are these a few cheap writes of clients, which leave no background work? */
+static bool
+is_small(const RaftEntry *first, const RaftLoad *load)
+{
+	if (load->entries > SMALL_BATCH_ENTRIES || load->bytes > SMALL_BATCH_BYTES ||
+		load->steps > 0)
+		return false;
+	for (const RaftEntry *entry = first; entry != NULL; entry = entry->next)
+	{
+		LogOpKind	kind;
+
+		if (!entry->has_waiter)
+			return false;
+		kind = logop_peek_kind(raft_entry_command(&entry->log));
+		if (kind != LOGOP_PUT && kind != LOGOP_TXN && kind != LOGOP_DELETE)
+			return false;
+	}
+	return true;
+}
+
+/*
+ * Thread: consensus.  Apply a batch, unless that means to wait: for earlier
+ * entries, for the apply thread, for memory or for the tables.
+ */
+static bool
+try_apply(RaftEntry *first, const RaftLoad *load)
+{
+	bool		is_free;
+
+	if (atomic_load(&pending_entries) > load->entries ||
+		INJECTION_POINT("apply-stand-in") != 0 ||
+		pthread_mutex_trylock(&role_lock) != 0)
+		return false;
+	is_free = !memory_is_short() && persist_keeps_up();
+	if (is_free)
+	{
+		apply_batch(first);
+		(void) store_reclaim();
+	}
+	pthread_mutex_unlock(&role_lock);
+	return is_free;
+}
+
 /* Thread: apply. */
 static void *
 applythread_main(void *arg)
@@ -252,6 +309,7 @@ applythread_main(void *arg)
 	mvcc_compact_set_gate(may_remove);
 	while (take_entries(&first, &jobs, idle_ms))
 	{
+		pthread_mutex_lock(&role_lock);
 		take_watches(&jobs);
 		if (first != NULL)
 		{
@@ -260,6 +318,7 @@ applythread_main(void *arg)
 		}
 		/* after each batch too, because a busy server is never idle */
 		idle_ms = idle_round(&quiet);
+		pthread_mutex_unlock(&role_lock);
 	}
 	while (!STAILQ_EMPTY(&jobs))
 		take_watches(&jobs);

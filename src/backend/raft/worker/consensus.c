@@ -10,9 +10,13 @@
  *	                      NODE_APPLIED   <-- apply thread, if the node waits
  *	                      NODE_CHECKPOINT <-- persist thread
  *
- * The thread owns the node and the vote file.  It waits in one place only, for
+ * The thread owns the node and the vote file.  In a cluster it waits only for
  * descriptors and the node's deadline, and never for a disk, except for a vote,
  * which must be stored before anything else may happen.
+ *
+ * A sole member has no heartbeats to send.  Its consensus thread stands in for the
+ * log thread, and for small batches also for the apply thread.  That saves three
+ * wake-ups for each batch (doc/design/speed.md).
  *
  * A member of a cluster begins to serve clients after a linearizable read of its
  * own.  So it never serves with the rights of the time when it was stopped.
@@ -69,6 +73,7 @@ static struct
 	int			signal_fd;
 
 	bool		wants_applied;	/* the node waits for apply */
+	bool		has_written;	/* to the log, and the node does not know yet */
 	uint64_t	compacted;
 	Arrival		arrival;
 	uint64_t	publish_again_ms;
@@ -77,6 +82,9 @@ static struct
 
 /* atomic: any thread writes it */
 static int	wake_fd = -1;
+
+/* atomic: written by this thread */
+static _Atomic bool is_standing_in;
 
 /* atomic: written by the persist thread, index last */
 static _Atomic uint64_t durable_term;
@@ -94,6 +102,9 @@ static bool may_end(void);
 static void take_results(void);
 static bool may_forget(uint64_t index);
 static void follow(const NodeUpdate *update);
+static void pass_to_log(const NodeUpdate *update);
+static void pass_to_apply(const NodeUpdate *update);
+static bool may_stand_in(void);
 static void take_state(const NodeUpdate *update);
 static void report_leader(const NodeUpdate *update);
 static void store_vote(const NodeUpdate *update);
@@ -142,10 +153,12 @@ consensus_run(void)
 	(void) pthread_setname_np(pthread_self(), "clav consensus");
 	while (!may_end())
 	{
-		wait_for_events(has_more);
+		wait_for_events(has_more || me.has_written);
 		atomic_fetch_add(&store_raft_status()->consensus_turns, 1);
 		take_results();
 		submission_take(&has_more);
+		if (me.has_written)
+			take_results();
 		if (now_ms() >= node_deadline_ms(state.node) && !roster_is_disputed())
 			consensus_step(&(NodeEvent) {.kind = NODE_TIMER});
 		roster_turn();
@@ -187,6 +200,12 @@ consensus_wake(void)
 	/* EAGAIN: the counter, which nobody reads, is full after 2^64 calls */
 	if (eventfd_write(wake_fd, 1) < 0 && errno != EAGAIN)
 		elog_error("could not wake the consensus thread: %s", strerror(errno));
+}
+
+bool
+consensus_is_standing_in(void)
+{
+	return is_standing_in;
 }
 
 void
@@ -244,7 +263,7 @@ wait_for_events(bool has_more)
 		else if (fd == peer_fd())
 			peer_receive();
 		else if (fd == ring_submission_fd())
-			(void) eventfd_read(fd, &count);	/* EAGAIN: the count was zero */
+			(void) eventfd_read(fd, &count);
 		else if (fd == me.death_fd)
 		{
 			/* store memory is lost; the log has all acknowledged entries */
@@ -376,6 +395,7 @@ take_results(void)
 	uint64_t	index;
 	Buf			configuration;
 
+	me.has_written = false;
 	if (logthread_take_persisted(&serial))
 		consensus_step(&(NodeEvent) {.kind = NODE_PERSISTED,.persisted = serial});
 	buf_init(&configuration, NULL);
@@ -425,8 +445,6 @@ may_forget(uint64_t index)
 static void
 follow(const NodeUpdate *update)
 {
-	RaftStatus *status = store_raft_status();
-
 	if (update->vote_changed)
 		store_vote(update);
 	leases_follow(update);
@@ -434,22 +452,43 @@ follow(const NodeUpdate *update)
 	if (update->install != NULL)
 		transfer_fetch(update->install->from, update->install->index);
 	if (update->nentries > 0)
-	{
-		atomic_store(&status->last_index, update->last_index);
-		logthread_append(update->entries, update->nentries);
-	}
+		pass_to_log(update);
 	for (uint32_t i = 0; i < update->nmessages; i++)
 		replicate_send(&update->messages[i]);
 	if (update->committed != NULL)
-	{
-		(void) INJECTION_POINT("consensus-committed");
-		atomic_store(&status->commit_index, update->commit_index);
-		applythread_submit(update->committed, update->last_committed);
-	}
+		pass_to_apply(update);
 	for (uint32_t i = 0; i < update->nanswers; i++)
 		answer(&update->answers[i]);
 	if (update->first_kept > 0)
 		logthread_trim(update->first_kept);
+}
+
+static void
+pass_to_log(const NodeUpdate *update)
+{
+	atomic_store(&store_raft_status()->last_index, update->last_index);
+	is_standing_in = may_stand_in();
+	/* answers that need no log must not wait for the disk */
+	if (is_standing_in)
+		ring_flush_completions();
+	me.has_written |= logthread_append(update->entries, update->nentries, is_standing_in);
+	is_standing_in = false;
+}
+
+static void
+pass_to_apply(const NodeUpdate *update)
+{
+	(void) INJECTION_POINT("consensus-committed");
+	atomic_store(&store_raft_status()->commit_index, update->commit_index);
+	is_standing_in = may_stand_in();
+	applythread_submit(update->committed, update->last_committed, is_standing_in);
+	is_standing_in = false;
+}
+
+static bool
+may_stand_in(void)
+{
+	return me.arrival == ARRIVAL_SERVING && roster_is_alone();
 }
 
 /* For the other files of this thread, and for other processes. */

@@ -5,7 +5,8 @@
  *
  * The log has its own thread because a sync may take long, and the consensus
  * thread must send its heartbeats in time.  While one sync runs, the next batch
- * gathers, so batches grow under load.
+ * gathers, so batches grow under load.  A sole member sends no heartbeats, so
+ * its consensus thread may write the batch itself (see consensus.c).
  *
  * An error is a PANIC: after a failed write or sync it is unknown what is on
  * disk, and earlier entries may have been lost as well.  Only a process that
@@ -48,7 +49,6 @@ typedef struct EntryQueue
 } EntryQueue;
 
 static pthread_t thread;
-static RaftLog *raft_log;
 
 /* protected by lock */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -59,17 +59,22 @@ static uint64_t persisted;		/* serial; 0: nothing new */
 static LogRead *wanted_read;
 static bool is_stopping;
 
-/* log thread only */
+/* atomic: written with role_lock */
+static _Atomic bool has_spare;
+
+/* protected by role_lock, whose holder acts as the log thread; before `lock` */
+static pthread_mutex_t role_lock = PTHREAD_MUTEX_INITIALIZER;
+static RaftLog *raft_log;
 static EntryQueue writing;
 static LogEntry *batch;
 static uint32_t batch_cap;
-static bool has_spare;
 static bool spare_is_missing;	/* the disk is full; a warning was given */
 static uint64_t unprepared_bytes;	/* written since the last step to a spare */
 
 static void *logthread_main(void *arg);
-static bool take_work(uint64_t *trim, LogRead **read, bool *is_idle);
-static void wait_for_work(void);
+static bool wait_for_work(bool *is_idle);
+static void do_work(bool is_idle);
+static void take_work(uint64_t *trim, LogRead **read);
 static bool has_no_work(void);
 static void write_batch(void);
 static void read_entries(LogRead *read);
@@ -85,15 +90,32 @@ logthread_start(RaftLog *log)
 	thread = thread_start(logthread_main, "the log thread");
 }
 
-void
-logthread_append(RaftEntry *const *entries, uint32_t n)
+bool
+logthread_append(RaftEntry *const *entries, uint32_t n, bool may_stand_in)
 {
+	bool		had_spare;
+
 	Assert(n > 0);
 	pthread_mutex_lock(&lock);
 	queue_add(&queued, entries, n);
 	pthread_mutex_unlock(&lock);
-	/* not before, or the thread would wake only to wait for the lock */
-	pthread_cond_signal(&has_work);
+	if (!may_stand_in || pthread_mutex_trylock(&role_lock) != 0)
+	{
+		/* without the lock, or the thread would wake only to wait for it */
+		pthread_cond_signal(&has_work);
+		return false;
+	}
+	had_spare = has_spare;
+	do_work(false);
+	pthread_mutex_unlock(&role_lock);
+	if (had_spare)
+	{
+		/* the log thread sleeps without a timeout, and has to look again */
+		pthread_mutex_lock(&lock);
+		pthread_cond_signal(&has_work);
+		pthread_mutex_unlock(&lock);
+	}
+	return true;
 }
 
 void
@@ -155,73 +177,79 @@ logthread_stop(void)
 static void *
 logthread_main(void *arg)
 {
-	uint64_t	trim;
-	LogRead    *read;
 	bool		is_idle;
-	int			rc;
 
 	(void) pthread_setname_np(pthread_self(), "clav log");
-	while (take_work(&trim, &read, &is_idle))
+	while (wait_for_work(&is_idle))
 	{
-		atomic_fetch_add(&store_raft_status()->log_writes, 1);
-		if (writing.n > 0)
-			write_batch();
-		if (read != NULL)
-			read_entries(read);
-		if (trim > 0 && (rc = log_trim(raft_log, trim)) != 0)
-			/* PANIC: see the head of this file */
-			elog_panic("could not recycle segments of the log: %s",
-					   strerror(rc));
-		if (is_idle)
-			prepare_spare();
-		atomic_fetch_add(&store_raft_status()->log_writes, 1);
+		pthread_mutex_lock(&role_lock);
+		do_work(is_idle);
+		pthread_mutex_unlock(&role_lock);
 	}
 	return NULL;
 }
 
 /*
- * Wait for work, and take the queued entries into `writing`.  is_idle: there
- * was none.  False when the thread is to stop and nothing is left.
+ * is_idle: no work has come, and a spare is to be prepared.  False when the
+ * thread is to stop and no entry is left.
  */
 static bool
-take_work(uint64_t *trim, LogRead **read, bool *is_idle)
+wait_for_work(bool *is_idle)
+{
+	bool		go_on;
+
+	pthread_mutex_lock(&lock);
+	while (has_no_work())
+	{
+		if (has_spare)
+			pthread_cond_wait(&has_work, &lock);
+		else if (!thread_wait_until(&has_work, &lock, clock_monotonic_ms() + IDLE_MS))
+			break;
+	}
+	*is_idle = has_no_work();
+	go_on = queued.n > 0 || !is_stopping;
+	pthread_mutex_unlock(&lock);
+	return go_on;
+}
+
+/* Do all that is queued.  The caller holds role_lock. */
+static void
+do_work(bool is_idle)
+{
+	uint64_t	trim;
+	LogRead    *read;
+	int			rc;
+
+	atomic_fetch_add(&store_raft_status()->log_writes, 1);
+	take_work(&trim, &read);
+	if (writing.n > 0)
+		write_batch();
+	if (read != NULL)
+		read_entries(read);
+	if (trim > 0 && (rc = log_trim(raft_log, trim)) != 0)
+		/* PANIC: see the head of this file */
+		elog_panic("could not recycle segments of the log: %s", strerror(rc));
+	if (is_idle)
+		prepare_spare();
+	atomic_fetch_add(&store_raft_status()->log_writes, 1);
+}
+
+/* Empty the queues; the entries go to `writing`. */
+static void
+take_work(uint64_t *trim, LogRead **read)
 {
 	EntryQueue	empty = writing;
-	bool		go_on;
 
 	empty.n = 0;
 	empty.bytes = 0;
 	pthread_mutex_lock(&lock);
-	if (has_no_work())
-		wait_for_work();
-	*is_idle = has_no_work();
 	writing = queued;
 	queued = empty;
 	*trim = trim_to;
 	trim_to = 0;
 	*read = wanted_read;
 	wanted_read = NULL;
-	go_on = writing.n > 0 || !is_stopping;
 	pthread_mutex_unlock(&lock);
-	return go_on;
-}
-
-/*
- * The caller holds the lock.  Returns without work if a spare is to be
- * prepared.
- */
-static void
-wait_for_work(void)
-{
-	int64_t		until_ms = clock_monotonic_ms() + IDLE_MS;
-
-	while (has_no_work())
-	{
-		if (has_spare)
-			pthread_cond_wait(&has_work, &lock);
-		else if (!thread_wait_until(&has_work, &lock, until_ms))
-			return;
-	}
 }
 
 /* The caller holds the lock. */
@@ -266,7 +294,8 @@ write_batch(void)
 	persisted = writing.entries[writing.n - 1]->serial;
 	pthread_mutex_unlock(&lock);
 	(void) INJECTION_POINT("logthread-persisted");
-	consensus_wake();
+	if (pthread_equal(pthread_self(), thread))
+		consensus_wake();
 
 	unprepared_bytes += bytes;
 	if (unprepared_bytes >= BUSY_STEP_BYTES)

@@ -20,6 +20,7 @@
 #include "server.h"
 
 /* system */
+#include <signal.h>
 #include <unistd.h>
 
 /* lib and utils */
@@ -91,6 +92,7 @@ static _Atomic uint64_t old_max_bytes;
 static _Atomic bool is_stopping;
 
 static bool wait_for_memory(void);
+static bool is_told_to_stop(void);
 static size_t data_bytes(void);
 static bool is_full(void);
 static void show_full(bool is_full_now);
@@ -238,8 +240,7 @@ memory_is_short(void)
 static bool
 wait_for_memory(void)
 {
-	if (atomic_load(&is_stopping) ||
-		!atomic_load(&store_raft_status()->is_ready))
+	if (is_told_to_stop() || !atomic_load(&store_raft_status()->is_ready))
 		return false;
 	if (may_warn())
 		elog_write(LOG_LEVEL_ERROR, "Reads go on.", "Give the server more "
@@ -252,6 +253,16 @@ wait_for_memory(void)
 	ring_collect_bodies();
 	(void) store_reclaim();
 	return true;
+}
+
+/* While the consensus thread stands in for apply, no thread reads signals. */
+static bool
+is_told_to_stop(void)
+{
+	sigset_t	pending;
+
+	return atomic_load(&is_stopping) ||
+		(sigpending(&pending) == 0 && sigismember(&pending, CONTROL_STOP_SIGNAL) == 1);
 }
 
 /* ---- writes ---- */

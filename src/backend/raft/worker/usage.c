@@ -55,6 +55,9 @@ usage_main(void *arg)
 	{
 		nanosleep(&(struct timespec) {.tv_sec = INTERVAL_SEC}, NULL);
 		publish();
+		/* a slow disk must not look like a stopped process (stallwatch.c) */
+		if (consensus_is_standing_in())
+			atomic_fetch_add(&store_raft_status()->consensus_turns, 1);
 	}
 	return NULL;
 }

@@ -58,6 +58,8 @@ extern bool consensus_step(const NodeEvent *event);
 
 /* Any thread: make consensus look at what the other threads have done. */
 extern void consensus_wake(void);
+/* Any thread: is consensus doing the work of the log or apply thread? */
+extern bool consensus_is_standing_in(void);
 /* Thread: persist.  A checkpoint has made the tables durable up to index. */
 extern void consensus_durable(uint64_t index, uint64_t term);
 
@@ -136,8 +138,11 @@ typedef struct LogRead
 } LogRead;
 
 extern void logthread_start(RaftLog *log);
-/* entries must stay until they are reported persisted */
-extern void logthread_append(RaftEntry *const *entries, uint32_t n);
+/*
+ * The entries must stay until they are reported persisted.  may_stand_in: the
+ * call may write them itself; it then returns true, and no wake-up follows.
+ */
+extern bool logthread_append(RaftEntry *const *entries, uint32_t n, bool may_stand_in);
 extern void logthread_trim(uint64_t first_kept);
 /* One at a time.  *read is the log thread's until it sets is_done. */
 extern void logthread_read(LogRead *read);
@@ -150,8 +155,11 @@ extern void logthread_stop(void);	/* finishes what is queued */
 /* ---- applythread.c; called by consensus ---- */
 
 extern void applythread_start(ApplyState *apply, uint64_t applied_index);
-/* a list in order, all committed; taken over */
-extern void applythread_submit(RaftEntry *first, RaftEntry *last);
+/*
+ * A list in order, all committed; taken over.  may_stand_in: the call may apply
+ * it itself.
+ */
+extern void applythread_submit(RaftEntry *first, RaftEntry *last, bool may_stand_in);
 /* what a backend watches (SUBMIT_WATCH); copied, and answered */
 extern void applythread_watch(uint32_t slot, uint64_t generation,
 							  uint64_t request_id, Bytes ops);

@@ -323,6 +323,17 @@ persist_submit(uint64_t applied_index, uint64_t applied_term,
 		persist.filling = batch_create();
 }
 
+bool
+persist_keeps_up(void)
+{
+	bool		has_room;
+
+	pthread_mutex_lock(&persist.lock);
+	has_room = persist.queued_bytes < persist.options.queue_bytes / 2;
+	pthread_mutex_unlock(&persist.lock);
+	return has_room;
+}
+
 uint64_t
 persist_defragment(void)
 {

@@ -80,6 +80,9 @@ extern void persist_remove(int table, Bytes key);
 /* end a batch: all changes since the last call, which end at this index */
 extern void persist_submit(uint64_t applied_index, uint64_t applied_term,
 						   int64_t kv_revision, int64_t compacted_revision);
+
+/* Is half of the queue free, so that a small batch need not wait? */
+extern bool persist_keeps_up(void);
 /* make a checkpoint as soon as the open batch is written */
 extern void persist_urge_checkpoint(void);
 /* record a configuration of members that was applied at this index */
