@@ -217,7 +217,7 @@ def naughty_modules():
     os.kill(authenticator, 9)
     TAP.ok(wait_for(lambda: log_in('eve') is None), 'a new authenticator starts the module again')
     TAP.equal(text_of(lambda: put(client, b'a1', b'x')), None, 'tokens of modules survive it')
-    modules = lambda *which: set(subprocess.run(['pgrep', *which, '-f', 'clav_module --serve 3 naughty'],
+    modules = lambda *which: set(subprocess.run(['pgrep', *which, '-f', '^claviger: module naughty'],
                                                 stdout=subprocess.PIPE).stdout.split())
     # other tests use this module, too
     own = wait_for(lambda: modules('-P', str(claviger.auxiliary(server, 'authentica'))))

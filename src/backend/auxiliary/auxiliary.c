@@ -24,6 +24,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/proctitle.h"
 #include "lib/waitset.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
@@ -70,6 +71,7 @@ auxiliary_begin(const AuxiliaryStart *start, const char *name)
 {
 	Assert(waitset < 0);
 	elog_set_process_name(name);
+	proctitle_set(name);
 	set_signals();
 	death_fd = start->death_fd;
 	control_attach_slot(start->slot);

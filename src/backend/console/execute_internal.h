@@ -62,6 +62,7 @@ struct Portal
 	PortalState state;
 	ConsoleValue *values;		/* of the parameters */
 	bool		is_cursor;		/* DECLARE has made it; it runs the query */
+	int64_t		started_us;		/* CLOCK_MONOTONIC; 0: the client does not wait for it */
 
 	/* the request that it waits for, and its outcome */
 	bool		is_answered;

@@ -8,14 +8,20 @@
 #include "etcdserverpb.pb-c.h"
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/guc.h"
 
 /* this layer and below */
 #include "execute_internal.h"
+#include "request/activity.h"
+#include "request/slowlog.h"
 
 /* at the beginning of an answer of the steward */
 #define SQLSTATE_CHARS 5
 
+static ExecuteResult advance(Portal *portal, uint32_t max_rows, const RowSink *rows,
+							 ConsoleError *error);
+static void report_end(Portal *portal, const char *outcome);
 static bool is_at_once(const Portal *portal);
 static ExecuteResult run_at_once(Portal *portal, const RowSink *rows, ConsoleError *error);
 static bool end_transaction(Portal *portal);
@@ -91,6 +97,7 @@ execute_drop(Portal *portal)
 	if (portal->state == PORTAL_ASKING || portal->state == PORTAL_LISTING_TOKENS ||
 		portal->state == PORTAL_CHANGING)
 		ask_cancel(prepared->session->ask);
+	report_end(portal, SQLSTATE_CANCELED);
 	end_query(portal);
 	mcx_destroy(portal->mcx);
 	prepared->nportals--;
@@ -118,6 +125,26 @@ execute_notice(const Portal *portal)
 ExecuteResult
 execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *error)
 {
+	const Statement *s = portal->prepared->statement;
+	ExecuteResult result;
+
+	/* the time of a cursor's query belongs to each FETCH */
+	if (portal->started_us == 0 && !portal->is_cursor && s->kind != STATEMENT_EMPTY)
+	{
+		portal->started_us = clock_monotonic_us();
+		activity_begin_statement(s->tag);
+	}
+	result = advance(portal, max_rows, rows, error);
+	if (result == EXECUTE_FAILED)
+		report_end(portal, error->sqlstate);
+	else if (result == EXECUTE_DONE || result == EXECUTE_SUSPENDED)
+		report_end(portal, "OK");
+	return result;
+}
+
+static ExecuteResult
+advance(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *error)
+{
 	ConsoleSession *session = portal->prepared->session;
 	ExecuteResult result = EXECUTE_DONE;
 
@@ -125,7 +152,7 @@ execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError
 	if (session->is_cancelled)
 	{
 		session->is_cancelled = false;
-		(void) console_fail(error, "57014", "canceling statement due to user request");
+		(void) console_fail(error, SQLSTATE_CANCELED, "canceling statement due to user request");
 		return EXECUTE_FAILED;
 	}
 	if (portal->state == PORTAL_NEW && is_at_once(portal))
@@ -149,6 +176,18 @@ execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError
 		default:
 			return EXECUTE_DONE;
 	}
+}
+
+/* If the portal was running, take it out of the title, and log it if slow. */
+static void
+report_end(Portal *portal, const char *outcome)
+{
+	if (portal->started_us == 0)
+		return;
+	slowlog_statement(portal->prepared->statement->tag, outcome,
+					  clock_monotonic_us() - portal->started_us);
+	activity_end_statement();
+	portal->started_us = 0;
 }
 
 /* ---- statements of the session ---- */

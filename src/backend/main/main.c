@@ -16,6 +16,7 @@
 #include <openssl/crypto.h>
 
 /* lib and utils */
+#include "lib/proctitle.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
@@ -37,9 +38,13 @@ main(int argc, char **argv)
 {
 	GucCommand	command;
 	char		error[1024];
-	bool		init_only = take_flag(&argc, argv, "--init-only");
-	bool		only_checks = take_flag(&argc, argv, "--check");
+	bool		init_only;
+	bool		only_checks;
 
+	/* for the children; the postmaster keeps its command line */
+	proctitle_init(argc, argv);
+	init_only = take_flag(&argc, argv, "--init-only");
+	only_checks = take_flag(&argc, argv, "--check");
 	/* these answers are for people, not for a log */
 	if (init_only || only_checks)
 		setenv(ELOG_FOR_PEOPLE, "1", 1);

@@ -52,6 +52,7 @@
 #include "connuser.h"
 #include "consoleconn.h"
 #include "memguard.h"
+#include "request/activity.h"
 #include "request/lifecycle.h"
 #include "sandbox.h"
 #include "session.h"
@@ -194,6 +195,7 @@ attach(const BackendStart *start)
 	control_attach_slot(start->slot);
 	(void) INJECTION_POINT("slot-after-attach");
 	control_set_peer(conn_peer_name(backend.conn));
+	activity_write_title();
 	atomic_store(&control_self()->state, SLOT_HANDSHAKE);
 	connuser_prepare(backend.conn);
 	if (rules_current() != NULL || start->is_plain_too ||
@@ -800,6 +802,7 @@ take_settings(void)
 	bool		has_changed;
 
 	published_take_settings();
+	activity_write_title();
 	buf_init(&text, NULL);
 	if (published_get(PUBLISHED_RULES, &text) &&
 		!rules_take(buf_bytes(&text), error, sizeof(error)))

@@ -14,6 +14,7 @@
 
 /* lib and utils */
 #include "lib/errtext.h"
+#include "lib/proctitle.h"
 
 /* this layer and below */
 #include "errand.h"
@@ -34,6 +35,7 @@ errand_run(ErrandFn work, const void *arg, char *error, size_t error_size)
 	pid = fork();
 	if (pid == 0)
 	{
+		proctitle_set("errand");
 		if (work(arg, error, error_size))
 			_exit(0);
 		/* the pipe has room for it: nobody reads before this process ends */

@@ -54,6 +54,7 @@
 #include <openssl/rand.h>
 
 /* lib and utils */
+#include "lib/proctitle.h"
 #include "lib/waitset.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
@@ -352,6 +353,7 @@ initialise_in_child(void)
 	if (pid == 0)
 	{
 		elog_set_process_name("initialise");
+		proctitle_set("initialise");
 		(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
 		raft_initialise_data_dir(guc_data_dir);
 		_exit(0);

@@ -28,6 +28,7 @@
 #include "audit.h"
 #include "confirm.h"
 #include "consult.h"
+#include "request/activity.h"
 #include "request/handler.h"
 #include "request/identify.h"
 #include "request/lifecycle.h"
@@ -50,7 +51,6 @@ static ErrCode identity_error(Request *req, const StoreVersion *v);
 static MemContext *name_context(Request *req);
 static void keep_identity(Request *req, MemContext *mcx,
 						  const Identity *identity);
-static void show_user(Bytes user);
 
 /* ---- before the handler ---- */
 
@@ -72,7 +72,7 @@ request_identify(Request *req, ReqEventFn then)
 		/*
 		 * a client without a user, or a request that the server has made itself
 		 */
-		show_user(req->identity.user);
+		activity_show_user(req->identity.user);
 		return then(req);
 	}
 	is_known = look_up(req, store_pin());
@@ -371,20 +371,5 @@ keep_identity(Request *req, MemContext *mcx, const Identity *identity)
 		req->identity_mcx = mcx;
 	}
 	req->identity = *identity;
-	show_user(identity->user);
-}
-
-/* Write the user's name into the process slot, if it has changed. */
-static void
-show_user(Bytes user)
-{
-	static char shown[SLOT_USER_BYTES];
-	char		name[SLOT_USER_BYTES] = {0};
-
-	if (user.len > 0)
-		memcpy(name, user.data, size_min(user.len, sizeof(name) - 1));
-	if (control_self() == NULL || memcmp(name, shown, sizeof(name)) == 0)
-		return;
-	memcpy(shown, name, sizeof(name));
-	control_set_user(name);
+	activity_show_user(identity->user);
 }

@@ -21,18 +21,19 @@
 #include "lib/pbwire.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
-#include "utils/guc.h"
 
 /* this layer and below */
 #include "audit.h"
 #include "confirm.h"
 #include "consult.h"
+#include "request/activity.h"
 #include "request/handler.h"
 #include "request/identify.h"
 #include "request/lifecycle.h"
 #include "request/pending.h"
 #include "request/request_internal.h"
 #include "request/rpcstats.h"
+#include "request/slowlog.h"
 #include "request/status.h"
 #include "storage/ipc/control.h"
 #include "timer.h"
@@ -80,12 +81,11 @@ static bool goes_on(Request *req);
 static ReqResult continue_from_ring(Request *req, const Completion *done);
 static void finish(Request *req);
 static bool has_missed_leader(const Request *req);
-static void log_if_slow(const Request *req, int64_t end_us);
+static void report_end(const Request *req, int code, int64_t end_us);
 static void make_answer(Request *req);
 static ReqResult give_up(Request *req, ErrCode error);
 static void free_buffers(void *arg);
 static int64_t current_revision(void);
-static void show_rpc(RpcId id);
 
 /* ---- for the doors ---- */
 
@@ -150,11 +150,11 @@ void
 request_cancel(Request *req)
 {
 	if (req->started_ms != 0 && req->state != REQ_ANSWERED)
-		rpcstats_handled(req, CODE_CANCELED, clock_monotonic_us());
+		report_end(req, CODE_CANCELED, clock_monotonic_us());
 	req->door = NULL;
 	request_destroy(req);
 	if (requests_outstanding() == 0)
-		show_rpc(RPC_NONE);
+		activity_show_rpc(RPC_NONE);
 }
 
 void
@@ -293,7 +293,7 @@ request_begin(Request *req)
 	req->started_ms = req->started_us / 1000;
 	rpcstats_started(req);
 	counter_add(COUNTER_REQUESTS, 1);
-	show_rpc(req->rpc->id);
+	activity_show_rpc(req->rpc->id);
 	if (request_is_stream(req))
 		stream_guard(req);
 	if (request_is_stream(req) || (req->rpc->flags & RPC_FLAG_ENDLESS) != 0)
@@ -392,11 +392,10 @@ finish(Request *req)
 		answered_bytes += req->answer.len;
 		rpcstats_sent(req, req->answer.len);
 	}
-	rpcstats_handled(req, req->error == ERR_NONE ? CODE_OK :
-					 status_of_request(req).code, end_us);
-	log_if_slow(req, end_us);
+	report_end(req, req->error == ERR_NONE ? CODE_OK :
+			   status_of_request(req).code, end_us);
 	if (requests_outstanding() == 0)
-		show_rpc(RPC_NONE);
+		activity_show_rpc(RPC_NONE);
 	req->ops->finished(req);
 }
 
@@ -412,22 +411,12 @@ has_missed_leader(const Request *req)
 		atomic_load(&store_raft_status()->leader_id) == 0;
 }
 
-/*
- * Log at most one line a second for each connection, because a client can send many
- * slow requests.  A request that waits for other clients (Lock) is not slow.
- */
+/* Count a request that has ended with this code of gRPC, and log it if slow. */
 static void
-log_if_slow(const Request *req, int64_t end_us)
+report_end(const Request *req, int code, int64_t end_us)
 {
-	static int64_t quiet_until_us;
-	int64_t		took_ms = end_us / 1000 - req->started_ms;
-
-	if (took_ms <= guc_warning_unary_request_duration ||
-		request_is_stream(req) || (req->rpc->flags & RPC_FLAG_ENDLESS) != 0 ||
-		end_us < quiet_until_us)
-		return;
-	quiet_until_us = end_us + 1000000;
-	elog_warning("%s took %" PRId64 " ms", req->rpc->method, took_ms);
+	rpcstats_handled(req, code, end_us);
+	slowlog_request(req, code, end_us);
 }
 
 /*
@@ -494,18 +483,4 @@ free_buffers(void *arg)
 
 	buf_free(&req->body);
 	buf_free(&req->answer);
-}
-
-/*
- * Write into the process slot which RPC this backend works on.  A view of all
- * processes is to show it (storage/ipc/control.h); there is none yet.
- */
-static void
-show_rpc(RpcId id)
-{
-	ProcSlot   *self = control_self();
-
-	if (self != NULL)
-		atomic_store_explicit(&self->current_rpc, (uint16_t) id,
-							  memory_order_relaxed);
 }

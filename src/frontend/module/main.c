@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/proctitle.h"
 #include "utils/clock.h"
 #include "utils/mmgr.h"
 
@@ -54,7 +55,7 @@ static bool is_starting;		/* report_to_person() says nothing of success */
 
 static const ClavModule *load(const char *dir, const char *name);
 static char *default_dir(void);
-static int	serve(const ClavModule *module);
+static int	serve(const ClavModule *module, const char *name);
 static void work_until_question(const ClavModule *module);
 static void report_to_server(const ModuleReport *report);
 static int	try_module(const ClavModule *module, int argc, char **argv);
@@ -77,6 +78,7 @@ main(int argc, char **argv)
 	const char *dir = NULL;
 	const ClavModule *module;
 
+	proctitle_init(argc, argv);
 	/* modules use sockets, and learn from the result that a peer has gone */
 	signal(SIGPIPE, SIG_IGN);
 	argc--;
@@ -110,7 +112,7 @@ main(int argc, char **argv)
 	if (module == NULL)
 		return 1;
 	if (server_fd >= 0)
-		return serve(module);
+		return serve(module, argv[0]);
 	if (argc == 1)
 	{
 		describe(module);
@@ -179,11 +181,14 @@ default_dir(void)
  * status.
  */
 static int
-serve(const ClavModule *module)
+serve(const ClavModule *module, const char *name)
 {
 	static uint8_t packet[MODULE_MAX_BYTES];
+	char		title[128];
 	ssize_t		n;
 
+	snprintf(title, sizeof(title), "module %s", name);
+	proctitle_set(title);
 	/* a module that blocks would not see the end of the socket */
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	while ((n = recv(server_fd, packet, sizeof(packet), 0)) > 0)

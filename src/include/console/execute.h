@@ -31,6 +31,8 @@ typedef enum ExecuteResult
 	EXECUTE_FAILED				/* error is set */
 } ExecuteResult;
 
+#define SQLSTATE_CANCELED "57014"
+
 typedef struct ExecuteOps
 {
 	/* never called from within a function of this header */

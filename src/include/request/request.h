@@ -259,8 +259,8 @@ struct Request
 
 	ReqTimer	timer;
 
-	int64_t		started_ms;		/* CLOCK_MONOTONIC, to log slow requests */
-	int64_t		started_us;		/* the same time, for metrics */
+	int64_t		started_ms;		/* CLOCK_MONOTONIC */
+	int64_t		started_us;		/* the same time, for metrics and the log */
 
 	/* the answer */
 	ErrCode		error;			/* if set, body and answer are empty */

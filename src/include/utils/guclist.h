@@ -163,7 +163,7 @@ GUC_STRING(host_whitelist, "*", GUC_RELOAD, "Host names under which plain HTTP r
 GUC_STRING(metrics, "basic", GUC_START, "Metrics: basic, or extensive for times of each RPC as well.")
 GUC_INT(warning_apply_duration, 100, 1, 86400000, "ms", GUC_RELOAD, "Time after which an applied operation or a range counts as slow in the metrics.")
 GUC_ALIAS(experimental_warning_apply_duration, warning_apply_duration)
-GUC_INT(warning_unary_request_duration, 300, 1, 86400000, "ms", GUC_RELOAD, "Time after which a request is logged as slow.")
+GUC_INT(warning_unary_request_duration, 300, 1, 86400000, "ms", GUC_RELOAD, "Time after which a request is logged with a warning, at most once a second for each connection.")
 GUC_ALIAS(experimental_warning_unary_request_duration, warning_unary_request_duration)
 GUC_INT(http_header_timeout, 10000, 100, 600000, "ms", GUC_RELOAD, "Time from the first byte of an HTTP/1.1 request to the end of its headers.")
 GUC_INT(http_idle_timeout, 300000, 100, 86400000, "ms", GUC_RELOAD, "Idle time after which an HTTP/1.1 connection is closed, and a WebSocket pinged.")
@@ -171,6 +171,8 @@ GUC_INT(http_idle_timeout, 300000, 100, 86400000, "ms", GUC_RELOAD, "Idle time a
 GUC_GROUP("Logging")
 GUC_STRING(log_level, "info", GUC_RELOAD, "Lowest level logged: debug, info, warning (or warn), error, panic, fatal.")
 GUC_STRING(log_format, "auto", GUC_RELOAD, "Format of log lines: json with etcd's fields, console for people, or auto.")
+GUC_INT(log_min_duration, -1, -1, 86400000, "ms", GUC_RELOAD, "Log each request and console statement that takes at least this time; 0 logs all, -1 none.")
+GUC_BOOL(update_process_title, true, GUC_RELOAD, "Show the user, address and request of each connection in ps.")
 GUC_STRING(log_outputs, "stderr", GUC_START, "Where log lines go: stderr, stdout and files, separated by commas.")
 
 /* ---- other spellings ---- */

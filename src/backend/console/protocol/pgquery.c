@@ -24,7 +24,6 @@
 
 /* PostgreSQL cuts names, too */
 #define MAX_NAME_BYTES 64
-#define SQLSTATE_CANCELED "57014"
 
 struct PgQuery
 {

@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/proctitle.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
@@ -77,6 +78,7 @@ RaftWorkerMain(int slot)
 	RaftLog    *log;
 
 	elog_set_process_name("raft worker");
+	proctitle_set("raft worker");
 	set_signals();
 	/*
 	 * All requests wait for this process; fails without harm if not permitted
