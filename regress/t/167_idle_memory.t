@@ -48,8 +48,9 @@ def main():
                                    claviger._tmp + '/server.key', '--backend-sandbox=false'], tls=True).start()
     kb = backend_kb(server, ca)
     TAP.ok(0 < kb <= MAX_KB, 'a backend has a small heap of its own: %d kB' % kb)
-    before = reload_often(server, ca)
-    grown = reload_often(server, ca) - before
+    # The heap settles in a few large steps, whose time depends on its layout.  A leak shows in each round.
+    first, second, third = (reload_often(server, ca) for _ in range(3))
+    grown = min(second - first, third - second)
     TAP.ok(grown <= 280, "reloads hardly grow the postmaster's heap: %d kB" % grown)
     kb = backend_kb(server, ca)
     TAP.ok(0 < kb <= MAX_KB, 'a backend has a small heap after reloads: %d kB' % kb)
