@@ -18,6 +18,7 @@
 #include "dispatch/dispatch.h"
 #include "member/member.h"
 #include "metrics.h"
+#include "mvcc/meter.h"
 #include "request/rpcstats.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/namedcounter.h"
@@ -28,6 +29,7 @@ typedef struct Sight
 	const StoreVersion *v;
 	const RaftStatus *status;
 	uint32_t	slots[SLOT_DEAD + 1];	/* backends by state */
+	uint64_t	connections;
 	uint64_t	streams;
 	uint64_t	watches;
 	uint64_t	reads;			/* processes that have a version pinned */
@@ -65,6 +67,10 @@ GAUGE_GET(get_applied, s->v->applied_index)
 GAUGE_GET(get_quota, guc_effective_quota())
 GAUGE_GET(get_tables_bytes, atomic_load(&s->status->db_size_bytes))
 GAUGE_GET(get_bytes_in_use, store_bytes_in_use(s->v))
+GAUGE_GET(get_claimed, meter_store_claimed(s->v))
+GAUGE_GET(get_disk, atomic_load(&s->status->usage.disk_bytes))
+GAUGE_GET(get_disk_free, atomic_load(&s->status->usage.disk_free_bytes))
+GAUGE_GET(get_store_limit, atomic_load(&s->status->store_data_limit_bytes))
 GAUGE_GET(get_store_used, atomic_load(&s->status->store_used_bytes))
 GAUGE_GET(get_store_retired, atomic_load(&s->status->store_retired_bytes))
 GAUGE_GET(get_store_answers, atomic_load(&s->status->store_answer_bytes))
@@ -84,6 +90,7 @@ GAUGE_GET(get_streams, s->streams)
 GAUGE_GET(get_watches, s->watches)
 GAUGE_GET(get_reads, s->reads)
 GAUGE_GET(get_watch_ranges, atomic_load(&s->status->watch_ranges))
+GAUGE_GET(get_connections, s->connections)
 GAUGE_GET(get_max_connections, control_sizes()->max_connections)
 
 /* Streams that have begun and not ended. */
@@ -124,6 +131,9 @@ static const Gauge gauges[] = {
 	{"etcd_mvcc_db_total_size_in_bytes", "Bytes that the quota counts: keys, values, headers and leases.", get_bytes_in_use},
 	{"etcd_mvcc_db_total_size_in_use_in_bytes", "The same.", get_bytes_in_use},
 	{"etcd_debugging_mvcc_db_total_size_in_bytes", "The same, as etcd 3.3 called it.", get_bytes_in_use},
+	{"claviger_quota_claimed_bytes", "Bytes that the quota counts for users without the role root: each key with its later tombstone.", get_claimed},
+	{"claviger_disk_size_bytes", "Size of the file system of the data directory; 0 if it is not known.", get_disk},
+	{"claviger_disk_free_bytes", "Bytes of it that the server can still use.", get_disk_free},
 	{"claviger_tables_bytes", "Size of the tables on disk, log files of Berkeley DB included.", get_tables_bytes},
 	{"etcd_mvcc_db_open_read_transactions", "Processes that are reading a version of the store, this one included.", get_reads},
 	{"etcd_debugging_mvcc_current_revision", "Revision of the store.", get_revision},
@@ -133,6 +143,7 @@ static const Gauge gauges[] = {
 	{"claviger_store_used_bytes", "Bytes of shared memory that hold keys, trees, users and roles, and what waits for readers.", get_store_used},
 	{"claviger_store_retired_bytes", "Bytes of it that nobody can reach any more, but readers that began earlier.", get_store_retired},
 	{"claviger_store_answer_bytes", "Bytes of it in answers that their backends have not taken.", get_store_answers},
+	{"claviger_store_data_limit_bytes", "Used bytes, without retired ones and answers, at which this member refuses writes.", get_store_limit},
 	{"claviger_store_full", "1 while this member refuses writes for lack of memory.", get_store_full},
 	{"claviger_store_keys", "Keys in the index; deleted ones until they are compacted.", get_keys},
 	{"claviger_auth_enabled", "Whether authentication is on: 1 or 0.", get_auth_enabled},
@@ -145,6 +156,7 @@ static const Gauge gauges[] = {
 	{"etcd_debugging_mvcc_watch_stream_total", "Streams of watches.", get_watch_streams},
 	{"claviger_streams", "Requests and streams that are open.", get_streams},
 	{"claviger_watch_ranges", "Ranges of keys that connections watch.", get_watch_ranges},
+	{"claviger_open_connections", "Connections that are served, those for metrics and the console included.", get_connections},
 	{"claviger_max_connections", "Setting max_connections.", get_max_connections},
 };
 
@@ -205,6 +217,8 @@ look(Sight *s)
 		if (state > SLOT_DEAD || state == SLOT_FREE)
 			continue;
 		s->slots[state]++;
+		s->connections += atomic_load_explicit(&slot->protocol,
+											   memory_order_relaxed) != SLOT_PROTOCOL_UNKNOWN;
 		s->reads += atomic_load_explicit(&slot->pin.epoch,
 										 memory_order_relaxed) != 0;
 		s->watches += atomic_load_explicit(&slot->nwatches,

@@ -892,6 +892,9 @@ on_client_exit(const Child *child, int status)
 	if (WIFSIGNALED(status))
 		elog_warning("backend %d was ended by signal %d", (int) child->pid,
 					 WTERMSIG(status));
+	/* the postmaster itself ends backends with these two */
+	if (WIFSIGNALED(status) && WTERMSIG(status) != SIGKILL && WTERMSIG(status) != SIGQUIT)
+		counter_add(COUNTER_BACKEND_CRASHES, 1);
 	door_on_exit(child->slot);
 	control_reap_slot(child->slot);
 	(void) INJECTION_POINT("postmaster-slot-reaped");

@@ -81,6 +81,7 @@ static bool goes_on(Request *req);
 static ReqResult continue_from_ring(Request *req, const Completion *done);
 static void finish(Request *req);
 static bool has_missed_leader(const Request *req);
+static void count_failure(ErrCode error);
 static void report_end(const Request *req, int code, int64_t end_us);
 static void make_answer(Request *req);
 static ReqResult give_up(Request *req, ErrCode error);
@@ -384,7 +385,7 @@ finish(Request *req)
 	{
 		/* an error must not be sent with a part of the answer */
 		buf_free(&req->body);
-		counter_add(COUNTER_REQUESTS_FAILED, 1);
+		count_failure(req->error);
 	}
 	else if (!request_is_stream(req))
 	{
@@ -409,6 +410,17 @@ has_missed_leader(const Request *req)
 			req->rpc->id == RPC_LEASE_LEASE_TIME_TO_LIVE ||
 			req->rpc->id == RPC_CLUSTER_MEMBER_PROMOTE) &&
 		atomic_load(&store_raft_status()->leader_id) == 0;
+}
+
+/* Refusals for lack of room share one code of gRPC, but need different remedies. */
+static void
+count_failure(ErrCode error)
+{
+	counter_add(COUNTER_REQUESTS_FAILED, 1);
+	if (error == ERR_NO_SPACE)
+		counter_add(COUNTER_NO_SPACE, 1);
+	else if (error == ERR_BYTE_LIMIT || error == ERR_LEASE_LIMIT || error == ERR_TOO_MANY_LEASES)
+		counter_add(COUNTER_OVER_LIMIT, 1);
 }
 
 /* Count a request that has ended with this code of gRPC, and log it if slow. */

@@ -94,6 +94,7 @@ static _Atomic bool is_stopping;
 static bool wait_for_memory(void);
 static bool is_told_to_stop(void);
 static size_t data_bytes(void);
+static size_t data_limit_bytes(void);
 static bool is_full(void);
 static void show_full(bool is_full_now);
 static bool needs_removal(void);
@@ -142,6 +143,7 @@ memory_init(void)
 		.answers_share = size_min(eighth, ANSWERS_MAX_BYTES),
 		.debtors = xcalloc(control_sizes()->nslots, sizeof(Debtor)),
 	};
+	atomic_store(&store_raft_status()->store_data_limit_bytes, data_limit_bytes());
 	store_set_waiter(wait_for_memory);
 	memory_look();
 }
@@ -277,6 +279,12 @@ data_bytes(void)
 	return store_bytes_used() - others;
 }
 
+static size_t
+data_limit_bytes(void)
+{
+	return store_limit_bytes() / 4 * 3;
+}
+
 /*
  * The pages count too: they include the gaps between pieces, and old versions
  * whose readers have not let go.  These may exceed the limit by much during
@@ -290,7 +298,7 @@ is_full(void)
 	size_t		passing = ring_unread_bytes() +
 		size_min(store_bytes_retired(), OLD_MAX_BYTES);
 
-	return data_bytes() >= limit / 4 * 3 || page_bytes >= limit + passing ||
+	return data_bytes() >= data_limit_bytes() || page_bytes >= limit + passing ||
 		store_bytes_free() < limit / 16;
 }
 

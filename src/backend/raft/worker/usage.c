@@ -1,7 +1,7 @@
 /*
  * usage.c
- *	  The processor time, memory and descriptors of the raft worker, for
- *	  /metrics.
+ *	  The processor time, memory, descriptors and disk space of the raft
+ *	  worker, for /metrics.
  *
  * Backends may not open files, so the raft worker reads its numbers itself, once
  * a second, and publishes them in its status.  A thread of its own does this,
@@ -15,12 +15,14 @@
 #include <pthread.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 /* lib and utils */
 #include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
+#include "utils/guc.h"
 
 /* this layer and below */
 #include "storage/cow/store.h"
@@ -69,6 +71,7 @@ publish(void)
 	ProcessUsage *usage = &store_raft_status()->usage;
 	struct timespec cpu;
 	struct rlimit limit;
+	struct statvfs disk;
 	uint64_t	nfds = count_fds();
 
 	if (clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu) == 0)
@@ -79,6 +82,11 @@ publish(void)
 	if (nfds > 0)
 		atomic_store(&usage->open_fds, nfds);
 	publish_memory(usage);
+	if (statvfs(guc_data_dir, &disk) == 0)
+	{
+		atomic_store(&usage->disk_free_bytes, (uint64_t) disk.f_bavail * disk.f_frsize);
+		atomic_store(&usage->disk_bytes, (uint64_t) disk.f_blocks * disk.f_frsize);
+	}
 }
 
 /*

@@ -126,6 +126,8 @@ typedef struct ProcessUsage
 	_Atomic uint64_t resident_bytes;
 	_Atomic uint64_t open_fds;
 	_Atomic uint64_t max_fds;
+	_Atomic uint64_t disk_bytes;	/* the file system of the data directory */
+	_Atomic uint64_t disk_free_bytes;
 } ProcessUsage;
 
 #define STATUS_MAX_MEMBERS 64
@@ -198,6 +200,7 @@ typedef struct RaftStatus
 	_Atomic uint64_t store_used_bytes;
 	_Atomic uint64_t store_retired_bytes;
 	_Atomic uint64_t store_answer_bytes;	/* that no backend has taken yet */
+	_Atomic uint64_t store_data_limit_bytes;	/* more data makes the store full */
 	_Atomic bool store_is_full; /* this member refuses writes */
 	/* readers of this epoch and of earlier ones must let go; never falls */
 	_Atomic uint64_t recalled_epoch;

@@ -1,0 +1,304 @@
+# Alert rules for Prometheus.  monitoring.md says what to do about each alert.
+#
+# Each cluster is one job whose name begins with "claviger".  The rules select
+# by that name wherever etcd or other programs have a metric of the same name.
+groups:
+  - name: claviger-availability
+    rules:
+      - alert: ClavigerNotScraped
+        expr: absent(up{job=~"claviger.*"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus has no job whose name begins with claviger."
+          runbook: monitoring.md#clavigernotscraped
+
+      - alert: ClavigerMemberDown
+        expr: up{job=~"claviger.*"} == 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer."
+          runbook: monitoring.md#clavigermemberdown
+
+      - alert: ClavigerUnavailable
+        expr: |
+          count by (job) (up{job=~"claviger.*"})
+          unless on (job) etcd_server_has_leader{job=~"claviger.*"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No member of {{ $labels.job }} answers and has a leader."
+          runbook: monitoring.md#clavigerunavailable
+
+      - alert: ClavigerNoLeader
+        expr: etcd_server_has_leader{job=~"claviger.*"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has no leader."
+          runbook: monitoring.md#clavigernoleader
+
+      - alert: ClavigerPeerUnreachable
+        expr: etcd_network_active_peers{job=~"claviger.*"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not reach member {{ $labels.Remote }}."
+          runbook: monitoring.md#clavigerpeerunreachable
+
+      - alert: ClavigerLeaderChanges
+        expr: increase(etcd_server_leader_changes_seen_total{job=~"claviger.*"}[15m]) > 4
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} sees frequent elections."
+          runbook: monitoring.md#clavigerleaderchanges
+
+      - alert: ClavigerMemberLags
+        expr: max by (job, Remote) (claviger_peer_lag_entries) > 5000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Member {{ $labels.Remote }} is {{ $value }} entries behind."
+          runbook: monitoring.md#clavigermemberlags
+
+      - alert: ClavigerStalled
+        expr: |
+          (etcd_server_proposals_pending{job=~"claviger.*"} > 0
+            or increase(etcd_server_proposals_failed_total{job=~"claviger.*"}[2m]) > 0)
+          and changes(etcd_server_proposals_applied_total{job=~"claviger.*"}[2m]) == 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has writes to do, but applies none."
+          runbook: monitoring.md#clavigerstalled
+
+      - alert: ClavigerRestarting
+        expr: resets(process_cpu_seconds_total{job=~"claviger.*"}[30m]) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: "The raft worker of {{ $labels.instance }} starts again and again."
+          runbook: monitoring.md#clavigerrestarting
+
+      - alert: ClavigerRequestsFail
+        expr: |
+          sum by (job, instance) (rate(grpc_server_handled_total{job=~"claviger.*", grpc_type="unary",
+            grpc_method!~"Lock|Campaign", grpc_code=~"Unavailable|DeadlineExceeded|Internal|DataLoss"}[5m]))
+          / sum by (job, instance) (rate(grpc_server_handled_total{job=~"claviger.*", grpc_type="unary"}[5m])) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} fails {{ $value | humanizePercentage }} of its requests."
+          runbook: monitoring.md#clavigerrequestsfail
+
+      - alert: ClavigerRequestsSlow
+        expr: |
+          histogram_quantile(0.99, sum by (job, instance, type, le) (rate(
+            etcd_server_request_duration_seconds_bucket{job=~"claviger.*", type=~"Range|Put|DeleteRange|Txn"}[5m]))) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.type }} is slow on {{ $labels.instance }}."
+          runbook: monitoring.md#clavigerrequestsslow
+
+      - alert: ClavigerDiskSlow
+        expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~"claviger.*"}[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Syncs of the log take {{ $value | humanizeDuration }} on {{ $labels.instance }}."
+          runbook: monitoring.md#clavigerdiskslow
+
+  - name: claviger-capacity
+    rules:
+      # With authentication, users are refused by the claimed size, not by dbSize.
+      - record: claviger:quota_used:ratio
+        expr: |
+          (claviger_quota_claimed_bytes and claviger_auth_enabled == 1
+            or etcd_mvcc_db_total_size_in_bytes{job=~"claviger.*"})
+          / etcd_server_quota_backend_bytes{job=~"claviger.*"}
+
+      - alert: ClavigerQuotaHigh
+        expr: claviger:quota_used:ratio > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota."
+          runbook: monitoring.md#clavigerquotahigh
+
+      - alert: ClavigerQuotaReached
+        expr: claviger:quota_used:ratio > 0.95
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is at the end of its quota."
+          runbook: monitoring.md#clavigerquotareached
+
+      - alert: ClavigerQuotaFillsSoon
+        expr: |
+          predict_linear(claviger:quota_used:ratio[2h], 4 * 3600) > 0.95
+          and claviger:quota_used:ratio > 0.5
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} will reach its quota within four hours."
+          runbook: monitoring.md#clavigerquotafillssoon
+
+      - alert: ClavigerWritesRefused
+        expr: increase(claviger_no_space_refusals_total[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes for lack of space."
+          runbook: monitoring.md#clavigerwritesrefused
+
+      - alert: ClavigerNoSpaceAlarm
+        expr: max by (job) (etcd_debugging_server_alarms{job=~"claviger.*", alarm_type="NOSPACE"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has the alarm NOSPACE."
+          runbook: monitoring.md#clavigernospacealarm
+
+      - alert: ClavigerUserAtLimit
+        expr: increase(claviger_limit_refusals_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A user of {{ $labels.instance }} keeps meeting a limit on bytes or leases."
+          runbook: monitoring.md#clavigeruseratlimit
+
+      - alert: ClavigerMemoryHigh
+        expr: |
+          (claviger_store_used_bytes - claviger_store_retired_bytes - claviger_store_answer_bytes)
+          / claviger_store_data_limit_bytes > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory for data."
+          runbook: monitoring.md#clavigermemoryhigh
+
+      - alert: ClavigerMemoryFull
+        expr: claviger_store_full == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes for lack of memory."
+          runbook: monitoring.md#clavigermemoryfull
+
+      - alert: ClavigerDiskLow
+        expr: claviger_disk_free_bytes / claviger_disk_size_bytes < 0.1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left."
+          runbook: monitoring.md#clavigerdisklow
+
+      - alert: ClavigerConnectionsHigh
+        expr: claviger_open_connections / claviger_max_connections > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of max_connections."
+          runbook: monitoring.md#clavigerconnectionshigh
+
+      - alert: ClavigerConnectionsRefused
+        expr: increase(claviger_connections_refused_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses connections."
+          runbook: monitoring.md#clavigerconnectionsrefused
+
+  - name: claviger-integrity
+    rules:
+      - alert: ClavigerCorruptAlarm
+        expr: max by (job) (etcd_debugging_server_alarms{job=~"claviger.*", alarm_type="CORRUPT"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has the alarm CORRUPT."
+          runbook: monitoring.md#clavigercorruptalarm
+
+      - alert: ClavigerMembersDiffered
+        expr: max by (job) (increase(claviger_comparisons_different_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Members of {{ $labels.job }} have had different data."
+          runbook: monitoring.md#clavigermembersdiffered
+
+      - alert: ClavigerNotCompared
+        expr: increase(claviger_comparisons_total[1h]) == 0 and claviger_members > 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not compared with the other members."
+          runbook: monitoring.md#clavigernotcompared
+
+  - name: claviger-security
+    rules:
+      - alert: ClavigerAuthDisabled
+        expr: min by (job) (claviger_auth_enabled) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Authentication is off in {{ $labels.job }}."
+          runbook: monitoring.md#clavigerauthdisabled
+
+      - alert: ClavigerLoginsFail
+        expr: rate(claviger_logins_failed_total[5m]) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Logins keep failing on {{ $labels.instance }}."
+          runbook: monitoring.md#clavigerloginsfail
+
+      - alert: ClavigerPermissionsDenied
+        expr: rate(claviger_permission_denied_total[5m]) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps denying requests."
+          runbook: monitoring.md#clavigerpermissionsdenied
+
+      - alert: ClavigerHandshakesFail
+        expr: rate(claviger_tls_handshakes_failed_total[5m]) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "TLS handshakes keep failing on {{ $labels.instance }}."
+          runbook: monitoring.md#clavigerhandshakesfail
+
+      - alert: ClavigerAuditLost
+        expr: increase(claviger_audit_lost_total[15m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has lost events of the audit."
+          runbook: monitoring.md#clavigerauditlost
+
+      - alert: ClavigerBackendCrashed
+        expr: increase(claviger_backend_crashes_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A backend of {{ $labels.instance }} has crashed."
+          runbook: monitoring.md#clavigerbackendcrashed
+
+      - alert: ClavigerCertificateExpiresSoon
+        expr: (claviger_certificate_expiry_time_seconds or claviger_peer_certificate_expiry_time_seconds) - time() < 21 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} has less than three weeks left."
+          runbook: monitoring.md#clavigercertificateexpiressoon
+
+      - alert: ClavigerCertificateExpires
+        expr: (claviger_certificate_expiry_time_seconds or claviger_peer_certificate_expiry_time_seconds) - time() < 3 * 86400
+        labels: {severity: critical}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} has less than three days left, or has expired."
+          runbook: monitoring.md#clavigercertificateexpires
+
+      - alert: ClavigerRevocationListStale
+        expr: claviger_revocation_list_next_update_time_seconds < time()
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "A revocation list of {{ $labels.instance }} is overdue."
+          runbook: monitoring.md#clavigerrevocationliststale

@@ -1,0 +1,49 @@
+"""The rules and the dashboard of doc/monitoring, and a cluster that has all their metrics."""
+import json
+import os
+import subprocess
+
+import claviger
+import yaml
+from cluster import Cluster
+
+DIRECTORY = os.path.join(claviger.TOP, 'doc', 'monitoring')
+RULES_FILE = os.path.join(DIRECTORY, 'alerts.yml')
+MANUAL = open(DIRECTORY + '.md').read()
+RULES = [rule for group in yaml.safe_load(open(RULES_FILE))['groups'] for rule in group['rules']]
+ALERTS = {rule['alert']: rule for rule in RULES if 'alert' in rule}
+DASHBOARD = json.load(open(os.path.join(DIRECTORY, 'dashboard.json')))
+QUERIES = [(panel['title'], target['expr']) for panel in DASHBOARD['panels'] for target in panel.get('targets', [])]
+QUOTA = 2000000
+
+
+def start_cluster(size):
+    """With certificates, a revocation list and authentication.  cluster.eve is the token of a plain user."""
+    cluster = Cluster(size, ['--quota-backend-bytes=%d' % QUOTA], peer_tls=True)
+    files = os.path.join(cluster.certificates, 'clients')
+    subprocess.run(['perl', '-I' + os.path.dirname(__file__), '-MClaviger::Certs', '-e', '''
+        my $ca = Claviger::Certs->new;
+        $ca->issue("server");
+        $ca->crl;
+        exit(system("cp", "-r", $ca->{dir}, shift) != 0)''', files], check=True)
+    for member in cluster:
+        member.metrics_endpoint = '127.0.0.1:%d' % claviger.free_port()
+        member.args += ['--listen-client-urls=%s,https://127.0.0.1:%d' % (member.url, claviger.free_port()),
+                        '--listen-metrics-urls=http://' + member.metrics_endpoint,
+                        '--cert-file=%s/server.crt' % files, '--key-file=%s/server.key' % files,
+                        '--trusted-ca-file=%s/ca.crt' % files, '--client-crl-file=%s/crl.pem' % files]
+    cluster.start().enable_auth()
+    cluster[0].call('Auth/RoleAdd', name='k')
+    cluster[0].call('Auth/RoleGrantPermission', name='k', perm=dict(permType=2, key=b'k', range_end=b'l'))
+    cluster[0].call('Auth/UserAdd', name='eve', password='eve')
+    cluster[0].call('Auth/UserGrantRole', user='eve', role='k')
+    cluster.eve = cluster[0].login('eve', 'eve')
+    return cluster
+
+
+def fill(cluster):
+    """eve puts long keys without values at the first member, and is refused twice."""
+    for size in (50000, 1000):
+        for n in range(100):
+            if claviger.error_of(lambda: cluster[0].put('k%0*d' % (size, n), '', token=cluster.eve)):
+                break

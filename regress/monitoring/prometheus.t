@@ -1,0 +1,103 @@
+#!/usr/bin/python3
+"""Prometheus scrapes three members as the manual says.  Each query has data, and real faults raise their alerts."""
+import atexit
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import urllib.parse
+import urllib.request
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
+import claviger
+import monitoring
+import yaml
+
+TAP = claviger.Tap()
+ADDRESS = '127.0.0.1:%d' % claviger.free_port()
+SELECTOR = re.compile(r'\b(?:up\b|(?:claviger|etcd|grpc_server|process)[_:][\w:]+)(?:\{[^}]*\})?')
+# These depend on the machine, or wait for more time than the test has.
+UNSTEADY = {'DiskLow', 'DiskSlow', 'RequestsSlow', 'NotCompared', 'LeaderChanges'}
+
+
+def start_prometheus():
+    directory = tempfile.mkdtemp()
+    config = yaml.safe_load(re.search(r'```yaml\n(.*?)```', monitoring.MANUAL, re.S).group(1))
+    config['global'] = {'evaluation_interval': '1s'}
+    config['scrape_configs'][0].update(scrape_interval='2s',
+                                       static_configs=[{'targets': [m.metrics_endpoint for m in cluster]}])
+    shutil.copy(monitoring.RULES_FILE, directory)
+    with open(os.path.join(directory, 'prometheus.yml'), 'w') as file:
+        json.dump(config, file)
+    process = subprocess.Popen(['prometheus', '--config.file=prometheus.yml', '--storage.tsdb.path=data',
+                                '--web.listen-address=' + ADDRESS, '--log.level=warn'], cwd=directory)
+    atexit.register(process.kill)
+    cluster.wait(is_scraping, 'Prometheus')
+
+
+def ask(path, **parameters):
+    with urllib.request.urlopen('http://%s/api/v1/%s?%s' % (ADDRESS, path, urllib.parse.urlencode(parameters))) as page:
+        return json.load(page)['data']
+
+
+def query(text):
+    """The series that have a number.  Variables are replaced as by Grafana."""
+    text = text.replace('$job', 'claviger').replace('$instance', '.*').replace('$__rate_interval', '5m')
+    return [found for found in ask('query', query=text)['result'] if found['value'][1] != 'NaN']
+
+
+def is_scraping():
+    try:
+        return len(query('up == 1')) == len(cluster)
+    except OSError:
+        return False
+
+
+def active():
+    """The summaries of the pending and firing alerts, by name."""
+    return {a['labels']['alertname'][len('Claviger'):]: a['annotations']['summary'] for a in ask('alerts')['alerts']}
+
+
+def soon(condition):
+    return claviger.wait_until(condition, 60, step=0.5)
+
+
+def raises(fault, *alerts):
+    TAP.ok(soon(lambda: set(alerts) <= set(active())), '%s: %s' % (fault, ', '.join(alerts)), active())
+
+
+cluster = monitoring.start_cluster(3)
+first = cluster[0]
+start_prometheus()
+claviger.error_of(lambda: first.put('forbidden', '', token=cluster.eve))
+for title, text in monitoring.QUERIES:
+    TAP.ok(soon(lambda: first.put('a', '') and query(text)), 'the panel has data: ' + title, text)
+for variable in monitoring.DASHBOARD['templating']['list'][1:]:
+    text, label = re.fullmatch(r'label_values\((.*), (\w+)\)', variable['query']).groups()
+    TAP.ok(label in query(text)[0]['metric'], 'the variable has values: ' + label)
+TAP.ok(soon(lambda: set(active()) <= UNSTEADY), 'a healthy cluster has no alerts', active())
+
+monitoring.fill(cluster)
+raises('a user fills the store', 'QuotaHigh', 'QuotaReached', 'WritesRefused')
+TAP.equal(query('etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.6'), [], 'dbSize does not show it')
+claviger.error_of(lambda: first.put('a', 'x' * 1200000))
+raises('root fills it', 'NoSpaceAlarm')
+first.call('Auth/AuthDisable')
+cluster.token = None
+raises('auth disable', 'AuthDisabled')
+cluster[2].kill9()
+raises('a member dies', 'MemberDown', 'PeerUnreachable')
+TAP.ok(soon(lambda: 'Unavailable' not in active()), 'two members are enough')
+cluster[1].kill9()
+raises('a second one dies', 'NoLeader', 'Unavailable')
+claviger.error_of(lambda: first.get('a'))
+
+selectors = {text for rule in monitoring.RULES for text in SELECTOR.findall(rule['expr'])}
+TAP.equal([text for text in selectors if not soon(lambda: query(text))], [], 'each selector of the rules finds series')
+TAP.equal([rule['health'] for group in ask('rules')['groups'] for rule in group['rules']],
+          ['ok'] * len(monitoring.RULES), 'each rule is evaluated without an error')
+TAP.equal([text for text in active().values() if re.search('<|  |^ ', text)], [], 'the summaries are filled in')
+TAP.done()

@@ -1,0 +1,103 @@
+#!/usr/bin/python3
+"""promtool shows that each alert fires for one history of metrics, and never for a similar, harmless one."""
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
+import claviger
+import monitoring
+
+TAP = claviger.Tap()
+MINUTES = 90
+DAY = 86400
+QUOTA = ['etcd_server_quota_backend_bytes 1000', 'etcd_mvcc_db_total_size_in_bytes 500']
+HANDLED = 'grpc_server_handled_total{grpc_type="%s",grpc_method="%s",grpc_code="%s"} %s'
+DURATION = 'etcd_server_request_duration_seconds_bucket{type="%s",le="%s"} %s'
+SYNC = 'etcd_disk_wal_fsync_duration_seconds_bucket{le="%s"} %s'
+ALARM = 'etcd_debugging_server_alarms{alarm_type="%s"} %s'
+
+# A series is "name values" or "name bad values|harmless values", with a sample each minute.  Values are in
+# promtool's notation; the last one is repeated.  So "5" is a constant, and "0+2" grows by 2 in a minute.
+CASES = [
+    ('NotScraped', 'up _|0'),
+    ('MemberDown', 'up 0|1 0 0 1'),
+    ('Unavailable', 'up 1', 'etcd_server_has_leader 0', 'etcd_server_has_leader{instance="b"} 0|1'),
+    ('Unavailable', 'up 0|1', 'etcd_server_has_leader _|1', 'etcd_server_has_leader{job="claviger-2"} 1'),
+    ('NoLeader', 'etcd_server_has_leader 0|1 0 1', 'etcd_server_has_leader{job="etcd"} 0'),
+    ('PeerUnreachable', 'etcd_network_active_peers{Remote="b"} 0|1 0 0 1'),
+    ('LeaderChanges', 'etcd_server_leader_changes_seen_total 0+1|1x20 2 3 4'),
+    ('MemberLags', 'claviger_peer_lag_entries{Remote="b"} 6000|9000x5 100'),
+    ('Stalled', 'etcd_server_proposals_pending 3', 'etcd_server_proposals_applied_total 7|7+1'),
+    ('Stalled', 'etcd_server_proposals_failed_total 0+1|0 0 1', 'etcd_server_proposals_applied_total 7'),
+    ('Restarting', 'process_cpu_seconds_total 9x80 1 2 1 2 1|9x80 1+1'),
+    ('RequestsFail', HANDLED % ('unary', 'Put', 'Unavailable', '0+20|0+1'),
+     HANDLED % ('unary', 'Put', 'PermissionDenied', '0+100'), HANDLED % ('unary', 'Lock', 'DeadlineExceeded', '0+50'),
+     HANDLED % ('bidi_stream', 'Watch', 'Unavailable', '0+50')),
+    ('RequestsSlow', DURATION % ('Put', 0.1, '0+90|0+100'), DURATION % ('Authenticate', 0.1, 0),
+     *(DURATION % (kind, bound, '0+100') for kind in ('Put', 'Authenticate') for bound in (1, '+Inf'))),
+    ('DiskSlow', SYNC % (0.008, '0+90|0+100'), SYNC % (0.256, '0+100'), SYNC % ('+Inf', '0+100')),
+    ('QuotaHigh', *QUOTA, 'claviger_auth_enabled 1', 'claviger_quota_claimed_bytes 810|790'),
+    ('QuotaHigh', QUOTA[0], 'claviger_auth_enabled 0', 'claviger_quota_claimed_bytes 990',
+     'etcd_mvcc_db_total_size_in_bytes 810|500'),
+    ('QuotaReached', *QUOTA, 'claviger_auth_enabled 1', 'claviger_quota_claimed_bytes 951|940'),
+    ('QuotaFillsSoon', *QUOTA, 'claviger_auth_enabled 1', 'claviger_quota_claimed_bytes 500+2|500+1'),
+    ('WritesRefused', 'claviger_no_space_refusals_total 0x87 1|5x87 0'),
+    ('NoSpaceAlarm', ALARM % ('NOSPACE', '1|0'), ALARM % ('CORRUPT', 1)),
+    ('UserAtLimit', 'claviger_limit_refusals_total 0+1|0 0 9'),
+    ('MemoryHigh', 'claviger_store_used_bytes 90', 'claviger_store_retired_bytes 0|6',
+     'claviger_store_answer_bytes 6', 'claviger_store_data_limit_bytes 100'),
+    ('MemoryFull', 'claviger_store_full 1|0 1 0'),
+    ('DiskLow', 'claviger_disk_free_bytes 9|11', 'claviger_disk_size_bytes 100'),
+    ('DiskLow', 'claviger_disk_free_bytes 0', 'claviger_disk_size_bytes 100|0'),
+    ('ConnectionsHigh', 'claviger_open_connections 81|79', 'claviger_max_connections 100'),
+    ('ConnectionsRefused', 'claviger_connections_refused_total 0+1|5'),
+    ('CorruptAlarm', ALARM % ('CORRUPT', '1|0'), ALARM % ('NOSPACE', 1)),
+    ('MembersDiffered', 'claviger_comparisons_different_total 0x60 1|1'),
+    ('NotCompared', 'claviger_comparisons_total 4|4+0.2', 'claviger_members 3'),
+    ('NotCompared', 'claviger_comparisons_total 0', 'claviger_members 3|1'),
+    ('AuthDisabled', 'claviger_auth_enabled 0|0 0 1'),
+    ('LoginsFail', 'claviger_logins_failed_total 0+10|0+1'),
+    ('PermissionsDenied', 'claviger_permission_denied_total 0+100|0+10'),
+    ('HandshakesFail', 'claviger_tls_handshakes_failed_total 0+10|0+1'),
+    ('AuditLost', 'claviger_audit_lost_total 0x80 1|1'),
+    ('BackendCrashed', 'claviger_backend_crashes_total 0x60 1|1'),
+    ('CertificateExpiresSoon', 'claviger_certificate_expiry_time_seconds{setting="a"} %d|%d' % (20 * DAY, 22 * DAY)),
+    ('CertificateExpires', 'claviger_certificate_expiry_time_seconds{setting="a"} %d' % (9 * DAY),
+     'claviger_peer_certificate_expiry_time_seconds 60|%d' % (4 * DAY)),
+    ('RevocationListStale', 'claviger_revocation_list_next_update_time_seconds 60|%d' % DAY),
+]
+
+
+def series(text, is_bad):
+    name, own, values = re.fullmatch(r'(\w+)(\{.*\}|) (.*)', text).groups()
+    labels = {'job': 'claviger', 'instance': 'a', **dict(re.findall(r'(\w+)="(.*?)"', own))}
+    return {'series': '%s{%s}' % (name, ','.join('%s="%s"' % pair for pair in labels.items())),
+            'values': '%sx%d' % (values.split('|')[0 if is_bad else -1], MINUTES)}
+
+
+def promtool(name, *arguments):
+    run = subprocess.run(['promtool', *arguments], capture_output=True, text=True)
+    TAP.ok(run.returncode == 0, name, run.stdout + run.stderr)
+
+
+def check(alert, texts, is_bad):
+    firing = 'ALERTS{alertname="Claviger%s",alertstate="firing"}' % alert
+    query = {'expr': 'count(%s)' % firing if is_bad else 'count_over_time(%s[1d])' % firing,
+             'eval_time': '%dm' % MINUTES, 'exp_samples': [{'labels': '{}', 'value': 1}] if is_bad else []}
+    test = {'interval': '1m', 'input_series': [series(text, is_bad) for text in texts], 'promql_expr_test': [query]}
+    with tempfile.NamedTemporaryFile('w') as file:
+        json.dump({'rule_files': [monitoring.RULES_FILE], 'tests': [test]}, file)
+        file.flush()
+        promtool(alert + (' fires' if is_bad else ' stays quiet'), 'test', 'rules', file.name)
+
+
+promtool('the rules are valid', 'check', 'rules', '--lint-fatal', monitoring.RULES_FILE)
+TAP.equal({'Claviger' + case[0] for case in CASES}, set(monitoring.ALERTS), 'each alert has a case')
+for alert, *texts in CASES:
+    check(alert, texts, True)
+    check(alert, texts, False)
+TAP.done()
