@@ -21,8 +21,6 @@
 #include "../../src/frontend/etcdfile/importauth.h"
 
 #define PAGE_BYTES 64
-/* an import frees no store memory, so the store is replaced now and then */
-#define INPUTS_PER_STORE 1000
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -34,20 +32,17 @@ etcdsource_scan(const EtcdSource *source, const char *bucket, BoltVisitor visit,
 	(void) bolt_scan(&source->bolt, bucket, visit, arg);
 }
 
+/* An import frees no store memory, so each gets a store of its own. */
 static void
-renew_store(void)
+read_users(const EtcdSource *source, MemContext *mcx)
 {
-	static uint64_t ninputs;
-
-	if (ninputs++ % INPUTS_PER_STORE != 0)
-		return;
-	if (ninputs > 1)
-		store_destroy();
 	elog_set_level(LOG_LEVEL_ERROR);
 	store_use_populate_thread(false);
 	if (!store_create((size_t) 1 << 30))
 		abort();
 	store_attach_writer();
+	importauth_read(source, &(StoreVersion) {0}, mcx);
+	store_destroy();
 }
 
 static const char *
@@ -75,14 +70,13 @@ static void
 read_database(Bytes input, MemContext *mcx)
 {
 	EtcdSource	source = {0};
-	StoreVersion state = {0};
 
 	if (!bolt_has_magic(input) || bolt_open(&source.bolt, input) != NULL)
 		source.bolt = (BoltFile) {.pages = input, .page_bytes = PAGE_BYTES};
 	etcdsource_scan(&source, "meta", etcdrecord_take_meta, &source.meta);
 	etcdsource_scan(&source, "key", take_record, mcx);
 	if (bolt_scan(&source.bolt, "auth", etcdrecord_take_auth, &source.meta) == NULL)
-		importauth_read(&source, &state, mcx);
+		read_users(&source, mcx);
 }
 
 static void
@@ -106,7 +100,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	MemContext *mcx = mcx_create(NULL, "input");
 
-	renew_store();
 	read_database(bytes_make(data, size), mcx);
 	read_log(bytes_make(data, size), mcx);
 	mcx_destroy(mcx);
