@@ -184,6 +184,9 @@ log_load(const LogOptions *options, uint64_t min_index,
 	if (!list_dir(log, error, error_size) ||
 		!read_headers(log, error, error_size))
 		goto failed;
+	/* no caller can use entries behind a gap; check_bounds() reports it */
+	if (log_first_index(log) - 1 > min_index)
+		loader.fn = NULL;
 	log->next_index = log->segments[0].first_index;
 	for (uint32_t i = 0; i < log->nsegments; i++)
 	{
