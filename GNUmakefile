@@ -41,7 +41,8 @@ MODULE := $(BUILDDIR)/bin/clav_module
 SNAPINPUT_SRC := $(wildcard src/frontend/snapinput/*.c src/frontend/etcdfile/*.c)
 PROGRAMS := $(SERVER) $(RESTORE) $(DUMP) $(MODULE) $(CLAVSQL) $(if $(CTL_SRC),$(CTL)) $(if $(BENCH_SRC),$(BENCH))
 LOGDUMP := $(BUILDDIR)/bin/clav_logdump
-PROGRAMS += $(LOGDUMP)
+CHECK := $(BUILDDIR)/bin/clav_check
+PROGRAMS += $(LOGDUMP) $(CHECK)
 
 # a shell script
 BACKUP := $(BUILDDIR)/bin/clav_backup
@@ -122,8 +123,9 @@ $(BENCH): $(BENCH_SRC:%.c=$(BUILDDIR)/%.o) $(TOOL_GROUND) $(PROTO_OBJ)
 	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_BENCH) -lconfig -lyaml -lm
 
 # These write and read what the server's own code knows: records and tables.
-$(LOGDUMP): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/logdump/*.c)) \
-	$(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ)
+$(LOGDUMP): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/logdump/*.c))
+$(CHECK): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/check/*.c))
+$(LOGDUMP) $(CHECK): $(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_SERVER)
 

@@ -4,7 +4,8 @@
  *
  * Start: load the tables into store memory and the log from where the tables
  * end, then start the threads and the engine.  Entries that the tables do not
- * hold are applied as if they had just been committed.
+ * hold are applied as if they had just been committed.  rehearsal.c takes the
+ * same steps for clav_check.
  *
  * A stop in order (CONTROL_STOP_SIGNAL) writes and applies all proposed entries
  * and makes a last checkpoint, so the next start replays nothing.  After
@@ -124,6 +125,30 @@ worker_start_over(void)
 	_exit(RAFT_EXIT_START_OVER);
 }
 
+/* What the engine needs of tables and vote file.  FATAL without a sound vote. */
+EngineStart
+worker_engine_start(const char *vote_dir, const PersistMeta *meta,
+					uint64_t last_index)
+{
+	char		error[1024];
+	EngineStart engine = {
+		.id = meta->member_id,
+		.address = "",
+		.election_timeout_ms = (uint32_t) guc_election_timeout,
+		.heartbeat_ms = (uint32_t) guc_heartbeat_interval,
+		.applied_index = meta->applied_index,
+		.applied_term = meta->applied_term,
+		.configuration = buf_bytes(&meta->configuration),
+		.configuration_index = meta->configuration_index,
+		.first_index = last_index + 1,
+	};
+
+	if (!vote_load(vote_dir, &engine.term, &engine.voted_for, error,
+				   sizeof(error)))
+		elog_fatal("%s", error);
+	return engine;
+}
+
 /*
  * Called before the first thread starts, because threads inherit the mask.  The
  * consensus thread reads the stop signal and SIGHUP from a descriptor.  SIGINT
@@ -236,30 +261,16 @@ take_entry(void *arg, const LogEntry *entry)
 static void
 start(const PersistMeta *meta, RaftLog *log, RaftNode *node)
 {
-	char		error[1024];
 	ConsensusStart s = {
 		.node = node,
 		.options.timeout_ms = (uint32_t) guc_request_timeout_ms() -
 		ANSWER_AHEAD_MS,
-		.options.engine = {
-			.id = meta->member_id,
-			.address = "",
-			.election_timeout_ms = (uint32_t) guc_election_timeout,
-			.heartbeat_ms = (uint32_t) guc_heartbeat_interval,
-			.applied_index = meta->applied_index,
-			.applied_term = meta->applied_term,
-			.configuration = buf_bytes(&meta->configuration),
-			.configuration_index = meta->configuration_index,
-			.first_index = log_last_index(log) + 1,
-		},
+		.options.engine = worker_engine_start(log_dir, meta, log_last_index(log)),
 		.log_dir = log_dir,
 		.death_fd = death_fd,
 	};
 
 	Assert(log != NULL && node != NULL);
-	if (!vote_load(log_dir, &s.options.engine.term,
-				   &s.options.engine.voted_for, error, sizeof(error)))
-		elog_fatal("%s", error);
 	if (getrandom(&s.options.origin, sizeof(s.options.origin), 0) !=
 		(ssize_t) sizeof(s.options.origin))
 		elog_fatal("could not get random bytes: %s", strerror(errno));

@@ -196,6 +196,9 @@ extern bool memory_is_short(void);
 
 /* End at once, and let the postmaster start a new worker with new memory. */
 extern void worker_start_over(void) __attribute__((noreturn));
+extern EngineStart worker_engine_start(const char *vote_dir,
+									   const PersistMeta *meta,
+									   uint64_t last_index);
 
 /* ---- force.c ---- */
 

@@ -140,6 +140,21 @@ table_name(TableId table)
 	return (unsigned) table < TABLE_COUNT ? names[table] : "unknown";
 }
 
+int
+table_verify(const char *dir, TableId table)
+{
+	char		path[PATH_MAX + 64];
+	DB		   *db;
+	int			rc = db_create(&db, NULL, 0);
+
+	if (rc != 0)
+		return rc;
+	db->set_errcall(db, on_error);
+	snprintf(path, sizeof(path), "%s/%s.db", dir, table_name(table));
+	/* verify() frees the handle */
+	return db->verify(db, path, NULL, NULL, 0);
+}
+
 /*
  * TableOps.open.  With create, also make the directory.  On failure nothing
  * stays open; files that were written stay for the administrator to examine.

@@ -154,7 +154,8 @@ mailbox_ask(MailboxLane lane, Bytes question)
 void
 mailbox_wake_service(MailboxLane lane)
 {
-	uint32_t	service = atomic_load(&services[lane].slot);
+	/* tools apply entries without the control area */
+	uint32_t	service = services == NULL ? 0 : atomic_load(&services[lane].slot);
 
 	/* without a service: the next one looks at all slots */
 	if (service != 0 && service <= nslots)

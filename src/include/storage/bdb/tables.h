@@ -104,6 +104,12 @@ typedef struct TableOps
 extern const TableOps bdb_table_ops;
 extern const char *table_name(TableId table);
 
+/*
+ * Check all pages of a table, also those that no scan reads.  The environment
+ * must be recovered and closed.  Logs what is wrong; returns 0 or an error code.
+ */
+extern int	table_verify(const char *dir, TableId table);
+
 /* ---- reading at start, before the persist thread writes ---- */
 
 typedef struct TableReader

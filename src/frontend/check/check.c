@@ -1,0 +1,232 @@
+/*
+ * check.c
+ *	  clav_check: verifies a stopped data directory (doc/inspecting.md).
+ *
+ * Only the server's own code can tell whether a server would start.  That code
+ * writes, for example when Berkeley DB recovers, and it ends the process when it
+ * finds damage.  So a child process runs it on a copy (copy.c, examine.c).  The
+ * parent removes the copy, however the child ends, and prints the verdict.
+ */
+#include "server.h"
+
+/* system */
+#include <err.h>
+#include <ftw.h>
+#include <getopt.h>
+#include <signal.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+#include "utils/guc.h"
+
+/* this program */
+#include "check.h"
+
+#define EXIT_USAGE 2
+/* not /tmp, which is often in memory */
+#define DEFAULT_TEMP_DIR "/var/tmp"
+#define WALK_DESCRIPTORS 4
+
+#define REPLACE_ADVICE \
+	"Keep a copy of the directory.  If the other members of its cluster work,\n" \
+	"remove this member and add it again with an empty directory.  Otherwise\n" \
+	"restore a snapshot with clav_restore."
+
+typedef struct Options
+{
+	const char *data_dir;
+	const char *temp_dir;
+} Options;
+
+static const struct option long_options[] = {
+	{"data-dir", required_argument, NULL, 'D'},
+	{"temp-dir", required_argument, NULL, 'T'},
+	{"help", no_argument, NULL, 'h'},
+	{"version", no_argument, NULL, 'V'},
+	{NULL, 0, NULL, 0}
+};
+
+static const char *const verdict_texts[] = {
+	[VERDICT_SOUND] = "sound: a server starts with this data",
+	[VERDICT_REFUSED] = "unusable: a server of this release refuses this data\n\n"
+	"If a newer release has written the data, use that release.  If not:\n"
+	REPLACE_ADVICE,
+	[VERDICT_UNKNOWN] = "unknown: the check could not be completed",
+	[VERDICT_FLAWED] = "flawed: a server loads this data, but see the errors "
+	"above\n\nUnless an error has a hint of its own:\n" REPLACE_ADVICE,
+};
+
+static Options read_options(int argc, char **argv);
+static void make_scratch_dir(const Options *options, char *path);
+static Verdict check_in_child(const char *data_dir, const char *scratch_dir,
+							  const sigset_t *signals);
+static bool wait_for_child(pid_t pid, const sigset_t *signals);
+static int	remove_entry(const char *path, const struct stat *st, int type,
+						 struct FTW *walk);
+static void print_help(void);
+
+int
+main(int argc, char **argv)
+{
+	static const int awaited[] = {SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM};
+	Options		options = read_options(argc, argv);
+	char		scratch_dir[PATH_MAX];
+	sigset_t	signals;
+	Verdict		verdict;
+
+	umask(0077);
+	setlinebuf(stdout);
+	guc_init_defaults();
+	elog_set_process_name("clav_check");
+	elog_set_format(LOG_FORMAT_CONSOLE);
+	elog_set_level(LOG_LEVEL_WARNING);
+
+	/* no signal may end this process while the copy exists */
+	signal(SIGPIPE, SIG_IGN);
+	signal(SIGCHLD, SIG_DFL);
+	sigemptyset(&signals);
+	for (size_t i = 0; i < lengthof(awaited); i++)
+		sigaddset(&signals, awaited[i]);
+	sigprocmask(SIG_BLOCK, &signals, NULL);
+
+	make_scratch_dir(&options, scratch_dir);
+	verdict = check_in_child(options.data_dir, scratch_dir, &signals);
+	if (nftw(scratch_dir, remove_entry, WALK_DESCRIPTORS, FTW_DEPTH | FTW_PHYS) != 0)
+		warn("could not remove the copy of the data in \"%s\"", scratch_dir);
+	printf("verdict:  %s\n", verdict_texts[verdict]);
+	return (int) verdict;
+}
+
+/* Exits after --help, --version and a mistake. */
+static Options
+read_options(int argc, char **argv)
+{
+	Options		options = {.temp_dir = getenv("TMPDIR")};
+	int			c;
+
+	while ((c = getopt_long(argc, argv, "D:T:hV", long_options, NULL)) != -1)
+	{
+		switch (c)
+		{
+			case 'D':
+				options.data_dir = optarg;
+				break;
+			case 'T':
+				options.temp_dir = optarg;
+				break;
+			case 'h':
+				print_help();
+				exit(EXIT_SUCCESS);
+			case 'V':
+				printf("clav_check %s\n", CLAVIGER_VERSION);
+				exit(EXIT_SUCCESS);
+			default:
+				exit(EXIT_USAGE);
+		}
+	}
+	if (options.data_dir == NULL || optind < argc)
+		errx(EXIT_USAGE, "give one data directory with --data-dir");
+	if (options.temp_dir == NULL || options.temp_dir[0] == '\0')
+		options.temp_dir = DEFAULT_TEMP_DIR;
+	return options;
+}
+
+/* Make a directory with mode 0700; path has PATH_MAX bytes. */
+static void
+make_scratch_dir(const Options *options, char *path)
+{
+	char		data[PATH_MAX];
+	char		temp[PATH_MAX];
+
+	if (realpath(options->data_dir, data) == NULL)
+		err(VERDICT_UNKNOWN, "could not open \"%s\"", options->data_dir);
+	if (realpath(options->temp_dir, temp) == NULL)
+		err(VERDICT_UNKNOWN, "could not open \"%s\"", options->temp_dir);
+	if (snprintf(path, PATH_MAX, "%s/clav_check.XXXXXX", temp) >= PATH_MAX)
+		errx(EXIT_USAGE, "the path of --temp-dir is too long");
+	if (bytes_has_prefix(bytes_from_cstr(path), data) && path[strlen(data)] == '/')
+		errx(EXIT_USAGE, "--temp-dir must be outside the data directory");
+	if (mkdtemp(path) == NULL)
+		err(VERDICT_UNKNOWN, "could not make a directory in --temp-dir \"%s\"",
+			temp);
+}
+
+static Verdict
+check_in_child(const char *data_dir, const char *scratch_dir,
+			   const sigset_t *signals)
+{
+	volatile Verdict *verdict = mmap(NULL, sizeof(Verdict), PROT_READ | PROT_WRITE,
+									 MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	pid_t		pid = -1;
+
+	if (verdict != MAP_FAILED)
+	{
+		*verdict = VERDICT_UNKNOWN;
+		pid = fork();
+	}
+	if (pid < 0)
+	{
+		warn("could not start a process");
+		return VERDICT_UNKNOWN;
+	}
+	if (pid == 0)
+	{
+		sigprocmask(SIG_UNBLOCK, signals, NULL);
+		copy_and_enter(data_dir, scratch_dir);
+		/* a core file would hold all keys */
+		(void) prctl(PR_SET_DUMPABLE, 0);
+		examine_copy(verdict);
+		_exit(EXIT_SUCCESS);
+	}
+	return wait_for_child(pid, signals) ? *verdict : VERDICT_UNKNOWN;
+}
+
+/*
+ * Returns false if a signal has ended the child.  Damage can cause a crash, but
+ * a crash does not prove damage.
+ */
+static bool
+wait_for_child(pid_t pid, const sigset_t *signals)
+{
+	int			status;
+	int			signo;
+	pid_t		ended;
+
+	while ((ended = waitpid(pid, &status, WNOHANG)) == 0)
+	{
+		if (sigwait(signals, &signo) == 0 && signo != SIGCHLD)
+			kill(pid, SIGKILL);
+	}
+	if (ended < 0 || !WIFSIGNALED(status))
+		return ended == pid;
+	warnx("the check was ended by a signal: %s", strsignal(WTERMSIG(status)));
+	return false;
+}
+
+static int
+remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk)
+{
+	return remove(path);
+}
+
+static void
+print_help(void)
+{
+	printf("clav_check verifies the data directory of a stopped server.\n"
+		   "\n"
+		   "usage: clav_check --data-dir DIR [--temp-dir DIR]\n"
+		   "\n"
+		   "  -D, --data-dir DIR    the data directory; it is not changed\n"
+		   "  -T, --temp-dir DIR    where to put a temporary copy of tables and log\n"
+		   "                        (default $TMPDIR, else " DEFAULT_TEMP_DIR ")\n"
+		   "  -h, --help    -V, --version\n"
+		   "\n"
+		   "Exit status: 0 the data is sound, 1 a server refuses it, 2 wrong usage,\n"
+		   "3 the check could not be completed, 4 a server loads the data, but it\n"
+		   "has flaws.\n");
+}

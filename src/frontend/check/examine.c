@@ -1,0 +1,183 @@
+/*
+ * examine.c
+ *	  Rehearses a start on the copy, looks for further flaws, and prints the state.
+ */
+#include "server.h"
+
+/* system */
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "alarm/alarm.h"
+#include "raft/rehearsal.h"
+#include "raft/worker.h"
+#include "snapshot/walk.h"
+
+/* this program */
+#include "check.h"
+
+static volatile Verdict *verdict;
+static bool lacks_resources;
+
+static void set_verdict(Verdict next);
+static void on_message(LogLevel level, int64_t at_ms, const char *process,
+					   const char *message);
+static void open_store(void);
+static void print_position(const char *label, const StoreVersion *v);
+static uint32_t hash_state(const StoreVersion *v, bool keys_only);
+static void print_contents(const StoreVersion *v);
+static uint64_t report_rehearsal(const Rehearsal *rehearsal);
+static uint64_t verify_pages(void);
+
+void
+examine_copy(volatile Verdict *result)
+{
+	Rehearsal	rehearsal;
+	uint64_t	nflaws;
+
+	verdict = result;
+	elog_set_observer(on_message);
+	open_store();
+
+	set_verdict(VERDICT_REFUSED);
+	if (!raft_data_dir_is_initialised("."))
+	{
+		set_verdict(VERDICT_UNKNOWN);
+		elog_fatal("the directory has no data: its first start was interrupted");
+	}
+	rehearsal_load_tables(".", &rehearsal);
+	printf("member:   %" PRIx64 " of cluster %" PRIx64 "\n",
+		   rehearsal.meta.member_id, rehearsal.meta.cluster_id);
+	print_position("tables:", store_draft());
+	rehearsal_replay_log(".", &rehearsal);
+
+	set_verdict(VERDICT_FLAWED);
+	printf("log:      %" PRIu64 " entries from index %" PRIu64 "\n",
+		   rehearsal.last_index + 1 - rehearsal.first_index, rehearsal.first_index);
+	printf("vote:     term %" PRIu64 ", for %" PRIx64 "\n", rehearsal.term,
+		   rehearsal.voted_for);
+	print_position("with log:", store_draft());
+	print_contents(store_draft());
+	nflaws = report_rehearsal(&rehearsal);
+	nflaws += invariants_check(store_draft(), rehearsal.meta.member_id);
+	nflaws += verify_pages();
+	if (nflaws == 0)
+		set_verdict(VERDICT_SOUND);
+}
+
+static void
+set_verdict(Verdict next)
+{
+	*verdict = lacks_resources ? VERDICT_UNKNOWN : next;
+}
+
+/* An error of this machine must not make an operator throw sound data away. */
+static void
+on_message(LogLevel level, int64_t at_ms, const char *process,
+		   const char *message)
+{
+	if (level >= LOG_LEVEL_ERROR &&
+		(elog_message_errno(message) != 0 ||
+		 bytes_has_prefix(bytes_from_cstr(message), "out of memory")))
+	{
+		lacks_resources = true;
+		set_verdict(VERDICT_UNKNOWN);
+	}
+}
+
+/* The store may grow to the memory of the machine, or as far as ulimit allows. */
+static void
+open_store(void)
+{
+	size_t		bytes = (size_t) sysconf(_SC_PHYS_PAGES) * (size_t) getpagesize();
+
+	store_use_populate_thread(false);
+	while (!store_create(bytes))
+	{
+		bytes /= 2;
+		if (errno != ENOMEM || bytes == 0)
+			elog_fatal("could not reserve memory: %s", strerror(errno));
+	}
+	store_attach_writer();
+}
+
+static void
+print_position(const char *label, const StoreVersion *v)
+{
+	printf("%-9s index %" PRIu64 ", revision %" PRId64 ", compacted %" PRId64
+		   ", hashkv %" PRIu32 ", hash %" PRIu32 "\n", label, v->applied_index,
+		   v->kv_revision, v->compacted_revision, hash_state(v, true),
+		   hash_state(v, false));
+}
+
+/* The answer to HashKV, or to Hash. */
+static uint32_t
+hash_state(const StoreVersion *v, bool keys_only)
+{
+	uint32_t	hash = SNAPSHOT_HASH_BEGIN;
+	SnapshotWalk walk;
+	SnapRecord	record;
+
+	snapshot_walk_begin(&walk, v, v->kv_revision, keys_only);
+	while (snapshot_walk_next(&walk, &record))
+		hash = snapshot_hash_add(hash, &record);
+	snapshot_walk_end(&walk);
+	return hash;
+}
+
+static void
+print_contents(const StoreVersion *v)
+{
+	printf("contents: keys %" PRIu64 ", leases %" PRIu64 ", users %" PRIu64
+		   ", roles %" PRIu64 ", members %" PRIu64 ", authentication %s\n",
+		   cowtree_living(&v->keys), v->leases.nitems, v->users.nitems,
+		   v->roles.nitems, v->members.nitems, v->auth_enabled ? "on" : "off");
+	COWTREE_FOREACH(item, &v->alarms)
+	{
+		const AlarmEntry *alarm = container_of(item, AlarmEntry, item);
+
+		printf("alarm:    %s of member %" PRIx64 "\n", alarm_name(alarm->type),
+			   alarm->member_id);
+	}
+}
+
+/* Returns the number of flaws. */
+static uint64_t
+report_rehearsal(const Rehearsal *rehearsal)
+{
+	if (rehearsal->is_forced)
+		elog_warning("force_new_cluster was interrupted: the next start removes "
+					 "all other members");
+	if (rehearsal->has_differed)
+		elog_write(LOG_LEVEL_ERROR, NULL, "Start the member.  It fetches the "
+				   "state of another one before it serves.",
+				   "this member has differed from the majority");
+	if (rehearsal->undecodable_index != 0)
+		elog_write(LOG_LEVEL_ERROR, "The entry has been applied here, but a member "
+				   "that lags may still need it.", NULL, "log entry %" PRIu64
+				   " cannot be decoded", rehearsal->undecodable_index);
+	return (uint64_t) rehearsal->has_differed + (rehearsal->undecodable_index != 0);
+}
+
+/* Returns the number of damaged tables. */
+static uint64_t
+verify_pages(void)
+{
+	uint64_t	ndamaged = 0;
+
+	for (TableId table = 0; table < TABLE_COUNT; table++)
+	{
+		int			rc = table_verify("tables", table);
+
+		if (rc == 0)
+			continue;
+		elog_write(LOG_LEVEL_ERROR, "Records may be missing, or a later "
+				   "write may fail.", NULL, "the pages of table \"%s\" are not "
+				   "sound: %s", table_name(table), bdb_table_ops.text(NULL, rc));
+		ndamaged++;
+	}
+	return ndamaged;
+}
