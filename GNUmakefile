@@ -34,12 +34,13 @@ BENCH_SRC := $(wildcard src/frontend/bench/*.c)
 BENCH := $(BUILDDIR)/bin/clav_bench
 RESTORE := $(BUILDDIR)/bin/clav_restore
 DUMP := $(BUILDDIR)/bin/clav_dump
+FOLLOW := $(BUILDDIR)/bin/clav_follow
 CLAVSQL_SRC := $(wildcard src/frontend/clavsql/*.c)
 CLAVSQL := $(BUILDDIR)/bin/clavsql
 MODULE_SRC := $(wildcard src/frontend/module/*.c)
 MODULE := $(BUILDDIR)/bin/clav_module
 SNAPINPUT_SRC := $(wildcard src/frontend/snapinput/*.c src/frontend/etcdfile/*.c)
-PROGRAMS := $(SERVER) $(RESTORE) $(DUMP) $(MODULE) $(CLAVSQL) $(if $(CTL_SRC),$(CTL)) $(if $(BENCH_SRC),$(BENCH))
+PROGRAMS := $(SERVER) $(RESTORE) $(DUMP) $(FOLLOW) $(MODULE) $(CLAVSQL) $(if $(CTL_SRC),$(CTL)) $(if $(BENCH_SRC),$(BENCH))
 LOGDUMP := $(BUILDDIR)/bin/clav_logdump
 CHECK := $(BUILDDIR)/bin/clav_check
 PROGRAMS += $(LOGDUMP) $(CHECK)
@@ -135,6 +136,11 @@ $(RESTORE): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/restore/*.c) 
 	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_SERVER)
 
 $(DUMP): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/dump/*.c src/frontend/remote/*.c) $(SNAPINPUT_SRC)) \
+	$(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ)
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_SERVER)
+
+$(FOLLOW): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/follow/*.c src/frontend/remote/*.c) $(SNAPINPUT_SRC)) \
 	$(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_SERVER)

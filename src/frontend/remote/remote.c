@@ -30,6 +30,7 @@
 #include "utils/mmgr.h"
 
 /* this program */
+#include "../etcdfile/pbfields.h"
 #include "../snapinput/snapinput.h"
 #include "remote.h"
 
@@ -566,28 +567,13 @@ receive_some(Remote *remote, int timeout_ms)
 	return true;
 }
 
-/* Find the first field with this number and type bytes. */
+/* Find the first field with this number. */
 static bool
 find_field(Bytes message, unsigned wanted, Bytes *value)
 {
 	Cursor		cur = cursor_make(message);
-	uint64_t	tag;
-	uint64_t	number;
 
-	while (cursor_get_varint(&cur, &tag))
-	{
-		if ((tag & 7) == PBWIRE_VARINT)
-		{
-			if (!cursor_get_varint(&cur, &number))
-				return false;
-			continue;
-		}
-		if ((tag & 7) != PBWIRE_BYTES || !cursor_get_bytes(&cur, value))
-			return false;
-		if (tag >> 3 == wanted)
-			return true;
-	}
-	return false;
+	return pbfields_next_of(&cur, wanted, value);
 }
 
 /* ---- what nghttp2 calls ---- */

@@ -38,6 +38,7 @@
 /* this program */
 #include "../etcdfile/import.h"
 #include "../snapinput/snapinput.h"
+#include "trial.h"
 
 #define EXIT_USAGE 2
 /* records in one transaction */
@@ -49,6 +50,7 @@ enum
 	OPTION_INITIAL_CLUSTER,
 	OPTION_INITIAL_CLUSTER_TOKEN,
 	OPTION_PEER_URLS,
+	OPTION_TRIAL,
 	OPTION_BUMP_REVISION,
 	OPTION_MARK_COMPACTED,
 	OPTION_SKIP_HASH_CHECK
@@ -59,6 +61,7 @@ typedef struct Options
 	const char *file;
 	const char *data_dir;
 	int64_t		bump_revision;
+	bool		is_trial;
 	bool		mark_compacted;
 	bool		skip_hash_check;
 } Options;
@@ -70,6 +73,7 @@ static const struct option long_options[] = {
 	{"initial-cluster-token", required_argument, NULL,
 	OPTION_INITIAL_CLUSTER_TOKEN},
 	{"initial-advertise-peer-urls", required_argument, NULL, OPTION_PEER_URLS},
+	{"trial", no_argument, NULL, OPTION_TRIAL},
 	{"bump-revision", required_argument, NULL, OPTION_BUMP_REVISION},
 	{"mark-compacted", no_argument, NULL, OPTION_MARK_COMPACTED},
 	{"skip-hash-check", no_argument, NULL, OPTION_SKIP_HASH_CHECK},
@@ -89,6 +93,7 @@ static bool restore_in_child(const Options *options, Bytes file,
 							 const SnapMeta *meta);
 static void restore(const Options *options, Bytes file, const SnapMeta *meta);
 static int	fill(void *arg, const TableOps *ops, TableEnv *env);
+static int	fill_trial(void *arg, const TableOps *ops, TableEnv *env);
 static void remove_contents(int parent, const char *name);
 static void print_help(FILE *out);
 
@@ -161,6 +166,9 @@ read_options(int argc, char **argv, Options *options)
 					options->bump_revision < 1)
 					usage_error("--bump-revision: \"%s\" is not a number of "
 								"revisions", optarg);
+				break;
+			case OPTION_TRIAL:
+				options->is_trial = true;
 				break;
 			case OPTION_MARK_COMPACTED:
 				options->mark_compacted = true;
@@ -290,7 +298,7 @@ restore(const Options *options, Bytes file, const SnapMeta *meta)
 	RaftFirstState first = {
 		.kv_revision = meta->revision + options->bump_revision,
 		.compacted_revision = meta->compacted_revision,
-		.fill = fill,
+		.fill = options->is_trial ? fill_trial : fill,
 		.arg = &file,
 	};
 	Buf			origin;
@@ -303,6 +311,8 @@ restore(const Options *options, Bytes file, const SnapMeta *meta)
 	origin.len = SNAPFILE_HASH_BYTES;
 	buf_put_u64(&origin, (uint64_t) first.kv_revision);
 	buf_put_u64(&origin, (uint64_t) first.compacted_revision);
+	if (options->is_trial)
+		buf_put_u64(&origin, TRIAL_MARK_LEASE);
 	first.origin = buf_bytes(&origin);
 	raft_lock_data_dir(options->data_dir);
 	raft_restore_data_dir(options->data_dir, &first);
@@ -335,6 +345,14 @@ fill(void *arg, const TableOps *ops, TableEnv *env)
 	if (rc == 0 && reader.error != NULL)
 		rc = EIO;
 	return rc != 0 || n == 0 ? rc : ops->commit(env);
+}
+
+static int
+fill_trial(void *arg, const TableOps *ops, TableEnv *env)
+{
+	int			rc = fill(arg, ops, env);
+
+	return rc != 0 ? rc : trial_write_leases(*(const Bytes *) arg, ops, env);
 }
 
 /*
@@ -383,6 +401,7 @@ print_help(FILE *out)
 			"                                  peer URLs of the member\n"
 			"  --initial-cluster NAME=URL,...  all members of the new cluster\n"
 			"  --initial-cluster-token TOKEN   another one makes other ids\n"
+			"  --trial                         for clav_follow: leases do not expire\n"
 			"  --bump-revision N               go on N revisions further on\n"
 			"  --mark-compacted                and end watches on what was "
 			"before\n"
