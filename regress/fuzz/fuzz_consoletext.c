@@ -13,7 +13,7 @@
 /* this layer and below */
 #include "console/engine/arraytext.h"
 #include "console/keytext.h"
-#include "console/engine/timetext.h"
+#include "console/timetext.h"
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

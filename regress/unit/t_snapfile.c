@@ -211,7 +211,7 @@ test_foreign_files_say_so(void **state)
 	assert_false(snapreader_open(&r, buf_bytes(&file)));
 	assert_string_equal(r.error, "the file is no snapshot of claviger");
 	file.data[0] = 'C';
-	file.data[8] = 2;
+	file.data[8] = 3;
 	assert_false(snapreader_open(&r, buf_bytes(&file)));
 	assert_string_equal(r.error, "the snapshot has a format that this version "
 						"cannot read");

@@ -123,6 +123,7 @@ command_snapshot(Request *req)
 		.compacted_revision = v->compacted_revision,
 		.applied_index = v->applied_index,
 		.applied_term = v->applied_term,
+		.timeline = atomic_load(&status->archive.timeline),
 	};
 	elog_info("snapshot at revision %" PRId64 " begins", v->kv_revision);
 	state->user = cowtree_seek(&v->users, &state->users, BYTES_EMPTY);

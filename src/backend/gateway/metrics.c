@@ -192,6 +192,7 @@ metrics_write(Buf *out)
 	put_rpcs(out);
 	metrics_write_certificates(out);
 	metrics_write_peers(out);
+	metrics_write_archive(out);
 	put_versions(out);
 	metrics_write_times(out);
 	metrics_write_process(out);

@@ -33,6 +33,9 @@ extern void metrics_write_certificates(Buf *out);
 /* the connections between members */
 extern void metrics_write_peers(Buf *out);
 
+/* claviger_archive_..., if archiving is on */
+extern void metrics_write_archive(Buf *out);
+
 /* vars.c: the JSON object of /debug/vars */
 extern void vars_write(Buf *out);
 

@@ -34,8 +34,8 @@
 static bool check_addresses(void);
 static bool check_certificates(void);
 static bool check_peers(void);
-static bool names_other_members(void);
 static bool check_log_files(void);
+static void check_archive(void);
 static bool check_tokens(void);
 static bool check_rules(void);
 static bool check_data_dir(void);
@@ -57,6 +57,7 @@ PostmasterCheck(void)
 	has_certificates &= check_peers();
 	has_log_files = check_log_files();
 	has_tokens = check_tokens();
+	check_archive();
 	memlimit_check_quota();
 	memlimit_check_connections();
 	/*
@@ -139,7 +140,7 @@ check_certificates(void)
 static bool
 check_peers(void)
 {
-	bool		has_peers = names_other_members();
+	bool		has_peers = raft_names_other_members();
 	char		error[1024];
 
 	if ((!has_peers && guc_listen_peer_urls[0] == '\0' && guc_peer_cert_file[0] == '\0') ||
@@ -150,18 +151,6 @@ check_peers(void)
 	else
 		elog_warning("this member can start only if it is alone: %s", error);
 	return !has_peers;
-}
-
-static bool
-names_other_members(void)
-{
-	for (const char *pair = guc_initial_cluster; *pair != '\0'; pair += *pair == ',')
-	{
-		if (!bytes_equal_cstr(bytes_make(pair, strcspn(pair, "=")), guc_name))
-			return true;
-		pair = strchrnul(pair, ',');
-	}
-	return false;
 }
 
 /* Can all log files be written?  Logs each one that cannot. */
@@ -185,6 +174,15 @@ check_log_files(void)
 		is_good = false;
 	}
 	return is_good;
+}
+
+/* Only a warning, because the server starts while its archive fails. */
+static void
+check_archive(void)
+{
+	if (guc_archive_directory[0] != '\0' && access(guc_archive_directory, W_OK) != 0)
+		elog_warning("could not write to archive_directory \"%s\": %s",
+					 guc_archive_directory, strerror(errno));
 }
 
 static bool

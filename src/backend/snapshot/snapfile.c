@@ -15,7 +15,6 @@
 
 #define PREAMBLE_BYTES 12
 #define BLOCK_HEADER_BYTES 9
-#define META_BYTES 56
 /* a block of records ends when it has this many bytes */
 #define BLOCK_BYTES (64 * 1024)
 #define CRC_SEED 0xffffffffu
@@ -66,7 +65,7 @@ snapwriter_begin(SnapWriter *w, const SnapMeta *meta, MemContext *mcx, Buf *out)
 	*w = (SnapWriter) {.nbytes = PREAMBLE_BYTES};
 	buf_init(&w->block, mcx);
 	buf_append(out, SNAPFILE_MAGIC, strlen(SNAPFILE_MAGIC));
-	buf_put_u32(out, SNAPFILE_FORMAT);
+	buf_put_u32(out, snapfile_format(meta));
 
 	buf_put_u64(&w->block, meta->cluster_id);
 	buf_put_u64(&w->block, meta->member_id);
@@ -75,6 +74,8 @@ snapwriter_begin(SnapWriter *w, const SnapMeta *meta, MemContext *mcx, Buf *out)
 	buf_put_u64(&w->block, (uint64_t) meta->compacted_revision);
 	buf_put_u64(&w->block, meta->applied_index);
 	buf_put_u64(&w->block, meta->applied_term);
+	if (meta->timeline != 0)
+		buf_put_u64(&w->block, meta->timeline);
 	put_block(w, BLOCK_META, buf_bytes(&w->block), out);
 	w->block.len = 0;
 }
@@ -158,14 +159,16 @@ snapreader_open(SnapReader *r, Bytes file)
 	if (!cursor_get_raw(&r->file, strlen(SNAPFILE_MAGIC), &magic) ||
 		!bytes_equal_cstr(magic, SNAPFILE_MAGIC))
 		return refuse_file(r, file.data, "the file is no snapshot of claviger");
-	if (!cursor_get_u32(&r->file, &format) || format != SNAPFILE_FORMAT)
+	if (!cursor_get_u32(&r->file, &format) ||
+		(format != SNAPFILE_FORMAT && format != SNAPFILE_FORMAT_TIMELINE))
 		return refuse_file(r, r->file.pos, "the snapshot has a format that this "
 						   "version cannot read");
 	if (file.len % SNAPFILE_ALIGN != SNAPFILE_HASH_BYTES)
 		return refuse_file(r, r->file.end, "the file has been cut or lengthened");
 	if (!take_block(r, &kind, &payload))
 		return false;
-	if (kind != BLOCK_META || !get_meta(r, payload))
+	if (kind != BLOCK_META || !get_meta(r, payload) ||
+		format != snapfile_format(&r->meta))
 		return refuse_file(r, payload.data, "the first block does not describe the "
 						   "snapshot");
 	return true;
@@ -230,13 +233,14 @@ get_meta(SnapReader *r, Bytes payload)
 	uint64_t	revision;
 	uint64_t	compacted;
 
-	if (payload.len != META_BYTES ||
-		!cursor_get_u64(&cur, &meta->cluster_id) ||
+	if (!cursor_get_u64(&cur, &meta->cluster_id) ||
 		!cursor_get_u64(&cur, &meta->member_id) ||
 		!cursor_get_u64(&cur, &created) || !cursor_get_u64(&cur, &revision) ||
 		!cursor_get_u64(&cur, &compacted) ||
 		!cursor_get_u64(&cur, &meta->applied_index) ||
 		!cursor_get_u64(&cur, &meta->applied_term) ||
+		(cursor_get_u64(&cur, &meta->timeline) && meta->timeline == 0) ||
+		cursor_left(&cur) != 0 ||
 		revision < 1 || revision > INT64_MAX || compacted > revision ||
 		created > INT64_MAX)
 		return false;

@@ -223,16 +223,19 @@ dump_for_etcd(const Options *options, Bytes file, const SnapMeta *meta)
 static void
 dump_meta(const SnapMeta *meta, const uint64_t counts[8])
 {
-	printf("{\"snapshot\":{\"format\":%d,\"cluster_id\":\"%" PRIx64
+	printf("{\"snapshot\":{\"format\":%u,\"cluster_id\":\"%" PRIx64
 		   "\",\"member_id\":\"%" PRIx64 "\",\"created_ms\":%" PRId64
 		   ",\"revision\":%" PRId64 ",\"compacted_revision\":%" PRId64
 		   ",\"applied_index\":%" PRIu64 ",\"applied_term\":%" PRIu64
 		   ",\"versions\":%" PRIu64 ",\"leases\":%" PRIu64 ",\"users\":%" PRIu64
-		   ",\"roles\":%" PRIu64 "}}\n", SNAPFILE_FORMAT, meta->cluster_id,
+		   ",\"roles\":%" PRIu64, snapfile_format(meta), meta->cluster_id,
 		   meta->member_id, meta->created_ms, meta->revision,
 		   meta->compacted_revision, meta->applied_index, meta->applied_term,
 		   counts[SNAP_KEYS], counts[SNAP_LEASES], counts[SNAP_USERS],
 		   counts[SNAP_ROLES]);
+	if (meta->timeline != 0)
+		printf(",\"timeline\":\"%016" PRIx64 "\"", meta->timeline);
+	printf("}}\n");
 }
 
 /* Print each record as one line of JSON.  The file has been checked. */

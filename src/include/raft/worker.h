@@ -107,4 +107,7 @@ extern bool raft_data_dir_ignores(const char *name);
  */
 extern uint64_t raft_member_id(const char *peer_urls, const char *token);
 
+/* Does initial_cluster name a member beside this one? */
+extern bool raft_names_other_members(void);
+
 #endif							/* RAFT_WORKER_H */

@@ -8,6 +8,7 @@
  *
  *	kind 1	meta, the first: cluster id, member id, created (ms since 1970),
  *			revision, compacted revision, applied index, applied term (u64 each)
+ *			and in format 2 the timeline (u64)
  *	kind 2	records: table u8, key, value (length varint and bytes each)
  *	kind 3	end, the last: number of records (u64), and zeros until the file is
  *			a multiple of 512 bytes long
@@ -29,6 +30,7 @@
 
 #define SNAPFILE_MAGIC "CLAVSNAP"
 #define SNAPFILE_FORMAT 1
+#define SNAPFILE_FORMAT_TIMELINE 2
 #define SNAPFILE_ALIGN 512
 #define SNAPFILE_HASH_BYTES 32
 
@@ -55,7 +57,15 @@ typedef struct SnapMeta
 	int64_t		compacted_revision; /* 0: never compacted */
 	uint64_t	applied_index;
 	uint64_t	applied_term;
+	uint64_t	timeline;		/* of the member's archive; 0: it has none */
 } SnapMeta;
+
+/* Without a timeline the file stays readable for earlier releases. */
+static inline uint32_t
+snapfile_format(const SnapMeta *meta)
+{
+	return meta->timeline == 0 ? SNAPFILE_FORMAT : SNAPFILE_FORMAT_TIMELINE;
+}
 
 typedef struct SnapRecord
 {

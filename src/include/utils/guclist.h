@@ -74,6 +74,11 @@ GUC_STRING(auto_compaction_mode, "periodic", GUC_START, "What auto_compaction_re
 GUC_STRING(auto_compaction_retention, "0", GUC_START, "History that automatic compaction leaves: hours or a duration (5m), or a number of revisions; 0 means it is off.")
 GUC_INT(auto_compaction_interval, 300000, 100, 86400000, "ms", GUC_START, "Time between automatic compactions in mode revision.")
 
+GUC_GROUP("Archive")
+GUC_STRING(archive_directory, "", GUC_START, "Existing directory that gets the applied entries of the log, for point-in-time recovery; empty means no archiving.")
+GUC_INT(archive_timeout, 60000, 10, 86400000, "ms", GUC_START, "Longest time that an applied entry waits before it is copied to archive_directory.")
+GUC_INT(archive_max_pending_bytes, 1073741824, 65536, INT64_MAX, "bytes", GUC_START, "Bytes that may wait in the data directory while the archive fails; further entries are not archived.")
+
 GUC_GROUP("Log and tables")
 GUC_INT(raft_log_segment_bytes, 16777216, 1048576, 1073741824, "bytes", GUC_START, "Size of a segment of the raft log.")
 GUC_INT(checkpoint_bytes, 67108864, 1048576, INT64_MAX, "bytes", GUC_START, "Bytes written to the tables after which they are checkpointed.")

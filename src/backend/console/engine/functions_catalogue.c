@@ -18,10 +18,10 @@
 /* this layer and below */
 #include "auth/authstate.h"
 #include "catalogue.h"
+#include "console/timetext.h"
 #include "functions.h"
 #include "rowaccess.h"
 #include "tables.h"
-#include "timetext.h"
 
 /* A function whose result is always the same. */
 #define ALWAYS_NULL(name) \

@@ -12,8 +12,8 @@
 #include <time.h>
 
 /* this layer and below */
+#include "console/timetext.h"
 #include "functions.h"
-#include "timetext.h"
 
 /* far beyond the years that a time can have, and no overflow in ms */
 #define MAX_SECONDS 1e12

@@ -23,10 +23,10 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "fiber.h"
 #include "console/keytext.h"
+#include "console/timetext.h"
+#include "fiber.h"
 #include "rowsource.h"
-#include "timetext.h"
 
 /* a plan is a text of these, in the order of the values for xFilter */
 typedef enum PlanLetter

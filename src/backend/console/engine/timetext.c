@@ -12,7 +12,7 @@
 #include "lib/buf.h"
 
 /* this layer and below */
-#include "timetext.h"
+#include "console/timetext.h"
 
 #define FIRST_MS INT64_C(-62135596800000)	/* 0001-01-01 */
 #define LAST_MS INT64_C(253402300799999)	/* 9999-12-31 23:59:59.999 */

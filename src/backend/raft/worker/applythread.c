@@ -34,6 +34,7 @@
 #include "admission.h"
 #include "comparison.h"
 #include "mvcc/mvcc.h"
+#include "raft/archiver.h"
 #include "storage/bdb/persist.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
@@ -417,6 +418,7 @@ apply_batch(RaftEntry *first)
 			n++;
 			first = first->next;
 		}
+		spool_end_batch();
 		(void) INJECTION_POINT("apply-before-publish");
 		apply_batch_end(apply_state);
 		histogram_observe(HISTOGRAM_APPLY_BATCH,
@@ -461,6 +463,7 @@ apply_one(RaftEntry *entry, ApplyResult *result)
 
 	apply_entry(apply_state, log->index, log->term, raft_entry_command(log),
 				entry->has_waiter, result);
+	spool_add(log, result);
 	if (log->type != ENTRY_CONFIGURATION)
 		return;
 	store_set_configuration(log->data, log->index);

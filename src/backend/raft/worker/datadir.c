@@ -348,7 +348,7 @@ check_makers(const char *data_dir)
 static void
 close_to_others(const char *data_dir)
 {
-	static const char *const subdirs[] = {"tables", "tables.new", "log", "tls"};
+	static const char *const subdirs[] = {"tables", "tables.new", "log", "tls", "archive"};
 	char		path[PATH_MAX];
 	struct stat st;
 

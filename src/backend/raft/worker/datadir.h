@@ -11,6 +11,7 @@
  *	<data>/tables/differs      these tables must not be served (repair.c)
  *	<data>/tables.*            a state from another member (swap.c)
  *	<data>/log/                raft log and vote (raft/log.c, raft/vote.c)
+ *	<data>/archive/            entries that wait for the archive (raft/archive)
  */
 #ifndef DATADIR_H
 #define DATADIR_H

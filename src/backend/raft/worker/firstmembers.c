@@ -119,6 +119,18 @@ raft_member_id(const char *peer_urls, const char *token)
 	return id;
 }
 
+bool
+raft_names_other_members(void)
+{
+	for (const char *pair = guc_initial_cluster; *pair != '\0'; pair += *pair == ',')
+	{
+		if (!bytes_equal_cstr(bytes_make(pair, strcspn(pair, "=")), guc_name))
+			return true;
+		pair = strchrnul(pair, ',');
+	}
+	return false;
+}
+
 /* The pairs are sorted, so the URLs of each member come in order. */
 static void
 read_pairs(MemContext *mcx, FirstMembers *first)

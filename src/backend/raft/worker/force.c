@@ -21,6 +21,7 @@
 
 /* this layer and below */
 #include "member/member.h"
+#include "raft/archiver.h"
 #include "raft/worker.h"
 #include "datadir.h"
 #include "worker_internal.h"
@@ -105,6 +106,8 @@ apply_now(void *arg, const LogEntry *entry)
 	apply_batch_begin(arg);
 	apply_entry(arg, entry->index, entry->term, raft_entry_command(entry), false,
 				&result);
+	spool_add(entry, &result);
+	spool_end_batch();
 	apply_batch_end(arg);
 	submit();
 }

@@ -32,6 +32,7 @@
 #include "compare/findings.h"
 #include "comparison.h"
 #include "member/member.h"
+#include "raft/archiver.h"
 #include "raft/worker.h"
 #include "storage/bdb/persist.h"
 #include "storage/cow/store.h"
@@ -99,6 +100,7 @@ RaftWorkerMain(int slot)
 	load_tables(&meta);
 	options = log_options(&meta);
 	swap_fit_log(guc_data_dir, &options, &meta);
+	archiver_start(&meta);
 	force_if_asked(&options, &meta);
 	repair_if_marked();
 	findings_init();
@@ -113,6 +115,7 @@ RaftWorkerMain(int slot)
 	node_destroy(node);
 	applythread_stop();
 	persist_stop();
+	archiver_stop();
 	log_close(log);
 	elog_info("raft worker has stopped");
 	_exit(0);
@@ -192,6 +195,7 @@ load_tables(PersistMeta *meta)
 		.queue_bytes = (uint64_t) guc_persist_queue_bytes,
 		.checkpoint_bytes = (uint64_t) guc_checkpoint_bytes,
 		.checkpoint_interval_ms = (uint32_t) guc_checkpoint_interval,
+		.before_write = spool_sync,
 		.on_durable = on_durable,
 		.on_defragmented = on_defragmented,
 	};

@@ -570,6 +570,8 @@ write_batches(BatchQueue *batches)
 	const Batch *last = TAILQ_LAST(batches, BatchQueue);
 	Batch	   *batch;
 
+	if (persist.options.before_write != NULL)
+		persist.options.before_write();
 	begun_us = clock_monotonic_us();
 	check(ops->txn_begin(persist.env), "begin a transaction on");
 	TAILQ_FOREACH(batch, batches, link)

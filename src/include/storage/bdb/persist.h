@@ -43,6 +43,8 @@ typedef struct PersistOptions
 	uint64_t	queue_bytes;
 	uint64_t	checkpoint_bytes;
 	uint32_t	checkpoint_interval_ms;
+	/* Thread: persist.  Submitted batches are about to be written; may be NULL. */
+	void		(*before_write) (void);
 	/* Thread: persist.  The tables are durable up to this index. */
 	void		(*on_durable) (void *arg, uint64_t index, uint64_t term);
 	/* Thread: persist.  See persist_defragment(); may be NULL. */

@@ -175,6 +175,17 @@ typedef struct PeerStatus
 	PeerTraffic traffic[STATUS_MAX_MEMBERS];
 } PeerStatus;
 
+/* written by raft/archive; times are since 1970, and 0 means none */
+typedef struct ArchiveStatus
+{
+	_Atomic uint64_t timeline;	/* 0: archiving is off */
+	_Atomic uint64_t archived_index;
+	_Atomic uint64_t pending_bytes; /* in the spool */
+	_Atomic int64_t pending_since_ms;
+	_Atomic uint64_t failures;
+	_Atomic int64_t gap_ms;		/* when entries were last found missing */
+} ArchiveStatus;
+
 /* a process that does not give memory back; see raft/worker/memory.c */
 typedef struct Eviction
 {
@@ -223,6 +234,7 @@ typedef struct RaftStatus
 	ProcessUsage usage;
 	struct SharedFindings *_Atomic findings;	/* compare/findings.c */
 	PeerStatus	peers;
+	ArchiveStatus archive;
 
 	/* for the postmaster, which detects a worker that makes no progress */
 	_Atomic uint64_t consensus_turns;	/* grows once a second at least */
