@@ -44,6 +44,8 @@ PROGRAMS := $(SERVER) $(RESTORE) $(DUMP) $(FOLLOW) $(MODULE) $(CLAVSQL) $(if $(C
 LOGDUMP := $(BUILDDIR)/bin/clav_logdump
 CHECK := $(BUILDDIR)/bin/clav_check
 PROGRAMS += $(LOGDUMP) $(CHECK)
+ARCHIVECLEANUP := $(BUILDDIR)/bin/clav_archivecleanup
+PROGRAMS += $(ARCHIVECLEANUP)
 
 # a shell script
 BACKUP := $(BUILDDIR)/bin/clav_backup
@@ -130,7 +132,9 @@ $(LOGDUMP) $(CHECK): $(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PR
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_SERVER)
 
-$(RESTORE): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/restore/*.c) $(SNAPINPUT_SRC)) \
+$(RESTORE): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/restore/*.c))
+$(ARCHIVECLEANUP): $(BUILDDIR)/src/frontend/archivecleanup/archivecleanup.o
+$(RESTORE) $(ARCHIVECLEANUP): $(SNAPINPUT_SRC:%.c=$(BUILDDIR)/%.o) \
 	$(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_SERVER)

@@ -10,8 +10,10 @@ shopt -s nullglob
 export LC_ALL=C ETCDCTL_API=3
 umask 077
 
+bindir=$(dirname "$(realpath "$0")")
 keep=7
 reserve_mib=512
+archive=
 
 print_help() {
 	cat <<END
@@ -22,6 +24,7 @@ Usage: clav_backup [OPTION ...] DIR
 Options:
   -k, --keep N         number of snapshots that stay in DIR (7)
   -r, --reserve MIB    fail rather than leave less space on the disk (512)
+  -a, --archive DIR    also clean this archive up to the oldest snapshot
   -h, --help           show this help
   -V, --version        show the version
 
@@ -40,12 +43,13 @@ fail() {
 
 read_options() {
 	local words
-	words=$(getopt -n clav_backup -o k:r:hV -l keep:,reserve:,help,version -- "$@") || exit 2
+	words=$(getopt -n clav_backup -o k:r:a:hV -l keep:,reserve:,archive:,help,version -- "$@") || exit 2
 	eval set -- "$words"
 	while [ "$1" != -- ]; do
 		case $1 in
 			-k | --keep) keep=$2 ;;
 			-r | --reserve) reserve_mib=$2 ;;
+			-a | --archive) archive=$2 ;;
 			-h | --help) print_help; exit ;;
 			-V | --version) echo "clav_backup @VERSION@"; exit ;;
 		esac
@@ -72,7 +76,7 @@ fetch() {
 # Verify the snapshot $1, and print its revision.
 verify() {
 	local summary
-	summary=$("$(dirname "$(realpath "$0")")/clav_dump" --summary "$1") &&
+	summary=$("$bindir/clav_dump" --summary "$1") &&
 		[[ $summary =~ \"revision\":([0-9]+) ]] &&
 		echo "${BASH_REMATCH[1]}"
 }
@@ -95,6 +99,21 @@ prune() {
 	done
 }
 
+# Remove the files of the archive that no snapshot in the directory needs.  The
+# index tells which snapshot of a timeline is the oldest, because names may not.
+clean_archive() {
+	local file summary lines=()
+	for file in "$dir"/*.snap; do
+		summary=$("$bindir/clav_dump" --summary "$file") || fail "the archive was not cleaned"
+		[[ $summary =~ \"applied_index\":([0-9]+).*\"timeline\":\"([0-9a-f]+) ]] || continue
+		lines+=("${BASH_REMATCH[2]} ${BASH_REMATCH[1]} $file")
+	done
+	((${#lines[@]} > 0)) || fail "--archive is given, but the server does not archive"
+	printf '%s\n' "${lines[@]}" | sort -k1,1 -k2,2n | uniq -w 16 | while read -r _ _ file; do
+		"$bindir/clav_archivecleanup" -- "$archive" "$file"
+	done
+}
+
 read_options "$@"
 mkdir -p "$dir"
 exec {lock}<"$dir"
@@ -113,3 +132,4 @@ mv -T "$partial" "$snapshot"
 sync "$dir"
 echo "saved '$snapshot'"
 prune "$snapshot" "$revision"
+[ -z "$archive" ] || clean_archive

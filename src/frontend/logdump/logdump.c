@@ -17,6 +17,7 @@
 
 /* this layer and below */
 #include "console/keytext.h"
+#include "console/timetext.h"
 #include "raft/segment.h"
 
 /* this program */
@@ -32,6 +33,8 @@ enum
 	OPTION_VALUES = 256,
 	OPTION_OFFSETS,
 	OPTION_STATS,
+	OPTION_ARCHIVE,
+	OPTION_TIMELINE,
 	OPTION_LIST_KINDS
 };
 
@@ -51,6 +54,7 @@ typedef struct Dump
 	bool		with_values;
 	bool		with_offsets;
 	bool		is_stats;
+	bool		is_archive;
 	Line		line;
 	MemContext *entry_mcx;
 	Count		counts[KIND_COUNT];
@@ -59,6 +63,8 @@ typedef struct Dump
 
 static const struct option long_options[] = {
 	{"data-dir", required_argument, NULL, 'D'},
+	{"archive", required_argument, NULL, OPTION_ARCHIVE},
+	{"timeline", required_argument, NULL, OPTION_TIMELINE},
 	{"start", required_argument, NULL, 's'},
 	{"end", required_argument, NULL, 'e'},
 	{"user", required_argument, NULL, 'u'},
@@ -82,6 +88,7 @@ static void parse_kinds(char *list, Filter *filter);
 static void take_entry(void *arg, const LogEntry *log, const EntryPlace *place);
 static void print_entry(Dump *dump, const DecodedEntry *entry,
 						const EntryPlace *place);
+static void describe_record(Line *line, const EntryPlace *place);
 static void count_entry(Count *count, const LogEntry *log, bool is_replaced);
 static void print_stats(Dump *dump);
 static void print_count(Line *line, const char *kind, const Count *count);
@@ -102,7 +109,10 @@ main(int argc, char **argv)
 	elog_set_process_name("clav_logdump");
 	elog_set_format(LOG_FORMAT_CONSOLE);
 	read_options(argc, argv, &dump);
-	reader_run(&dump.reader);
+	if (dump.is_archive)
+		reader_run_archive(&dump.reader, dump.filter.first_index, dump.filter.last_index);
+	else
+		reader_run(&dump.reader);
 	if (dump.is_stats)
 		print_stats(&dump);
 	if (fflush(stdout) != 0 || ferror(stdout))
@@ -130,8 +140,10 @@ read_options(int argc, char **argv, Dump *dump)
 		else
 			take_option(dump, c);
 	}
-	if ((data_dir != NULL) == (optind < argc))
-		errx(EXIT_USAGE, "give either --data-dir or the paths of segments");
+	if ((data_dir != NULL) + (optind < argc) + dump->is_archive != 1)
+		errx(EXIT_USAGE, "give either --data-dir or the paths of segments or --archive");
+	if (dump->is_archive ? dump->with_offsets : dump->reader.timeline != 0)
+		errx(EXIT_USAGE, "--timeline is for an archive, and --offsets for segments");
 	if (dump->filter.first_index > dump->filter.last_index)
 		errx(EXIT_USAGE, "--start is greater than --end");
 	if (data_dir != NULL)
@@ -166,6 +178,14 @@ take_option(Dump *dump, int option)
 			break;
 		case 'j':
 			dump->line.is_json = true;
+			break;
+		case OPTION_ARCHIVE:
+			dump->is_archive = true;
+			reader_add_archive(&dump->reader, optarg);
+			break;
+		case OPTION_TIMELINE:
+			if (!archive_parse_timeline(optarg, &dump->reader.timeline))
+				errx(EXIT_USAGE, "\"%s\" is not a timeline", optarg);
 			break;
 		case OPTION_VALUES:
 			dump->with_values = true;
@@ -244,9 +264,13 @@ take_entry(void *arg, const LogEntry *log, const EntryPlace *place)
 	if (entry.kind == KIND_UNDECODABLE && !place->is_replaced)
 	{
 		fflush(stdout);
-		warnx("entry %" PRIu64 " at offset %" PRIu64 " of \"%s\" cannot be "
-			  "decoded; a newer release may have written it", log->index,
-			  place->offset, place->path);
+		if (place->record != NULL)
+			warnx("entry %" PRIu64 " of timeline " ARCHIVE_TIMELINE " cannot be decoded; "
+				  "a newer release may have written it", log->index, place->timeline);
+		else
+			warnx("entry %" PRIu64 " at offset %" PRIu64 " of \"%s\" cannot be "
+				  "decoded; a newer release may have written it", log->index,
+				  place->offset, place->path);
 		dump->reader.has_damage = true;
 	}
 	if (!filter_accepts(&dump->filter, &entry))
@@ -264,6 +288,8 @@ print_entry(Dump *dump, const DecodedEntry *entry, const EntryPlace *place)
 
 	line_begin(line);
 	line_flag(line, "replaced", place->is_replaced);
+	if (place->record != NULL)
+		describe_record(line, place);
 	describe_entry(line, entry, dump->with_values);
 	if (dump->with_offsets)
 	{
@@ -272,6 +298,21 @@ print_entry(Dump *dump, const DecodedEntry *entry, const EntryPlace *place)
 		line_uint(line, "record_bytes", segment_record_size(entry->log->data.len));
 	}
 	print_line(line);
+}
+
+/* The time is one word that clav_restore accepts as a target. */
+static void
+describe_record(Line *line, const EntryPlace *place)
+{
+	char		text[TIMETEXT_BYTES];
+
+	snprintf(text, sizeof(text), ARCHIVE_TIMELINE, place->timeline);
+	line_word(line, "timeline", text);
+	timetext_write(place->record->time_ms, text);
+	*strchr(text, ' ') = 'T';
+	line_word(line, "time", text);
+	line_int(line, "revision_after", place->record->revision);
+	line_flag(line, "refused", place->record->is_refused);
 }
 
 static void
@@ -333,8 +374,11 @@ print_help(void)
 		   "\n"
 		   "usage: clav_logdump --data-dir DIR [OPTION ...]\n"
 		   "       clav_logdump PATH ... [OPTION ...]\n"
+		   "       clav_logdump --archive DIR [OPTION ...]\n"
 		   "\n"
 		   "  -D, --data-dir DIR    the data directory; its server may be running\n"
+		   "  --archive DIR         an archive, with times and outcomes; repeatable\n"
+		   "  --timeline ID         only this timeline of the archive\n"
 		   "  -s, --start INDEX     only entries from this index on\n"
 		   "  -e, --end INDEX       only entries up to this index\n"
 		   "  -u, --user NAME       only requests and logins of this user\n"

@@ -1,10 +1,11 @@
 /*
  * reader.h
- *	  Reads segments of the raft log without changing them.
+ *	  Reads segments of the raft log, or an archive, without changing them.
  */
 #ifndef LOGDUMP_READER_H
 #define LOGDUMP_READER_H
 
+#include "raft/archive.h"
 #include "raft/log.h"
 
 typedef struct EntryPlace
@@ -13,6 +14,10 @@ typedef struct EntryPlace
 	uint64_t	segment;
 	uint64_t	offset;
 	bool		is_replaced;	/* by an entry of a later leader */
+
+	/* in an archive, instead of the fields above; else NULL and 0 */
+	const ArchiveRecord *record;
+	uint64_t	timeline;
 } EntryPlace;
 
 typedef struct Reader
@@ -22,6 +27,7 @@ typedef struct Reader
 							 const EntryPlace *place);
 	void	   *arg;
 	MemContext *mcx;
+	uint64_t	timeline;		/* of an archive; 0: all */
 
 	/* results; each cause has been reported on standard error */
 	bool		has_damage;
@@ -31,11 +37,18 @@ typedef struct Reader
 	struct SegmentFile *files;
 	uint32_t	nfiles;
 	uint32_t	cap;
+
+	/* for archivereader.c */
+	ArchiveList archive;
 } Reader;
 
 /* Add a segment, a directory of segments, or a data directory. */
 extern void reader_add(Reader *reader, const char *path);
 /* Call on_entry for all sound entries, in the order in which they were written. */
 extern void reader_run(Reader *reader);
+
+/* The same for directories of an archive, and a range of indexes. */
+extern void reader_add_archive(Reader *reader, const char *dir);
+extern void reader_run_archive(Reader *reader, uint64_t first_index, uint64_t last_index);
 
 #endif							/* LOGDUMP_READER_H */

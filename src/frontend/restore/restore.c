@@ -4,6 +4,7 @@
  *
  *	1. Check the whole file: hash, blocks, records.  The data of an etcd is
  *	   converted to such a file first (etcdfile/import.c).
+ *	   With an archive, recover.c makes the file of the target first.
  *	2. A child process creates the directory as the server creates an empty one,
  *	   and fills the tables.
  *	3. The child writes the marker of a data directory last.
@@ -38,6 +39,7 @@
 /* this program */
 #include "../etcdfile/import.h"
 #include "../snapinput/snapinput.h"
+#include "recover.h"
 #include "trial.h"
 
 #define EXIT_USAGE 2
@@ -53,6 +55,12 @@ enum
 	OPTION_TRIAL,
 	OPTION_BUMP_REVISION,
 	OPTION_MARK_COMPACTED,
+	OPTION_ARCHIVE,
+	OPTION_TIMELINE,
+	OPTION_TARGET_INDEX,
+	OPTION_TARGET_REVISION,
+	OPTION_TARGET_TIME,
+	OPTION_OUTPUT,
 	OPTION_SKIP_HASH_CHECK
 };
 
@@ -64,6 +72,7 @@ typedef struct Options
 	bool		is_trial;
 	bool		mark_compacted;
 	bool		skip_hash_check;
+	Recovery	recovery;
 } Options;
 
 static const struct option long_options[] = {
@@ -77,12 +86,20 @@ static const struct option long_options[] = {
 	{"bump-revision", required_argument, NULL, OPTION_BUMP_REVISION},
 	{"mark-compacted", no_argument, NULL, OPTION_MARK_COMPACTED},
 	{"skip-hash-check", no_argument, NULL, OPTION_SKIP_HASH_CHECK},
+	{"archive", required_argument, NULL, OPTION_ARCHIVE},
+	{"timeline", required_argument, NULL, OPTION_TIMELINE},
+	{"target-index", required_argument, NULL, OPTION_TARGET_INDEX},
+	{"target-revision", required_argument, NULL, OPTION_TARGET_REVISION},
+	{"target-time", required_argument, NULL, OPTION_TARGET_TIME},
+	{"output", required_argument, NULL, OPTION_OUTPUT},
 	{"help", no_argument, NULL, 'h'},
 	{"version", no_argument, NULL, 'V'},
 	{NULL, 0, NULL, 0}
 };
 
 static void read_options(int argc, char **argv, Options *options);
+static bool read_recovery_option(int option, Recovery *recovery);
+static void check_destination(const Options *options);
 static void set_setting(const char *name, const char *value);
 static void usage_error(const char *fmt,...)
 			__attribute__((format(printf, 1, 2), noreturn));
@@ -113,6 +130,10 @@ main(int argc, char **argv)
 	read_options(argc, argv, &options);
 	snapinput_open_store();
 	file = import_map(options.file, options.skip_hash_check);
+	if (options.recovery.has_archive)
+		file = recover_run(&options.recovery, options.file, file, options.skip_hash_check);
+	if (options.data_dir == NULL)
+		return EXIT_SUCCESS;
 	check_file(&options, file, &meta, counts);
 	is_new = take_directory(options.data_dir);
 	if (!restore_in_child(&options, file, &meta))
@@ -183,14 +204,14 @@ read_options(int argc, char **argv, Options *options)
 				printf("clav_restore %s\n", CLAVIGER_VERSION);
 				exit(EXIT_SUCCESS);
 			default:
-				exit(EXIT_USAGE);
+				if (!read_recovery_option(c, &options->recovery))
+					exit(EXIT_USAGE);
 		}
 	}
 	if (optind != argc - 1)
 		usage_error("give the name of one snapshot file");
 	options->file = argv[optind];
-	if (options->data_dir == NULL || options->data_dir[0] == '\0')
-		usage_error("give the new data directory with --data-dir");
+	check_destination(options);
 
 	/*
 	 * As in etcd, both or none.  With only one of them, a client could mistake
@@ -198,6 +219,48 @@ read_options(int argc, char **argv, Options *options)
 	 */
 	if (options->mark_compacted != (options->bump_revision > 0))
 		usage_error("--bump-revision and --mark-compacted go together");
+}
+
+/* False if the option is not about recovery. */
+static bool
+read_recovery_option(int option, Recovery *recovery)
+{
+	const char *problem = NULL;
+
+	if (option == OPTION_ARCHIVE)
+		problem = recover_add_archive(recovery, optarg);
+	else if (option == OPTION_TIMELINE)
+		problem = recover_add_timeline(recovery, optarg);
+	else if (option == OPTION_TARGET_INDEX)
+		problem = recover_set_target(recovery, TARGET_INDEX, optarg);
+	else if (option == OPTION_TARGET_REVISION)
+		problem = recover_set_target(recovery, TARGET_REVISION, optarg);
+	else if (option == OPTION_TARGET_TIME)
+		problem = recover_set_target(recovery, TARGET_TIME, optarg);
+	else if (option == OPTION_OUTPUT)
+		recovery->output = optarg;
+	else
+		return false;
+	if (problem != NULL)
+		usage_error("\"%s\": %s", optarg, problem);
+	return true;
+}
+
+/* The result is a data directory, or the output file of a recovery. */
+static void
+check_destination(const Options *options)
+{
+	const char *problem = recover_check_options(&options->recovery);
+
+	if (problem != NULL)
+		usage_error("%s", problem);
+	if (options->recovery.output != NULL)
+	{
+		if (options->data_dir != NULL || options->bump_revision > 0 || options->is_trial)
+			usage_error("--output goes without --data-dir, --bump-revision and --trial");
+	}
+	else if (options->data_dir == NULL || options->data_dir[0] == '\0')
+		usage_error("give the new data directory with --data-dir");
 }
 
 static void
@@ -230,9 +293,8 @@ check_file(const Options *options, Bytes file, SnapMeta *meta,
 		   uint64_t counts[8])
 {
 	snapinput_check(options->file, file, meta, counts);
-	if (!options->skip_hash_check && !snapinput_hash_matches(file))
-		elog_fatal("snapshot \"%s\" cannot be used: its contents do not match "
-				   "the SHA-256 at its end", options->file);
+	if (!options->skip_hash_check)
+		snapinput_check_hash(options->file, file);
 	if (options->bump_revision > INT64_MAX - meta->revision)
 		elog_fatal("revision %" PRId64 " cannot be moved on by %" PRId64,
 				   meta->revision, options->bump_revision);
@@ -407,6 +469,12 @@ print_help(FILE *out)
 			"before\n"
 			"  --skip-hash-check               take a file whose SHA-256 does "
 			"not match\n"
+			"  --archive DIR                   replay this archive on top of FILE; repeatable\n"
+			"  --target-revision N             stop at this revision, not at the end\n"
+			"  --target-index N                stop after this entry of the log\n"
+			"  --target-time TIME              stop at this time, such as 2026-12-25T14:30:00Z\n"
+			"  --timeline ID                   also use the files of another member; repeatable\n"
+			"  --output FILE                   recover into a snapshot file instead of DIR\n"
 			"  -h, --help    -V, --version\n"
 			"\n"
 			"FILE is a snapshot of Claviger or of etcd 3.4 to 3.7, or the data\n"

@@ -30,7 +30,7 @@
 /* this program */
 #include "snapinput.h"
 
-/* address space for users and roles; pages appear as they are used */
+/* address space beyond the machine's memory; pages appear as they are used */
 #define STORE_BYTES ((size_t) 4 * 1024 * 1024 * 1024)
 
 static StorePinWord pin_word;
@@ -129,6 +129,14 @@ snapinput_hash_matches(Bytes file)
 }
 
 void
+snapinput_check_hash(const char *path, Bytes file)
+{
+	if (!snapinput_hash_matches(file))
+		elog_fatal("snapshot \"%s\" cannot be used: its contents do not match "
+				   "the SHA-256 at its end", path);
+}
+
+void
 snapinput_check(const char *path, Bytes file, SnapMeta *meta,
 				uint64_t counts[8])
 {
@@ -162,8 +170,11 @@ snapinput_check(const char *path, Bytes file, SnapMeta *meta,
 void
 snapinput_open_store(void)
 {
+	/* a recovery loads the keys too */
+	size_t		memory = (size_t) sysconf(_SC_PHYS_PAGES) * (size_t) sysconf(_SC_PAGESIZE);
+
 	store_use_populate_thread(false);
-	if (!store_create(STORE_BYTES))
+	if (!store_create(memory + STORE_BYTES))
 		elog_fatal("could not reserve memory: %s", strerror(errno));
 	store_attach_writer();
 	store_set_pin_words(get_pin_word, 1);

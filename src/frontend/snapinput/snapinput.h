@@ -28,6 +28,8 @@ extern bool snapinput_append_hash(FILE *file);
 
 /* true if the SHA-256 at the end of the file matches the bytes before it */
 extern bool snapinput_hash_matches(Bytes file);
+/* ends the program with a message if it does not */
+extern void snapinput_check_hash(const char *path, Bytes file);
 /* the SHA-256 that should stand at the end of the file */
 extern void snapinput_hash(Bytes file, uint8_t hash[SNAPFILE_HASH_BYTES]);
 

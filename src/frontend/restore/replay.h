@@ -1,0 +1,16 @@
+/*
+ * replay.h
+ *	  A store in this process: filled from a snapshot, changed by archived entries.
+ */
+#ifndef REPLAY_H
+#define REPLAY_H
+
+#include "raft/archive.h"
+#include "snapshot/snapfile.h"
+
+extern void replay_begin(const char *path, Bytes file, SnapMeta *meta);
+extern bool replay_record(const ArchiveRecord *record);
+extern bool replay_matches(const ArchiveRecord *record);
+extern Bytes replay_end(SnapMeta meta);
+
+#endif							/* REPLAY_H */
