@@ -244,19 +244,11 @@ write_versions(Export *export)
 static void
 write_leases(Export *export)
 {
-	uint64_t	nnegative = 0;
-
 	COWTREE_FOREACH(item, &store_draft()->leases)
 	{
-		const LeaseEntry *lease = lease_from_item(item);
-
-		nnegative += lease->id < 0;
-		etcdrecord_put_lease(lease, &export->key, &export->value);
+		etcdrecord_put_lease(lease_from_item(item), &export->key, &export->value);
 		put_record(export);
 	}
-	if (nnegative > 0)
-		elog_warning("%" PRIu64 " leases have a negative id; etcd 3.4 does not "
-					 "load them, and keeps their keys for ever", nnegative);
 }
 
 /* Without these records etcd would answer reads of history that is gone. */
