@@ -302,3 +302,28 @@ groups:
         annotations:
           summary: "A revocation list of {{ $labels.instance }} is overdue."
           runbook: monitoring.md#clavigerrevocationliststale
+
+  - name: claviger-archive
+    rules:
+      - alert: ClavigerArchiveFails
+        expr: increase(claviger_archive_failures_total[2m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write to its archive."
+          runbook: monitoring.md#clavigerarchivefails
+
+      - alert: ClavigerArchiveLags
+        expr: claviger_archive_lag_seconds > 1800
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The archive of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind."
+          runbook: monitoring.md#clavigerarchivelags
+
+      - alert: ClavigerArchiveGap
+        expr: time() - (claviger_archive_last_gap_time_seconds > 0) < 3600
+        labels: {severity: critical}
+        annotations:
+          summary: "The archive of {{ $labels.instance }} has a new gap."
+          runbook: monitoring.md#clavigerarchivegap

@@ -18,7 +18,7 @@ QUOTA = 2000000
 
 
 def start_cluster(size):
-    """With certificates, a revocation list and authentication.  cluster.eve is the token of a plain user."""
+    """With certificates, a revocation list, archives and authentication.  cluster.eve is the token of a plain user."""
     cluster = Cluster(size, ['--quota-backend-bytes=%d' % QUOTA], peer_tls=True)
     files = os.path.join(cluster.certificates, 'clients')
     subprocess.run(['perl', '-I' + os.path.dirname(__file__), '-MClaviger::Certs', '-e', '''
@@ -28,7 +28,10 @@ def start_cluster(size):
         exit(system("cp", "-r", $ca->{dir}, shift) != 0)''', files], check=True)
     for member in cluster:
         member.metrics_endpoint = '127.0.0.1:%d' % claviger.free_port()
-        member.args += ['--listen-client-urls=%s,https://127.0.0.1:%d' % (member.url, claviger.free_port()),
+        member.archive = os.path.join(member.dir, 'archive')
+        os.mkdir(member.archive, 0o700)
+        member.args += ['--archive-directory=' + member.archive, '--archive-timeout=1s',
+                        '--listen-client-urls=%s,https://127.0.0.1:%d' % (member.url, claviger.free_port()),
                         '--listen-metrics-urls=http://' + member.metrics_endpoint,
                         '--cert-file=%s/server.crt' % files, '--key-file=%s/server.key' % files,
                         '--trusted-ca-file=%s/ca.crt' % files, '--client-crl-file=%s/crl.pem' % files]

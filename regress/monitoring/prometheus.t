@@ -80,6 +80,9 @@ for variable in monitoring.DASHBOARD['templating']['list'][1:]:
     TAP.ok(label in query(text)[0]['metric'], 'the variable has values: ' + label)
 TAP.ok(soon(lambda: set(active()) <= UNSTEADY), 'a healthy cluster has no alerts', active())
 
+os.rename(first.archive, first.archive + '.gone')
+first.put('a', '')
+raises('the archive is gone', 'ArchiveFails')
 monitoring.fill(cluster)
 raises('a user fills the store', 'QuotaHigh', 'QuotaReached', 'WritesRefused')
 TAP.equal(query('etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.6'), [], 'dbSize does not show it')

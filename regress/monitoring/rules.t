@@ -69,6 +69,9 @@ CASES = [
     ('CertificateExpires', 'claviger_certificate_expiry_time_seconds{setting="a"} %d' % (9 * DAY),
      'claviger_peer_certificate_expiry_time_seconds 60|%d' % (4 * DAY)),
     ('RevocationListStale', 'claviger_revocation_list_next_update_time_seconds 60|%d' % DAY),
+    ('ArchiveFails', 'claviger_archive_failures_total 0+60|0 0 30'),
+    ('ArchiveLags', 'claviger_archive_lag_seconds 0+60|60'),
+    ('ArchiveGap', 'claviger_archive_last_gap_time_seconds 0x80 4800|0'),
 ]
 
 
