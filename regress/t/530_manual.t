@@ -56,11 +56,17 @@ def test_pages():
     TAP.equal(SHELL.attempt('mandoc -Tlint -Wwarning share/man/*/*').stdout, '', 'mandoc finds no mistake')
 
 
+def example(name):
+    """Examples that name files of the machine are left out."""
+    return ''.join(block for block in document.blocks('man/' + name, 'Examples:')
+                   if not re.search(' /(var|srv|etc|backup)/', block))
+
+
 def test_examples():
-    example = lambda name: ''.join(document.blocks('man/' + name, 'Examples:'))
     SHELL.run(example('clav_ctl') + example('claviger'))
     SHELL.run('cat >data/claviger.conf; clav_ctl start -D data -l server.log', example('claviger.conf'))
-    for name in 'clav_bench', 'clav_dump', 'clav_restore', 'clav_module':
+    SHELL.run('umask 077; echo new >pw; etcdctl user add root:old; etcdctl del /app/x')
+    for name in 'clav_bench', 'clav_dump', 'clav_restore', 'clav_module', 'clav_logdump':
         TAP.ok(SHELL.run(example(name)), name + ': the examples work')
     SHELL.run('clav_ctl stop -D data')
 
@@ -70,7 +76,9 @@ COMPLETIONS = ['clav_ctl res|cue', 'clav_ctl stop -m i|mmediate', 'clav_ctl stop
                'clav_ctl start -D some|-dir', 'clav_ctl start -D d -- --max-lear|ners',
                'clav_ctl start -- --log-level d|ebug', 'claviger --auto-tls=t|rue', 'claviger --auto-tls --na|me',
                'claviger --cert-file some-f|ile', 'clav_dump -s some-f|ile', 'clavsql --sslmode r|equire',
-               'clav_module auth_file a=b lo|gin'] + [os.path.basename(path) + ' --vers|ion' for path in PROGRAMS]
+               'clav_module auth_file a=b lo|gin', 'clav_follow k|eep-leases', 'clav_dump --format e|tcd',
+               'clav_check -D some|-dir', 'clav_logdump some-f|ile']
+COMPLETIONS += [os.path.basename(path) + ' --vers|ion' for path in PROGRAMS]
 
 
 def test_completion(argv, setup):

@@ -477,7 +477,7 @@ print_help(FILE *out)
 			"passwords\n"
 			"  --skip-hash-check         read a file whose SHA-256 does not "
 			"match\n"
-			"  --format FORMAT           json (default), or etcd: a snapshot "
+			"  --format json|etcd        json (default), or etcd: a snapshot "
 			"for etcd\n"
 			"  -o, --output FILE         the new file, with --format etcd\n"
 			"  --root-password-file FILE\n"
@@ -487,6 +487,6 @@ print_help(FILE *out)
 			"etcd\n"
 			"  -h, --help    -V, --version\n"
 			"\n"
-			"A snapshot file is made by: etcdctl snapshot save FILE\n"
+			"A snapshot file is made by \"etcdctl snapshot save FILE\".\n"
 			"FILE may also be a snapshot or a data directory of etcd.\n");
 }
