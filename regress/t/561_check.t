@@ -54,6 +54,11 @@ def write(path, text=''):
         file.write(text)
 
 
+def overwrite(path, offset, data):
+    with open(path, 'r+b') as file:
+        os.pwrite(file.fileno(), data, offset)
+
+
 def stamps(with_bytes=False):
     return {path: (os.lstat(path).st_ctime_ns,
                    with_bytes and os.path.isfile(path) and zlib.crc32(open(path, 'rb').read()))
@@ -167,6 +172,9 @@ def check_damage():
             ('half a swap', 'new', interrupt_swap, SOUND, '^$'),
             ('a damaged page', 'stopped', lambda: flip(keys, 2 * PAGE - 30), REFUSED, 'checksum'),
             ('a damaged free page', 'stopped', lambda: flip(keys, free_page(keys) + 900), FLAWED, 'table "key"'),
+            ('a page of zeros', 'stopped', lambda: overwrite(keys, PAGE, bytes(PAGE)), REFUSED, 'zeros'),
+            ('a sector of zeros', 'killed', lambda: overwrite(DATA + '/tables/authRoles.db', PAGE, bytes(512)),
+             REFUSED, 'zeros'),
             ('no roles', 'stopped', lambda: os.unlink(DATA + '/tables/authRoles.db'), REFUSED, 'authRoles'),
             ('old leases', 'killed', lambda: take('new', 'tables/lease.db'), REFUSED, 'hangs on lease 7'),
             ('old roles', 'killed', lambda: take('new', 'tables/authRoles.db'), FLAWED, '"alice" has the role "r"'),
@@ -242,8 +250,7 @@ def damage_at_random():
         os.unlink(path)
     else:
         size = RANDOM.choice([512, PAGE])
-        with open(path, 'r+b') as file:
-            os.pwrite(file.fileno(), bytes(size) if kind == 'zeros' else RANDOM.randbytes(size), offset - offset % size)
+        overwrite(path, offset - offset % size, bytes(size) if kind == 'zeros' else RANDOM.randbytes(size))
     return '%s %s at %d' % (kind, os.path.relpath(path, DATA), offset)
 
 

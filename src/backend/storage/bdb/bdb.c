@@ -377,7 +377,14 @@ bdb_get(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found)
 	return rc;
 }
 
-/* Call fn for the records of a table in the order of their keys. */
+/*
+ * Call fn for the records of a table in the order of their keys.
+ *
+ * The library takes a page of zeros for the end of the table.  A scan reads only
+ * pages that the tree refers to, so here such a page is damage.
+ *
+ * XXX A page of zeros that recovery has left in the cache is not read again.
+ */
 static int
 bdb_scan(TableEnv *env, TableId table,
 		 bool (*fn) (void *arg, Bytes key, Bytes value), void *arg)
@@ -386,6 +393,7 @@ bdb_scan(TableEnv *env, TableId table,
 	DBC		   *cursor;
 	DBT			key = {.flags = DB_DBT_REALLOC};
 	DBT			data = {.flags = DB_DBT_USERMEM, .ulen = SCAN_BYTES};
+	uint64_t	blank_reads = doublewrite_blank_reads();
 	int			rc = db->cursor(db, NULL, &cursor, DB_CURSOR_BULK);
 
 	if (rc != 0)
@@ -396,6 +404,12 @@ bdb_scan(TableEnv *env, TableId table,
 	free(data.data);
 	free(key.data);
 	(void) cursor->close(cursor);
+	if (doublewrite_blank_reads() != blank_reads)
+	{
+		elog_error("a page of table \"%s\" has been overwritten with zeros",
+				   table_name(table));
+		return DB_VERIFY_BAD;
+	}
 	return rc == DB_NOTFOUND ? 0 : rc;
 }
 

@@ -79,6 +79,8 @@
  */
 #define FILE_BYTES (BATCH_BYTES + BATCH_BYTES / 4)
 #define MAX_NAME_BYTES 64
+/* a page begins with its place in the library's log and its number */
+#define PAGE_ID_BYTES 12
 
 typedef struct OpenFile
 {
@@ -107,6 +109,7 @@ static struct
 	STAILQ_HEAD(, PendingPage) pages;	/* oldest first */
 	size_t		pending_bytes;
 	int			error;			/* the first error; no sync succeeds after it */
+	uint64_t	blank_reads;
 } dw = {
 	.dir_fd = -1,
 	.fd = -1,
@@ -126,6 +129,7 @@ static void set_hooks(bool ours);
 static int	open_batch_file(const char *dir);
 static int	put_back(void);
 static bool put_back_page(void *arg, Bytes name, uint64_t offset, Bytes page);
+static ssize_t read_page(int fd, void *data, size_t n, off_t offset);
 static OpenFile *find_file(int fd);
 static bool is_table(const char *name);
 static PendingPage *find_overlap(const OpenFile *file, off_t offset,
@@ -191,6 +195,12 @@ void
 doublewrite_exempt_thread(bool on)
 {
 	is_exempt = on;
+}
+
+uint64_t
+doublewrite_blank_reads(void)
+{
+	return dw.blank_reads;
 }
 
 bool
@@ -384,8 +394,10 @@ hook_pread(int fd, void *data, size_t n, off_t offset)
 	const PendingPage *page = file == NULL ? NULL :
 		find_overlap(file, offset, n);
 
-	if (page == NULL)
+	if (file == NULL)
 		return pread(fd, data, n, offset);
+	if (page == NULL)
+		return read_page(fd, data, n, offset);
 	if (page->offset == offset && page->len >= n)
 	{
 		memcpy(data, page->data, n);
@@ -398,6 +410,19 @@ hook_pread(int fd, void *data, size_t n, off_t offset)
 	if ((errno = drain()) != 0)
 		return -1;
 	return pread(fd, data, n, offset);
+}
+
+/* pread() of a table; see doublewrite_blank_reads(). */
+static ssize_t
+read_page(int fd, void *data, size_t n, off_t offset)
+{
+	static const uint8_t zeros[PAGE_ID_BYTES];
+	ssize_t		got = pread(fd, data, n, offset);
+
+	if (offset > 0 && got >= PAGE_ID_BYTES &&
+		memcmp(data, zeros, sizeof(zeros)) == 0)
+		dw.blank_reads++;
+	return got;
 }
 
 /* Keep the page.  Never fails: see "Errors" in the head of this file. */

@@ -32,6 +32,12 @@ extern int	doublewrite_begin(const char *dir);
  */
 extern void doublewrite_end(void);
 
+/*
+ * How many pages that begin with zeros the library has read.  The library takes
+ * such a page for one that was never written, and skips its checksum.
+ */
+extern uint64_t doublewrite_blank_reads(void);
+
 /* For bulk.c: the calling thread works on files outside the environment. */
 extern void doublewrite_exempt_thread(bool on);
 
