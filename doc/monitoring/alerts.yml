@@ -266,20 +266,6 @@ groups:
           summary: "TLS handshakes keep failing on {{ $labels.instance }}."
           runbook: monitoring.md#clavigerhandshakesfail
 
-      - alert: ClavigerArchiveLags
-        expr: claviger_archive_lag_seconds > 600
-        labels: {severity: warning}
-        annotations:
-          summary: "Entries of {{ $labels.instance }} have waited 10 minutes for the archive."
-          runbook: monitoring.md#clavigerarchivelags
-
-      - alert: ClavigerArchiveGap
-        expr: time() - (claviger_archive_last_gap_time_seconds > 0) < 86400
-        labels: {severity: critical}
-        annotations:
-          summary: "The archive of {{ $labels.instance }} has got a gap within the last day."
-          runbook: monitoring.md#clavigerarchivegap
-
       - alert: ClavigerAuditLost
         expr: increase(claviger_audit_lost_total[15m]) > 0
         labels: {severity: critical}

@@ -33,7 +33,6 @@ def start_cluster(size):
         member.args += ['--archive-directory=' + member.archive, '--archive-timeout=1s',
                         '--listen-client-urls=%s,https://127.0.0.1:%d' % (member.url, claviger.free_port()),
                         '--listen-metrics-urls=http://' + member.metrics_endpoint,
-                        '--archive-directory=' + member.dir,
                         '--cert-file=%s/server.crt' % files, '--key-file=%s/server.key' % files,
                         '--trusted-ca-file=%s/ca.crt' % files, '--client-crl-file=%s/crl.pem' % files]
     cluster.start().enable_auth()

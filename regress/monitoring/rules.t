@@ -63,8 +63,6 @@ CASES = [
     ('LoginsFail', 'claviger_logins_failed_total 0+10|0+1'),
     ('PermissionsDenied', 'claviger_permission_denied_total 0+100|0+10'),
     ('HandshakesFail', 'claviger_tls_handshakes_failed_total 0+10|0+1'),
-    ('ArchiveLags', 'claviger_archive_lag_seconds 0+60|59'),
-    ('ArchiveGap', 'claviger_archive_last_gap_time_seconds 60|0'),
     ('AuditLost', 'claviger_audit_lost_total 0x80 1|1'),
     ('BackendCrashed', 'claviger_backend_crashes_total 0x60 1|1'),
     ('CertificateExpiresSoon', 'claviger_certificate_expiry_time_seconds{setting="a"} %d|%d' % (20 * DAY, 22 * DAY)),
