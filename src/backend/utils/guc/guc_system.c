@@ -76,26 +76,37 @@ guc_alter_system(const char *name, const char *value, char *text, size_t size)
 }
 
 /*
- * Who administers the store need not be trusted with the machine: no statement names files, programs or sockets for the
- * next start, nor opens the sandbox or the peer port.
+ * An administrator of the store need not be trusted with the machine.  So no
+ * statement names files, programs or addresses, opens the sandbox or the peer
+ * port, or weakens the archive.
+ *
+ * Any string may be a path.  So a new string setting is protected until it is
+ * listed here as harmless.
  */
 static bool
 is_protected(const GucEntry *entry)
 {
-	static const char *const names[] = {
-		"data_dir", "modules", "log_outputs", "auth_token", "backend_sandbox",
-		"initial_advertise_peer_urls",
+	static const char *const harmless_strings[] = {
+		"auto_compaction_mode", "auto_compaction_retention", "cipher_suites",
+		"client_cert_allowed_hostname", "cors", "host_whitelist", "log_format",
+		"log_level", "metrics", "tls_max_version", "tls_min_version",
 	};
-	size_t		len = strlen(entry->name);
+	static const char *const protected_prefixes[] = {
+		"archive_", "backend_sandbox", "core_files", "force_new_cluster",
+		"listen_", "peer_",
+	};
 
-	for (size_t i = 0; i < lengthof(names); i++)
+	for (size_t i = 0; i < lengthof(harmless_strings); i++)
 	{
-		if (strcmp(entry->name, names[i]) == 0)
+		if (strcmp(entry->name, harmless_strings[i]) == 0)
+			return false;
+	}
+	for (size_t i = 0; i < lengthof(protected_prefixes); i++)
+	{
+		if (bytes_has_prefix(bytes_from_cstr(entry->name), protected_prefixes[i]))
 			return true;
 	}
-	return strncmp(entry->name, "listen_", 7) == 0 ||
-		strncmp(entry->name, "peer_", 5) == 0 ||
-		(len > 5 && strcmp(entry->name + len - 5, "_file") == 0);
+	return entry->kind == GUC_KIND_STRING;
 }
 
 /* Does the new value fit the others that are in force? */
