@@ -207,6 +207,31 @@ def check_failures():
     expect('Berkeley DB is not led to the original', UNKNOWN, 'DB_CONFIG')
 
 
+def check_spool():
+    restore('new')
+    os.mkdir(SERVER.dir + '/archive')
+    plain = SERVER.args
+    SERVER.args = plain + ['--archive-directory=' + SERVER.dir + '/archive', '--archive-timeout=1h']
+    client = claviger.Client(SERVER.start())
+    faults.put(client, b'a', b'1')
+    client.close()
+    SERVER.kill9()
+    SERVER.args = plain
+    expect('a spool after kill -9', SOUND, '^$')
+    partial = glob.glob(DATA + '/archive/*.partial')[0]
+    flip(partial, os.path.getsize(partial) - 1)
+    expect('a torn spool file', SOUND, 'partial" are unfinished or damaged')
+    write('archive/timeline', 'timel')
+    expect('a damaged timeline', FLAWED, '(?s)does not start.*Remove the file')
+    os.unlink(DATA + '/archive/timeline')
+    expect('the hint helps', SOUND, '')
+    os.mkdir(DATA + '/archive/timeline')
+    expect('a timeline that is no file', UNKNOWN, 'not a regular file')
+    shutil.rmtree(DATA + '/archive')
+    os.symlink('nowhere', DATA + '/archive')
+    expect('a spool on a missing volume', UNKNOWN, 'could not read "archive"')
+
+
 def check_other_user():
     if os.geteuid() != 0:
         TAP.ok(True, "another user's directory # SKIP needs root")
@@ -294,6 +319,7 @@ def main():
     make_states()
     check_damage()
     check_failures()
+    check_spool()
     check_other_user()
     check_cluster()
     check_random_damage(int(os.environ.get('CHECK_DAMAGES', 0)))

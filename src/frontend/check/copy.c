@@ -26,6 +26,7 @@
 
 /* this layer and below */
 #include "../../backend/raft/worker/datadir.h"
+#include "raft/archive.h"
 #include "raft/worker.h"
 
 /* this program */
@@ -37,7 +38,7 @@
 static const char *const top_files[] = {
 	MARKER_FILE, PROGRESS_FILE, RESTORE_FILE, FORCE_FILE
 };
-static const char *const subdirs[] = {"tables", "tables.new", "log"};
+static const char *const subdirs[] = {"tables", "tables.new", "log", SPOOL_DIR};
 
 static void become_owner(const struct stat *st);
 static void copy_subdir(int data_fd, const char *name);
@@ -106,6 +107,9 @@ copy_subdir(int data_fd, const char *name)
 	DIR		   *dir;
 	struct dirent *e;
 
+	/* a link to a volume that is not mounted */
+	if (fd < 0 && readlinkat(data_fd, name, path, sizeof(path)) >= 0)
+		elog_fatal("could not read \"%s\": the target of the link is missing", name);
 	if (fd < 0)
 		return;
 	if ((dir = fdopendir(fd)) == NULL)
@@ -149,7 +153,10 @@ warn_if_read_only(int data_fd, const char *path)
 				 (unsigned) getuid(), path, strerror(errno));
 }
 
-/* A file that is missing or not regular is missing in the copy. */
+/*
+ * A file that is missing or not regular is missing in the copy.  For the state of
+ * the spool that would hide the damage, because a server creates a missing one.
+ */
 static void
 copy_file(int data_fd, const char *path)
 {
@@ -162,6 +169,8 @@ copy_file(int data_fd, const char *path)
 		fail_to_read(path);
 	if (S_ISREG(st.st_mode))
 		copy_contents(fd, path);
+	else if (strcmp(path, SPOOL_DIR "/" SPOOL_STATE_FILE) == 0)
+		elog_fatal_hint(NULL, SPOOL_STATE_HINT, "\"%s\" is not a regular file", path);
 	close(fd);
 }
 

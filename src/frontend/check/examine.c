@@ -12,6 +12,7 @@
 
 /* this layer and below */
 #include "alarm/alarm.h"
+#include "raft/archive.h"
 #include "raft/rehearsal.h"
 #include "raft/worker.h"
 #include "snapshot/walk.h"
@@ -31,6 +32,8 @@ static uint32_t hash_state(const StoreVersion *v, bool keys_only);
 static void print_contents(const StoreVersion *v);
 static uint64_t report_rehearsal(const Rehearsal *rehearsal);
 static uint64_t verify_pages(void);
+static uint64_t verify_spool(void);
+static void verify_spool_file(const char *path);
 
 void
 examine_copy(volatile Verdict *result)
@@ -64,6 +67,7 @@ examine_copy(volatile Verdict *result)
 	nflaws = report_rehearsal(&rehearsal);
 	nflaws += invariants_check(store_draft(), rehearsal.meta.member_id);
 	nflaws += verify_pages();
+	nflaws += verify_spool();
 	if (nflaws == 0)
 		set_verdict(VERDICT_SOUND);
 }
@@ -180,4 +184,53 @@ verify_pages(void)
 		ndamaged++;
 	}
 	return ndamaged;
+}
+
+/* Returns the number of flaws.  Only a server that archives reads the spool. */
+static uint64_t
+verify_spool(void)
+{
+	const char *path = SPOOL_DIR "/" SPOOL_STATE_FILE;
+	ArchiveList list = {0};
+	SpoolState	state;
+	int			rc = archive_list_add(&list, SPOOL_DIR);
+
+	if (rc != 0 && rc != ENOENT)
+		elog_fatal("could not read \"%s\": %s", SPOOL_DIR, strerror(rc));
+	for (uint32_t i = 0; i < list.n; i++)
+		verify_spool_file(list.files[i].path);
+	archive_list_free(&list);
+
+	rc = archive_read_state(path, &state);
+	if (rc == 0 || rc == ENOENT)
+		return 0;
+	elog_write(LOG_LEVEL_ERROR, "A server with archive_directory does not start.",
+			   SPOOL_STATE_HINT, "could not read \"%s\": %s", path,
+			   rc == EBADMSG ? "it is damaged" : strerror(rc));
+	return 1;
+}
+
+/* Only a warning, because a crash may leave a torn write. */
+static void
+verify_spool_file(const char *path)
+{
+	Buf			contents = {0};
+	ArchiveReader reader;
+	ArchiveRecord record;
+	int			rc = archive_read_file(path, &contents);
+	size_t		bad_bytes = contents.len;
+
+	if (rc != 0)
+		elog_fatal("could not read \"%s\": %s", path, strerror(rc));
+	if (archive_reader_open(&reader, buf_bytes(&contents)))
+	{
+		while (archive_reader_next(&reader, &record))
+			continue;
+		bad_bytes = cursor_left(&reader.rest);
+	}
+	if (bad_bytes > 0)
+		elog_write(LOG_LEVEL_WARNING, "The archive may get a gap.",
+				   "Take a snapshot after the start.", "the last %zu bytes of "
+				   "\"%s\" are unfinished or damaged", bad_bytes, path);
+	buf_free(&contents);
 }

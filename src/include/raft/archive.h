@@ -17,6 +17,11 @@
 #define ARCHIVE_NAME_BYTES 96
 #define ARCHIVE_TIMELINE "%016" PRIx64
 
+/* the spool in a data directory */
+#define SPOOL_DIR "archive"
+#define SPOOL_STATE_FILE "timeline"
+#define SPOOL_STATE_HINT "Remove the file to begin a new timeline, then take a snapshot."
+
 /* ---- format.c: no I/O ---- */
 
 typedef struct ArchiveHeader
@@ -77,9 +82,17 @@ typedef struct ArchiveList
 	uint32_t	cap;
 } ArchiveList;
 
+typedef struct SpoolState
+{
+	uint64_t	timeline;
+	uint64_t	archived_index;
+	int64_t		gap_ms;			/* since 1970; 0: no gap so far */
+} SpoolState;
+
 extern int	archive_list_add(ArchiveList *list, const char *dir);
 extern void archive_list_free(ArchiveList *list);
 extern int	archive_read_file(const char *path, Buf *out);
+extern int	archive_read_state(const char *path, SpoolState *state);
 extern int	archive_write_file(const char *dir, const char *name, Bytes contents);
 extern int	archive_write_all(int fd, Bytes bytes);
 

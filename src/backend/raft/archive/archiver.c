@@ -26,7 +26,6 @@
 #include "raft/archiver.h"
 #include "spool.h"
 
-#define STATE_FILE "timeline"
 #define RETRY_MS 1000
 /* between two warnings about failures in a row */
 #define WARN_MS 60000
@@ -59,7 +58,7 @@ archiver_start(const PersistMeta *meta)
 		return;
 	status = &store_raft_status()->archive;
 	/* copies, because a reload may replace the strings of settings */
-	if (asprintf(&spool_dir, "%s/archive", guc_data_dir) < 0 ||
+	if (asprintf(&spool_dir, "%s/" SPOOL_DIR, guc_data_dir) < 0 ||
 		(archive_dir = strdup(guc_archive_directory)) == NULL)
 		elog_fatal("out of memory");
 	if (!load_state())
@@ -93,26 +92,19 @@ static bool
 load_state(void)
 {
 	char		path[PATH_MAX];
-	Buf			text = {0};
-	uint64_t	timeline;
-	uint64_t	index;
-	int64_t		gap_ms;
+	SpoolState	state;
 	int			rc;
 
-	snprintf(path, sizeof(path), "%s/%s", spool_dir, STATE_FILE);
-	rc = archive_read_file(path, &text);
+	snprintf(path, sizeof(path), "%s/%s", spool_dir, SPOOL_STATE_FILE);
+	rc = archive_read_state(path, &state);
 	if (rc == ENOENT)
 		return false;
-	buf_put_u8(&text, '\0');
-	if (rc != 0 ||
-		sscanf((char *) text.data, "timeline %16" SCNx64 " archived %18" SCNu64 " gap %18" SCNd64,
-			   &timeline, &index, &gap_ms) != 3 || timeline == 0)
-		elog_fatal_hint(NULL, "Remove the file to begin a new timeline, then take a snapshot.",
-						"could not read \"%s\": %s", path, rc != 0 ? strerror(rc) : "it is damaged");
-	buf_free(&text);
-	status->timeline = timeline;
-	status->archived_index = index;
-	status->gap_ms = gap_ms;
+	if (rc != 0)
+		elog_fatal_hint(NULL, SPOOL_STATE_HINT, "could not read \"%s\": %s", path,
+						rc == EBADMSG ? "it is damaged" : strerror(rc));
+	status->timeline = state.timeline;
+	status->archived_index = state.archived_index;
+	status->gap_ms = state.gap_ms;
 	return true;
 }
 
@@ -123,7 +115,7 @@ begin_timeline(uint64_t applied_index)
 	status->archived_index = applied_index;
 	if ((mkdir(spool_dir, 0700) != 0 && errno != EEXIST) ||
 		log_io_system.fsync_dir(guc_data_dir) != 0 || (errno = store_state()) != 0)
-		elog_fatal("could not create \"%s/%s\": %s", spool_dir, STATE_FILE, strerror(errno));
+		elog_fatal("could not create \"%s/%s\": %s", spool_dir, SPOOL_STATE_FILE, strerror(errno));
 	elog_write(LOG_LEVEL_INFO, NULL, "Take a snapshot, because a recovery begins with one.",
 			   "a new timeline begins after index %" PRIu64, applied_index);
 }
@@ -137,7 +129,7 @@ store_state(void)
 	snprintf(text, sizeof(text),
 			 "timeline " ARCHIVE_TIMELINE "\narchived %" PRIu64 "\ngap %" PRId64 "\n",
 			 status->timeline, status->archived_index, status->gap_ms);
-	return archive_write_file(spool_dir, STATE_FILE, bytes_from_cstr(text));
+	return archive_write_file(spool_dir, SPOOL_STATE_FILE, bytes_from_cstr(text));
 }
 
 /* Thread: archive, like all functions below. */

@@ -78,6 +78,23 @@ archive_read_file(const char *path, Buf *out)
 	return rc;
 }
 
+/* Read a SPOOL_STATE_FILE.  EBADMSG means that it is damaged. */
+int
+archive_read_state(const char *path, SpoolState *state)
+{
+	Buf			text = {0};
+	int			rc = archive_read_file(path, &text);
+
+	buf_put_u8(&text, '\0');
+	if (rc == 0 &&
+		(sscanf((char *) text.data, "timeline %16" SCNx64 " archived %18" SCNu64 " gap %18" SCNd64,
+				&state->timeline, &state->archived_index, &state->gap_ms) != 3 ||
+		 state->timeline == 0))
+		rc = EBADMSG;
+	buf_free(&text);
+	return rc;
+}
+
 /*
  * Create or replace a file durably, for its owner only.  It gets its name when it
  * is whole.  The next call for the same name removes what a crash has left.
