@@ -434,8 +434,15 @@ put_string(Bytes text)
 	for (size_t i = 0; i < text.len; i++)
 	{
 		uint8_t		c = text.data[i];
+		size_t		n = utf8_sequence(text.data + i, text.len - i);
+		uint32_t	control = utf8_control(text.data + i, n);
 
-		if (c == '"' || c == '\\')
+		if (control != 0)
+		{
+			printf("\\u%04x", control);
+			i += n - 1;
+		}
+		else if (c == '"' || c == '\\')
 			printf("\\%c", c);
 		else if (c < 0x20 || c == 0x7f)
 			printf("\\u%04x", c);

@@ -68,4 +68,22 @@ utf8_is_text(Bytes text)
 		(memchr(text.data, 0, text.len) == NULL && utf8_is_valid(text));
 }
 
+/*
+ * The code of a character beyond ASCII that steers a terminal or turns the
+ * direction of text, or 0.  n is the result of utf8_sequence() for p.
+ */
+static inline uint32_t
+utf8_control(const uint8_t *p, size_t n)
+{
+	uint32_t	code = p[0] & (0x7fu >> n);
+
+	if (n < 2)
+		return 0;
+	for (size_t i = 1; i < n; i++)
+		code = code << 6 | (p[i] & 0x3f);
+	return code <= 0x9f || code == 0x061c || code == 0x200e || code == 0x200f ||
+		(code >= 0x2028 && code <= 0x202e) ||
+		(code >= 0x2066 && code <= 0x2069) ? code : 0;
+}
+
 #endif							/* LIB_UTF8_H */

@@ -118,10 +118,17 @@ put_clean(char *line, size_t used, const char *text)
 	{
 		unsigned char c = (unsigned char) *text;
 		bool		plain = c >= 0x20 && c != 0x7f;
+		size_t		n = utf8_sequence((const uint8_t *) text, strnlen(text, 4));
+		uint32_t	control = utf8_control((const uint8_t *) text, n);
 
-		if (used + (plain ? 1 : 4) >= LIMIT)
+		if (used + (control != 0 ? 6 : plain ? 1 : 4) >= LIMIT)
 			break;
-		if (plain)
+		if (control != 0)
+		{
+			used += (size_t) snprintf(line + used, LIMIT - used, "\\u%04x", control);
+			text += n - 1;
+		}
+		else if (plain)
 			line[used++] = (char) c;
 		else
 			used += (size_t) snprintf(line + used, LIMIT - used, "\\x%02x", c);
@@ -160,6 +167,8 @@ put_json(char *line, size_t used, size_t limit, const char *text)
 		if (n == 0 || *p < 0x20 || *p == 0x7f)
 			len = (size_t) snprintf(piece, sizeof(piece), "\\u%04x",
 									n == 0 ? 0xfffdU : *p);
+		else if (utf8_control(p, n) != 0)
+			len = (size_t) snprintf(piece, sizeof(piece), "\\u%04x", utf8_control(p, n));
 		else if (*p == '"' || *p == '\\')
 			len = (size_t) snprintf(piece, sizeof(piece), "\\%c", *p);
 		else
