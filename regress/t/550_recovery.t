@@ -171,6 +171,24 @@ def test_backup():
     TAP.equal(recover(good, ARCHIVE), contents(last), 'up to its oldest snapshot')
 
 
-for test in (test_targets, test_damage, test_server, test_jwt, test_cleanup, test_backup):
+def test_output():
+    text = tool('clav_restore', good, '--archive', ARCHIVE, '--output', good + '.later')[1]
+    TAP.says(text, 'are valid again', 'a recovery warns of rights that come back')
+    indexes = [entry['index'] for entry in entries(ARCHIVE, '--kind=put,login')]
+    total = entries(ARCHIVE, '--kind=put,login', '--stats')[-1]
+    TAP.equal((total['first_index'], total['last_index']), (min(indexes), max(indexes)), '--stats spans all timelines')
+
+    name = 'e\u009b2J\u202e\u00e4'
+    for form in ('console', 'json'):
+        new = recovered_server(good, '--log-min-duration=0', '--log-format=' + form)
+        new.call('Auth/UserAdd', name=name, password='e')
+        outcome(lambda: new.get('a', token=new.login(name, 'e')))
+        snapshot = save(new)
+        new.stop()
+        TAP.says(new.log_text(), 'e\\u009b2J\\u202e\u00e4', 'a name cannot steer a terminal from the %s log' % form)
+    TAP.says(tool('clav_dump', snapshot)[1], 'e\\u009b2J\\u202e\u00e4', 'nor from a dump')
+
+
+for test in (test_targets, test_damage, test_server, test_jwt, test_output, test_cleanup, test_backup):
     test()
 TAP.done()

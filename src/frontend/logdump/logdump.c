@@ -318,9 +318,11 @@ describe_record(Line *line, const EntryPlace *place)
 static void
 count_entry(Count *count, const LogEntry *log, bool is_replaced)
 {
-	if (count->entries++ == 0)
+	/* each timeline of an archive counts its indexes anew */
+	if (count->entries++ == 0 || log->index < count->first_index)
 		count->first_index = log->index;
-	count->last_index = log->index;
+	if (log->index > count->last_index)
+		count->last_index = log->index;
 	count->replaced += is_replaced;
 	count->bytes += segment_record_size(log->data.len);
 }

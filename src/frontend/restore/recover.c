@@ -132,6 +132,10 @@ recover_run(Recovery *recovery, const char *path, Bytes file, bool skip_hash_che
 		write_output(recovery->output, file);
 	printf("replayed %" PRIu64 " entries up to %s\n", p.index - p.base.applied_index, describe(&p));
 	fflush(stdout);
+	elog_write(LOG_LEVEL_WARNING, NULL, "Repeat those changes before clients connect. "
+			   "clav_logdump --archive DIR --start INDEX lists the archived ones.",
+			   "any users, passwords and rights that were withdrawn after index %" PRIu64
+			   " are valid again", p.index);
 	return file;
 }
 
