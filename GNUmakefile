@@ -27,29 +27,13 @@ BACKEND_OBJ := $(BACKEND_SRC:%.c=$(BUILDDIR)/%.o) $(GRAMMAR_OBJ)
 COMMON_OBJ := $(COMMON_SRC:%.c=$(BUILDDIR)/%.o)
 MAIN_OBJ := $(BUILDDIR)/src/backend/main/main.o
 
-SERVER := $(BUILDDIR)/bin/claviger
-CTL_SRC := $(wildcard src/frontend/ctl/*.c)
-CTL := $(BUILDDIR)/bin/clav_ctl
-BENCH_SRC := $(wildcard src/frontend/bench/*.c)
-BENCH := $(BUILDDIR)/bin/clav_bench
-RESTORE := $(BUILDDIR)/bin/clav_restore
-DUMP := $(BUILDDIR)/bin/clav_dump
-FOLLOW := $(BUILDDIR)/bin/clav_follow
-CLAVSQL_SRC := $(wildcard src/frontend/clavsql/*.c)
-CLAVSQL := $(BUILDDIR)/bin/clavsql
-MODULE_SRC := $(wildcard src/frontend/module/*.c)
-MODULE := $(BUILDDIR)/bin/clav_module
-SNAPINPUT_SRC := $(wildcard src/frontend/snapinput/*.c src/frontend/etcdfile/*.c)
-PROGRAMS := $(SERVER) $(RESTORE) $(DUMP) $(FOLLOW) $(MODULE) $(CLAVSQL) $(if $(CTL_SRC),$(CTL)) $(if $(BENCH_SRC),$(BENCH))
-LOGDUMP := $(BUILDDIR)/bin/clav_logdump
-CHECK := $(BUILDDIR)/bin/clav_check
-PROGRAMS += $(LOGDUMP) $(CHECK)
-ARCHIVECLEANUP := $(BUILDDIR)/bin/clav_archivecleanup
-PROGRAMS += $(ARCHIVECLEANUP)
-
-# a shell script
-BACKUP := $(BUILDDIR)/bin/clav_backup
-PROGRAMS += $(BACKUP)
+# The program clav_NAME is made from src/frontend/NAME (see the README there).
+BIN := $(BUILDDIR)/bin
+SERVER := $(BIN)/claviger
+MODULE := $(BIN)/clav_module
+SMALL_TOOLS := $(addprefix $(BIN)/,clav_bench clav_ctl clav_module clavsql)
+DATA_TOOLS := $(addprefix $(BIN)/clav_,archivecleanup check dump follow logdump restore)
+PROGRAMS := $(SERVER) $(SMALL_TOOLS) $(DATA_TOOLS) $(BIN)/clav_backup
 
 UNIT_SRC := $(wildcard regress/unit/t_*.c)
 UNIT := $(UNIT_SRC:regress/unit/%.c=$(BUILDDIR)/unit/%)
@@ -61,35 +45,38 @@ FUZZ := $(FUZZ_SRC:regress/fuzz/%.c=$(BUILDDIR)/fuzz/%)
 
 all: $(PROGRAMS)
 
+# the objects of directories, or of files without their .c, below src
+objects_of = $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard $(1:%=src/%/*.c) $(1:%=src/%.c)))
+
+$(SERVER) $(SMALL_TOOLS) $(DATA_TOOLS):
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LINK_WITH)
+
+$(foreach t,$(SMALL_TOOLS) $(DATA_TOOLS),$(eval \
+	$(t): $(call objects_of,frontend/$(patsubst clav_%,%,$(notdir $(t))))))
+
 $(SERVER): $(BACKEND_OBJ) $(COMMON_OBJ) $(PROTO_OBJ)
-	@mkdir -p $(@D)
-	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_SERVER)
+$(SERVER) $(DATA_TOOLS): LINK_WITH = $(LIBS_SERVER)
 
-# Tools may use what does not know the server: common, lib, and the ground.
-TOOL_GROUND := $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/backend/lib/*.c \
-	src/backend/utils/error/*.c src/backend/utils/mmgr/*.c \
-	src/backend/utils/guc/*.c src/backend/utils/injection/*.c \
-	src/backend/postmaster/pidfile.c))
+# Data tools read and write records and tables with the server's own code.
+$(DATA_TOOLS): $(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ) \
+	$(call objects_of,frontend/etcdfile frontend/remote frontend/snapinput)
 
-$(CTL): $(CTL_SRC:%.c=$(BUILDDIR)/%.o) $(TOOL_GROUND) $(BUILDDIR)/src/backend/comm/certmake.o \
-	$(BUILDDIR)/src/backend/auth/password.o $(BUILDDIR)/src/backend/auth/hba.o \
-	$(BUILDDIR)/src/backend/auth/hbaline.o $(BUILDDIR)/src/backend/auth/identmap.o \
-	$(BUILDDIR)/src/common/modulewire.o $(BUILDDIR)/src/common/limits.o \
-	$(BUILDDIR)/src/common/logop.o $(BUILDDIR)/src/common/keyrange.o
-	@mkdir -p $(@D)
-	$(CC) $(LDFLAGS_ALL) -o $@ $^ -lconfig -lyaml -lcrypto -largon2 -lcrypt
-
+# Small tools use only code that does not depend on a server.
+$(SMALL_TOOLS): $(call objects_of,backend/lib backend/postmaster/pidfile \
+	$(addprefix backend/utils/,error guc injection mmgr))
+$(SMALL_TOOLS): LINK_WITH = -lconfig -lyaml
+$(BIN)/clav_bench: $(PROTO_OBJ)
+$(BIN)/clav_bench: LINK_WITH += $(LIBS_BENCH) -lm
+$(BIN)/clavsql: LINK_WITH += -lpq -ledit
+$(BIN)/clav_ctl: $(call objects_of,backend/comm/certmake \
+	$(addprefix backend/auth/,hba hbaline identmap password))
+$(BIN)/clav_ctl: LINK_WITH += -lcrypto -largon2 -lcrypt
+$(BIN)/clav_ctl $(MODULE): $(call objects_of,$(addprefix common/,keyrange limits logop modulewire))
 # Modules see the functions in exports.list, and no other symbol of the program.
-$(MODULE): $(MODULE_SRC:%.c=$(BUILDDIR)/%.o) $(TOOL_GROUND) $(BUILDDIR)/src/common/logop.o \
-	$(BUILDDIR)/src/common/keyrange.o $(BUILDDIR)/src/common/limits.o $(BUILDDIR)/src/common/modulewire.o
-	@mkdir -p $(@D)
-	$(CC) $(LDFLAGS_ALL) -Wl,--dynamic-list=src/frontend/module/exports.list -o $@ $^ -lconfig -lyaml
+$(MODULE): LINK_WITH += -Wl,--dynamic-list=src/frontend/module/exports.list
 
-$(CLAVSQL): $(CLAVSQL_SRC:%.c=$(BUILDDIR)/%.o) $(TOOL_GROUND)
-	@mkdir -p $(@D)
-	$(CC) $(LDFLAGS_ALL) -o $@ $^ -lpq -ledit -lconfig -lyaml
-
-$(BACKUP): src/frontend/backup/clav_backup.sh src/Makefile.global
+$(BIN)/clav_backup: src/frontend/backup/clav_backup.sh src/Makefile.global
 	@mkdir -p $(@D)
 	sed 's/@VERSION@/$(VERSION)/' $< >$@
 	chmod 755 $@
@@ -120,34 +107,6 @@ $$(BUILDDIR)/lib/claviger/$(1).so: $$(wildcard $(2)/$(1)/*.[ch] $(2)/$(1)/Makefi
 endef
 $(foreach c,$(CONTRIB),$(eval $(call contrib_rule,$(c),contrib)))
 $(eval $(call contrib_rule,naughty,regress/modules))
-
-$(BENCH): $(BENCH_SRC:%.c=$(BUILDDIR)/%.o) $(TOOL_GROUND) $(PROTO_OBJ)
-	@mkdir -p $(@D)
-	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_BENCH) -lconfig -lyaml -lm
-
-# These write and read what the server's own code knows: records and tables.
-$(LOGDUMP): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/logdump/*.c))
-$(CHECK): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/check/*.c))
-$(LOGDUMP) $(CHECK): $(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ)
-	@mkdir -p $(@D)
-	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_SERVER)
-
-$(RESTORE): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/restore/*.c))
-$(ARCHIVECLEANUP): $(BUILDDIR)/src/frontend/archivecleanup/archivecleanup.o
-$(RESTORE) $(ARCHIVECLEANUP): $(SNAPINPUT_SRC:%.c=$(BUILDDIR)/%.o) \
-	$(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ)
-	@mkdir -p $(@D)
-	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_SERVER)
-
-$(DUMP): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/dump/*.c src/frontend/remote/*.c) $(SNAPINPUT_SRC)) \
-	$(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ)
-	@mkdir -p $(@D)
-	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_SERVER)
-
-$(FOLLOW): $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard src/frontend/follow/*.c src/frontend/remote/*.c) $(SNAPINPUT_SRC)) \
-	$(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ)
-	@mkdir -p $(@D)
-	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS_SERVER)
 
 $(BUILDDIR)/gen/proto/%.pb-c.c $(BUILDDIR)/gen/proto/%.pb-c.h &: src/common/proto/%.proto
 	@mkdir -p $(@D)
