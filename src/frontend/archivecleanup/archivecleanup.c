@@ -9,6 +9,7 @@
 #include "server.h"
 
 /* system */
+#include <err.h>
 #include <getopt.h>
 #include <unistd.h>
 
@@ -52,10 +53,7 @@ main(int argc, char **argv)
 	else if (c == 'V')
 		printf("clav_archivecleanup %s\n", CLAVIGER_VERSION);
 	else if (c != -1 || optind != argc - 2)
-	{
-		fprintf(stderr, "clav_archivecleanup: give an archive directory and a snapshot file\n");
-		return EXIT_USAGE;
-	}
+		errx(EXIT_USAGE, "give an archive directory and a snapshot file");
 	else
 	{
 		read_snapshot(argv[optind + 1], &meta);

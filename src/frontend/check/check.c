@@ -25,11 +25,10 @@
 #include "utils/guc.h"
 
 /* this program */
+#include "../snapinput/snapinput.h"
 #include "check.h"
 
 #define EXIT_USAGE 2
-/* not /tmp, which is often in memory */
-#define DEFAULT_TEMP_DIR "/var/tmp"
 #define WALK_DESCRIPTORS 4
 
 #define REPLACE_ADVICE \
@@ -106,7 +105,7 @@ main(int argc, char **argv)
 static Options
 read_options(int argc, char **argv)
 {
-	Options		options = {.temp_dir = getenv("TMPDIR")};
+	Options		options = {0};
 	int			c;
 
 	while ((c = getopt_long(argc, argv, "D:T:hV", long_options, NULL)) != -1)
@@ -132,7 +131,7 @@ read_options(int argc, char **argv)
 	if (options.data_dir == NULL || optind < argc)
 		errx(EXIT_USAGE, "give one data directory with --data-dir");
 	if (options.temp_dir == NULL || options.temp_dir[0] == '\0')
-		options.temp_dir = DEFAULT_TEMP_DIR;
+		options.temp_dir = snapinput_temporary_dir();
 	return options;
 }
 
@@ -223,7 +222,7 @@ print_help(void)
 		   "\n"
 		   "  -D, --data-dir DIR    the data directory; it is not changed\n"
 		   "  -T, --temp-dir DIR    where to put a temporary copy of tables and log\n"
-		   "                        (default $TMPDIR, else " DEFAULT_TEMP_DIR ")\n"
+		   "                        (default $TMPDIR, else /var/tmp)\n"
 		   "  -h, --help    -V, --version\n"
 		   "\n"
 		   "Exit status: 0 the data is sound, 1 a server refuses it, 2 wrong usage,\n"

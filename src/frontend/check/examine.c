@@ -4,9 +4,6 @@
  */
 #include "server.h"
 
-/* system */
-#include <unistd.h>
-
 /* lib and utils */
 #include "utils/elog.h"
 
@@ -18,6 +15,7 @@
 #include "snapshot/walk.h"
 
 /* this program */
+#include "../snapinput/snapinput.h"
 #include "check.h"
 
 static volatile Verdict *verdict;
@@ -26,7 +24,6 @@ static bool lacks_resources;
 static void set_verdict(Verdict next);
 static void on_message(LogLevel level, int64_t at_ms, const char *process,
 					   const char *message);
-static void open_store(void);
 static void print_position(const char *label, const StoreVersion *v);
 static uint32_t hash_state(const StoreVersion *v, bool keys_only);
 static void print_contents(const StoreVersion *v);
@@ -43,7 +40,7 @@ examine_copy(volatile Verdict *result)
 
 	verdict = result;
 	elog_set_observer(on_message);
-	open_store();
+	snapinput_open_store();
 
 	set_verdict(VERDICT_REFUSED);
 	if (!raft_data_dir_is_initialised("."))
@@ -90,22 +87,6 @@ on_message(LogLevel level, int64_t at_ms, const char *process,
 		lacks_resources = true;
 		set_verdict(VERDICT_UNKNOWN);
 	}
-}
-
-/* The store may grow to the memory of the machine, or as far as ulimit allows. */
-static void
-open_store(void)
-{
-	size_t		bytes = (size_t) sysconf(_SC_PHYS_PAGES) * (size_t) getpagesize();
-
-	store_use_populate_thread(false);
-	while (!store_create(bytes))
-	{
-		bytes /= 2;
-		if (errno != ENOMEM || bytes == 0)
-			elog_fatal("could not reserve memory: %s", strerror(errno));
-	}
-	store_attach_writer();
 }
 
 static void

@@ -12,6 +12,7 @@
 #include "server.h"
 
 /* system */
+#include <err.h>
 #include <getopt.h>
 
 /* libraries */
@@ -72,7 +73,6 @@ main(int argc, char **argv)
 	uint64_t	counts[8] = {0};
 	SnapMeta	meta;
 	Bytes		file;
-	bool		is_whole;
 
 	elog_set_process_name("clav_dump");
 	elog_set_format(LOG_FORMAT_CONSOLE);
@@ -85,10 +85,8 @@ main(int argc, char **argv)
 		file = import_map(options.file, options.skip_hash_check);
 	secret_free(options.fetch.user);
 	snapinput_check(options.file, file, &meta, counts);
-	is_whole = options.skip_hash_check || snapinput_hash_matches(file);
-	if (!is_whole)
-		elog_fatal("snapshot \"%s\" cannot be used: its contents do not match "
-				   "the SHA-256 at its end", options.file);
+	if (!options.skip_hash_check)
+		snapinput_check_hash(options.file, file);
 	if (options.is_for_etcd)
 		dump_for_etcd(&options, file, &meta);
 	else
@@ -206,10 +204,8 @@ take_format(Options *options, const char *format)
 			 export->drops_limits)
 		problem = "--output, --root-password-file and --drop-limits need "
 			"--format etcd";
-	if (problem == NULL)
-		return;
-	fprintf(stderr, "clav_dump: %s\n", problem);
-	exit(EXIT_USAGE);
+	if (problem != NULL)
+		errx(EXIT_USAGE, "%s", problem);
 }
 
 static void

@@ -123,9 +123,7 @@ check_hash(const EtcdSource *source)
 						"Name etcd's data directory, or run " SAVE_HINT,
 						"snapshot \"%s\" cannot be used: it has no SHA-256 at "
 						"its end", source->path);
-	if (!snapinput_hash_matches(source->file))
-		elog_fatal("snapshot \"%s\" cannot be used: its contents do not match "
-				   "the SHA-256 at its end", source->path);
+	snapinput_check_hash(source->path, source->file);
 }
 
 /* Returns NULL if the database has all changes of the log, else the doubt. */

@@ -22,6 +22,9 @@
 #include "lib/array.h"
 #include "utils/elog.h"
 
+/* this layer and below */
+#include "raft/log.h"
+
 /* this program */
 #include "../snapinput/snapinput.h"
 #include "etcdrecord.h"
@@ -190,18 +193,9 @@ on_signal(int signo)
 static bool
 finish_part(FILE *file, const char *output, MemContext *mcx)
 {
-	int			dir;
-	bool		is_synced;
-
-	if (!snapinput_append_hash(file) || fsync(fileno(file)) != 0 ||
-		rename(part_path, output) != 0)
-		return false;
-	dir = open(dirname(mcx_strdup(mcx, output)), O_RDONLY | O_CLOEXEC);
-	if (dir < 0)
-		return false;
-	is_synced = fsync(dir) == 0;
-	close(dir);
-	return is_synced;
+	return snapinput_append_hash(file) && fsync(fileno(file)) == 0 &&
+		rename(part_path, output) == 0 &&
+		log_io_system.fsync_dir(dirname(mcx_strdup(mcx, output))) == 0;
 }
 
 /* ---- its contents ---- */

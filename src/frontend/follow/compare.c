@@ -19,6 +19,7 @@
 #include "mvcc/kvrecord.h"
 
 /* this program */
+#include "../etcdfile/etcdrecord.h"
 #include "../etcdfile/etcdsource.h"
 #include "../etcdfile/import.h"
 #include "../restore/trial.h"
@@ -312,12 +313,9 @@ print_record(const SnapRecord *record, int order)
 static void
 print_difference(const char *kind, Bytes name, int order)
 {
-	printf("%s \"", kind);
-	for (size_t i = 0; i < name.len; i++)
-	{
-		uint8_t		c = name.data[i];
+	MemContext *mcx = mcx_create(NULL, "difference");
 
-		printf(c >= ' ' && c <= '~' && c != '"' && c != '\\' ? "%c" : "\\x%02x", c);
-	}
-	printf("\": %s\n", order < 0 ? "only at --from" : order > 0 ? "only at --to" : "differs");
+	printf("%s %s: %s\n", kind, etcdrecord_quote(mcx, name),
+		   order < 0 ? "only at --from" : order > 0 ? "only at --to" : "differs");
+	mcx_destroy(mcx);
 }

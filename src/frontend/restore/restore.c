@@ -21,9 +21,9 @@
 
 /* system */
 #include <dirent.h>
+#include <err.h>
 #include <fcntl.h>
 #include <getopt.h>
-#include <stdarg.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -101,8 +101,6 @@ static void read_options(int argc, char **argv, Options *options);
 static bool read_recovery_option(int option, Recovery *recovery);
 static void check_destination(const Options *options);
 static void set_setting(const char *name, const char *value);
-static void usage_error(const char *fmt,...)
-			__attribute__((format(printf, 1, 2), noreturn));
 static void check_file(const Options *options, Bytes file, SnapMeta *meta,
 					   uint64_t counts[8]);
 static bool take_directory(const char *path);
@@ -185,8 +183,8 @@ read_options(int argc, char **argv, Options *options)
 				options->bump_revision = strtoll(optarg, &end, 10);
 				if (errno != 0 || end == optarg || *end != '\0' ||
 					options->bump_revision < 1)
-					usage_error("--bump-revision: \"%s\" is not a number of "
-								"revisions", optarg);
+					errx(EXIT_USAGE, "--bump-revision: \"%s\" is not a number of revisions",
+						 optarg);
 				break;
 			case OPTION_TRIAL:
 				options->is_trial = true;
@@ -209,7 +207,7 @@ read_options(int argc, char **argv, Options *options)
 		}
 	}
 	if (optind != argc - 1)
-		usage_error("give the name of one snapshot file");
+		errx(EXIT_USAGE, "give the name of one snapshot file");
 	options->file = argv[optind];
 	check_destination(options);
 
@@ -218,7 +216,7 @@ read_options(int argc, char **argv, Options *options)
 	 * old data for newer data than it has seen.
 	 */
 	if (options->mark_compacted != (options->bump_revision > 0))
-		usage_error("--bump-revision and --mark-compacted go together");
+		errx(EXIT_USAGE, "--bump-revision and --mark-compacted go together");
 }
 
 /* False if the option is not about recovery. */
@@ -242,7 +240,7 @@ read_recovery_option(int option, Recovery *recovery)
 	else
 		return false;
 	if (problem != NULL)
-		usage_error("\"%s\": %s", optarg, problem);
+		errx(EXIT_USAGE, "\"%s\": %s", optarg, problem);
 	return true;
 }
 
@@ -253,14 +251,14 @@ check_destination(const Options *options)
 	const char *problem = recover_check_options(&options->recovery);
 
 	if (problem != NULL)
-		usage_error("%s", problem);
+		errx(EXIT_USAGE, "%s", problem);
 	if (options->recovery.output != NULL)
 	{
 		if (options->data_dir != NULL || options->bump_revision > 0 || options->is_trial)
-			usage_error("--output goes without --data-dir, --bump-revision and --trial");
+			errx(EXIT_USAGE, "--output goes without --data-dir, --bump-revision and --trial");
 	}
 	else if (options->data_dir == NULL || options->data_dir[0] == '\0')
-		usage_error("give the new data directory with --data-dir");
+		errx(EXIT_USAGE, "give the new data directory with --data-dir");
 }
 
 static void
@@ -269,20 +267,7 @@ set_setting(const char *name, const char *value)
 	char		error[1024];
 
 	if (!guc_set(name, value, error, sizeof(error)))
-		usage_error("%s", error);
-}
-
-static void
-usage_error(const char *fmt,...)
-{
-	va_list		args;
-
-	fprintf(stderr, "clav_restore: ");
-	va_start(args, fmt);
-	vfprintf(stderr, fmt, args);
-	va_end(args);
-	fprintf(stderr, "\n");
-	exit(EXIT_USAGE);
+		errx(EXIT_USAGE, "%s", error);
 }
 
 /* ---- before anything is written ---- */

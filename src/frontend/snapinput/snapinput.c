@@ -70,16 +70,24 @@ snapinput_map_fd(int fd, const char *path)
 }
 
 /* The default is /var/tmp, because /tmp is often memory. */
+const char *
+snapinput_temporary_dir(void)
+{
+	const char *dir = getenv("TMPDIR");
+
+	if (dir != NULL && dir[0] != '\0')
+		return dir;
+	return access("/var/tmp", W_OK) == 0 ? "/var/tmp" : "/tmp";
+}
+
 FILE *
 snapinput_create_temporary(void)
 {
-	const char *dir = getenv("TMPDIR");
+	const char *dir = snapinput_temporary_dir();
 	char		path[PATH_MAX];
 	FILE	   *file;
 	int			fd;
 
-	if (dir == NULL || dir[0] == '\0')
-		dir = access("/var/tmp", W_OK) == 0 ? "/var/tmp" : "/tmp";
 	snprintf(path, sizeof(path), "%s/claviger-XXXXXX", dir);
 	fd = mkostemp(path, O_CLOEXEC);
 	if (fd < 0 || unlink(path) != 0 || (file = fdopen(fd, "w+")) == NULL)
@@ -117,21 +125,15 @@ snapinput_hash(Bytes file, uint8_t hash[SNAPFILE_HASH_BYTES])
 		elog_fatal("could not compute a SHA-256");
 }
 
-bool
-snapinput_hash_matches(Bytes file)
+void
+snapinput_check_hash(const char *path, Bytes file)
 {
 	uint8_t		hash[SNAPFILE_HASH_BYTES];
 
 	if (file.len < sizeof(hash))
-		return false;
+		elog_fatal("snapshot \"%s\" cannot be used: it is too short", path);
 	snapinput_hash(file, hash);
-	return memcmp(hash, file.data + file.len - sizeof(hash), sizeof(hash)) == 0;
-}
-
-void
-snapinput_check_hash(const char *path, Bytes file)
-{
-	if (!snapinput_hash_matches(file))
+	if (memcmp(hash, file.data + file.len - sizeof(hash), sizeof(hash)) != 0)
 		elog_fatal("snapshot \"%s\" cannot be used: its contents do not match "
 				   "the SHA-256 at its end", path);
 }
@@ -167,15 +169,19 @@ snapinput_check(const char *path, Bytes file, SnapMeta *meta,
 	*meta = reader.meta;
 }
 
+/* The store may grow to the memory of the machine, or as far as ulimit allows. */
 void
 snapinput_open_store(void)
 {
-	/* a recovery loads the keys too */
-	size_t		memory = (size_t) sysconf(_SC_PHYS_PAGES) * (size_t) sysconf(_SC_PAGESIZE);
+	size_t		bytes = (size_t) sysconf(_SC_PHYS_PAGES) * (size_t) getpagesize() + STORE_BYTES;
 
 	store_use_populate_thread(false);
-	if (!store_create(memory + STORE_BYTES))
-		elog_fatal("could not reserve memory: %s", strerror(errno));
+	while (!store_create(bytes))
+	{
+		bytes /= 2;
+		if (errno != ENOMEM || bytes == 0)
+			elog_fatal("could not reserve memory: %s", strerror(errno));
+	}
 	store_attach_writer();
 	store_set_pin_words(get_pin_word, 1);
 	store_set_own_pin_word(&pin_word);

@@ -18,6 +18,8 @@ extern Bytes snapinput_map(const char *path);
 /* the same for an open file; the caller may close the descriptor afterwards */
 extern Bytes snapinput_map_fd(int fd, const char *path);
 
+/* $TMPDIR, or a default */
+extern const char *snapinput_temporary_dir(void);
 /* An empty file without a name, for a snapshot.  FATAL on failure. */
 extern FILE *snapinput_create_temporary(void);
 #define SNAPINPUT_TEMPORARY_HINT \
@@ -26,9 +28,7 @@ extern FILE *snapinput_create_temporary(void);
 /* End a file with its SHA-256, and flush it.  False with errno. */
 extern bool snapinput_append_hash(FILE *file);
 
-/* true if the SHA-256 at the end of the file matches the bytes before it */
-extern bool snapinput_hash_matches(Bytes file);
-/* ends the program with a message if it does not */
+/* FATAL unless the SHA-256 at the end of the file matches the bytes before it. */
 extern void snapinput_check_hash(const char *path, Bytes file);
 /* the SHA-256 that should stand at the end of the file */
 extern void snapinput_hash(Bytes file, uint8_t hash[SNAPFILE_HASH_BYTES]);
@@ -42,7 +42,7 @@ extern void snapinput_hash(Bytes file, uint8_t hash[SNAPFILE_HASH_BYTES]);
 extern void snapinput_check(const char *path, Bytes file, SnapMeta *meta,
 							uint64_t counts[8]);
 
-/* memory for the users and roles of snapinput_check_record() */
+/* Create an empty store in this process; snapinput_check() needs one. */
 extern void snapinput_open_store(void);
 
 #endif							/* SNAPINPUT_H */
