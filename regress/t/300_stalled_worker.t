@@ -3,8 +3,10 @@
 postmaster replaces a worker that is stopped, but not one that waits for its disk.
 (How long each takes, and what a pause of the whole machine does: t_stallwatch.)"""
 import os
+import select
 import signal
 import sys
+import tempfile
 import threading
 import urllib.error
 import urllib.request
@@ -75,6 +77,22 @@ def hanging(results):
     results['disk: ends in order'] = server.stop() == 0
 
 
+def hanging_spool(results):
+    """The consensus thread of a sole member hangs in a write for the archive."""
+    hangs = os.path.join(claviger._tmp, 'spool-hangs')
+    server, client = start(args=['--archive-directory=' + tempfile.mkdtemp(dir=claviger._tmp)],
+                           env={'CLAVIGER_INJECT': 'spool-before-write?%s=hold' % hangs})
+    worker = os.pidfd_open(raft_worker(server))
+    with open(hangs, 'w'):
+        pass
+    faults.error_of(lambda: put(client, b'k', b'new'))
+    results['spool: logged'] = has_logged(server, 'the disk does not answer')
+    client.close()
+    server.process.kill()
+    results['spool: the worker ends with the postmaster'] = bool(select.select([worker], [], [], 120)[0])
+    server.kill9()
+
+
 def stopped_at_the_end(results):
     """A stop of the server wakes a worker that is stopped."""
     server, client = start()
@@ -85,14 +103,15 @@ def stopped_at_the_end(results):
 
 def main():
     results = {}
-    scenes = [threading.Thread(target=scene, args=(results,)) for scene in (stopped, hanging, stopped_at_the_end)]
+    scenes = [threading.Thread(target=scene, args=(results,))
+              for scene in (stopped, hanging, hanging_spool, stopped_at_the_end)]
     for scene in scenes:
         scene.start()
     for scene in scenes:
         scene.join()
     for name, result in sorted(results.items()):
         TAP.ok(result, name)
-    TAP.equal(len(results), 15, 'nothing was left out')
+    TAP.equal(len(results), 17, 'nothing was left out')
     TAP.done()
 
 

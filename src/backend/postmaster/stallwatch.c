@@ -7,7 +7,7 @@
  *	the process		A signal, a debugger or a frozen cgroup has stopped it.
  *					The count of the consensus thread's turns stays the same; it
  *					grows even while the disk hangs.  A new worker helps.
- *	the disk		A write of the log, or of the tables, does not finish.
+ *	the disk		A write of log, tables or archive spool does not finish.
  *					A new worker would wait for the same disk, so this one
  *					stays.
  *

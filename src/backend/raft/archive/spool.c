@@ -46,7 +46,7 @@ static struct
 	uint64_t	max_file_bytes;
 	int64_t		timeout_ms;
 
-	/* apply thread only */
+	/* only for the thread that applies (raft/worker/applythread.c) */
 	ArchiveHeader header;		/* first_index is that of the batch */
 	Buf			batch;
 	bool		is_losing;
@@ -148,6 +148,8 @@ spool_end_batch(void)
 
 	if (likely(spool.batch.len == 0))
 		return;
+	/* The tables wait for the spool, so a stall here counts as theirs. */
+	atomic_fetch_add(&store_raft_status()->table_waits, 1);
 	if (!has_room())
 		lose_batch("archive_max_pending_bytes is reached");
 	else if ((rc = write_batch()) != 0)
@@ -161,6 +163,7 @@ spool_end_batch(void)
 		elog_write(LOG_LEVEL_WARNING, NULL, SPOOL_GAP_HINT, "entries are kept for the archive "
 				   "again from index %" PRIu64, spool.header.first_index);
 	}
+	atomic_fetch_add(&store_raft_status()->table_waits, 1);
 	spool.batch.len = 0;
 }
 

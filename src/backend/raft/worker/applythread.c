@@ -128,7 +128,6 @@ static pthread_mutex_t role_lock = PTHREAD_MUTEX_INITIALIZER;
 static Applied applied[BATCH_ENTRIES];
 static bool has_changes;		/* given to persist since the last submit */
 
-
 /* The tables stand at index; apply is the thread's until the end. */
 void
 applythread_start(ApplyState *apply, uint64_t index)
@@ -274,7 +273,8 @@ is_small(const RaftEntry *first, const RaftLoad *load)
 
 /*
  * Thread: consensus.  Apply a batch, unless that means to wait: for earlier
- * entries, for the apply thread, for memory or for the tables.
+ * entries, for the apply thread, for memory or for the tables.  The spool of the
+ * archive may still wait for the disk, as the log does.
  */
 static bool
 try_apply(RaftEntry *first, const RaftLoad *load)

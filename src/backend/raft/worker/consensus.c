@@ -24,6 +24,7 @@
 #include "server.h"
 
 /* system */
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <sys/eventfd.h>
@@ -92,6 +93,7 @@ static _Atomic uint64_t durable_index;
 
 static void open_descriptors(void);
 static void wait_for_events(bool has_more);
+static void end_as_orphan(void) NORETURN;
 static int	sleep_ms(void);
 static void read_signals(void);
 static void reload(void);
@@ -202,10 +204,19 @@ consensus_wake(void)
 		elog_error("could not wake the consensus thread: %s", strerror(errno));
 }
 
-bool
-consensus_is_standing_in(void)
+/*
+ * While the consensus thread stands in, it may wait for the disk or for memory
+ * without end.  That must not look like a stopped process (stallwatch.c), and the
+ * worker must not outlive the postmaster with the lock on the data directory.
+ */
+void
+consensus_keep_watch(void)
 {
-	return is_standing_in;
+	if (!is_standing_in)
+		return;
+	atomic_fetch_add(&store_raft_status()->consensus_turns, 1);
+	if (poll(&(struct pollfd) {.fd = me.death_fd,.events = POLLIN}, 1, 0) > 0)
+		end_as_orphan();
 }
 
 void
@@ -265,12 +276,16 @@ wait_for_events(bool has_more)
 		else if (fd == ring_submission_fd())
 			(void) eventfd_read(fd, &count);
 		else if (fd == me.death_fd)
-		{
-			/* store memory is lost; the log has all acknowledged entries */
-			elog_error("the postmaster is gone: ending at once");
-			_exit(ELOG_EXIT_FATAL);
-		}
+			end_as_orphan();
 	}
+}
+
+/* Store memory is lost; the log has all acknowledged entries. */
+static void
+end_as_orphan(void)
+{
+	elog_error("the postmaster is gone: ending at once");
+	_exit(ELOG_EXIT_FATAL);
 }
 
 static int

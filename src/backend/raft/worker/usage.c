@@ -6,6 +6,7 @@
  * Backends may not open files, so the raft worker reads its numbers itself, once
  * a second, and publishes them in its status.  A thread of its own does this,
  * because older kernels need milliseconds to count thousands of descriptors.
+ * The same thread calls consensus_keep_watch().
  */
 #include "server.h"
 
@@ -57,9 +58,7 @@ usage_main(void *arg)
 	{
 		nanosleep(&(struct timespec) {.tv_sec = INTERVAL_SEC}, NULL);
 		publish();
-		/* a slow disk must not look like a stopped process (stallwatch.c) */
-		if (consensus_is_standing_in())
-			atomic_fetch_add(&store_raft_status()->consensus_turns, 1);
+		consensus_keep_watch();
 	}
 	return NULL;
 }

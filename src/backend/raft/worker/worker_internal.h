@@ -58,8 +58,8 @@ extern bool consensus_step(const NodeEvent *event);
 
 /* Any thread: make consensus look at what the other threads have done. */
 extern void consensus_wake(void);
-/* Any thread: is consensus doing the work of the log or apply thread? */
-extern bool consensus_is_standing_in(void);
+/* Thread: usage, once a second.  Does the duties of a blocked consensus thread. */
+extern void consensus_keep_watch(void);
 /* Thread: persist.  A checkpoint has made the tables durable up to index. */
 extern void consensus_durable(uint64_t index, uint64_t term);
 
