@@ -152,8 +152,8 @@ on_decision(const StoreVersion *v, const Identity *identity, ErrCode decision)
 }
 
 /*
- * In a reserved place.  An administrator keeps it.  For a user with few places,
- * this asks the door for an ordinary one.
+ * May the client of a reserved place stay?  An administrator may.  A user with few
+ * places may too, and the door is asked to give that user an ordinary place.
  */
 static bool
 may_stay(const StoreVersion *v, const Identity *identity)

@@ -35,14 +35,14 @@
 /* a backend beyond either limit is registered for all keys */
 #define SLOT_MAX_RANGES 100000
 #define SLOT_MAX_BYTES ((size_t) 16 * 1024 * 1024)
-/* so is a backend with more ranges that hold the same changed key */
+/* a backend is also registered for all keys if more of its ranges hold one key */
 #define SLOT_MAX_MATCHES 32
 /* steps of one notification, a few ms; beyond them all backends are woken */
 #define NOTIFY_MAX_STEPS 100000
 /* a matching range takes one step, and one more for so many bytes of the key */
 #define KEY_BYTES_PER_STEP 256
 #define SWEEP_MS 1000
-/* that one call of registry_sweep() frees: up to 2000 ranges, a few ms */
+/* one call of registry_sweep() frees this much: up to 2000 ranges, a few ms */
 #define SWEEP_BYTES ((size_t) 256 * 1024)
 /* a compaction waits at most this long for late watches */
 #define GATE_MS 1000
