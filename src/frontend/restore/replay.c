@@ -37,8 +37,6 @@ static bool apply_record(const ArchiveRecord *record);
 static bool changes_snapshot(LogOpKind kind);
 static void void_tokens(StoreVersion *draft);
 static void write_snapshot(const StoreVersion *v, const SnapMeta *meta, Buf *out);
-static void ignore_put(void *arg, int table, Bytes key, Bytes value);
-static void ignore_remove(void *arg, int table, Bytes key);
 
 /* Check the snapshot and load it into the open, empty store.  FATAL if it is not sound. */
 void
@@ -58,7 +56,7 @@ replay_begin(const char *path, Bytes file, SnapMeta *meta)
 	if ((problem = load_keys(file)) != NULL)
 		elog_fatal("snapshot \"%s\" cannot be used: %s", path, problem);
 	store_publish();
-	apply = apply_create(&(ApplyPersist) {.put = ignore_put,.remove = ignore_remove}, 0);
+	apply = apply_create(&apply_no_tables, 0);
 	scratch = mcx_create(NULL, "replayed entry");
 }
 
@@ -237,14 +235,4 @@ write_snapshot(const StoreVersion *v, const SnapMeta *meta, Buf *out)
 	hash = buf_reserve(out, SNAPFILE_HASH_BYTES);
 	out->len += SNAPFILE_HASH_BYTES;
 	snapinput_hash(buf_bytes(out), hash);
-}
-
-static void
-ignore_put(void *arg, int table, Bytes key, Bytes value)
-{
-}
-
-static void
-ignore_remove(void *arg, int table, Bytes key)
-{
 }

@@ -45,6 +45,9 @@ typedef struct ApplyPersist
 	void	   *arg;
 } ApplyPersist;
 
+/* for a store that has no tables: changes are dropped */
+extern const ApplyPersist apply_no_tables;
+
 /*
  * Fill the draft from the tables at start, and publish it.  For
  * PersistOptions.load.  FATAL if a record is not sound.

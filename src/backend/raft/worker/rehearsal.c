@@ -32,8 +32,6 @@ static void take_entry(void *arg, const LogEntry *entry);
 static void apply_next(ApplyState *apply, const LogEntry *entry);
 static bool is_decodable(const LogEntry *entry, MemContext *scratch);
 static void start_engine(const char *log_dir, const Replay *replay);
-static void ignore_put(void *arg, int table, Bytes key, Bytes value);
-static void ignore_remove(void *arg, int table, Bytes key);
 
 void
 rehearsal_load_tables(const char *data_dir, Rehearsal *rehearsal)
@@ -58,7 +56,6 @@ rehearsal_load_tables(const char *data_dir, Rehearsal *rehearsal)
 void
 rehearsal_replay_log(const char *data_dir, Rehearsal *rehearsal)
 {
-	static const ApplyPersist no_tables = {ignore_put, ignore_remove, NULL};
 	const PersistMeta *meta = &rehearsal->meta;
 	char		dir[PATH_MAX];
 	char		error[2048];
@@ -70,7 +67,7 @@ rehearsal_replay_log(const char *data_dir, Rehearsal *rehearsal)
 	Replay		replay = {
 		.rehearsal = rehearsal,
 		.node = node_create(meta->applied_index),
-		.apply = apply_create(&no_tables, UINT64_MAX),
+		.apply = apply_create(&apply_no_tables, UINT64_MAX),
 		.scratch = mcx_create(NULL, "rehearsal"),
 	};
 	RaftLog    *log;
@@ -147,14 +144,4 @@ start_engine(const char *log_dir, const Replay *replay)
 	rehearsal->voted_for = start.engine.voted_for;
 	if (!node_start(replay->node, &start, 0, &update, error, sizeof(error)))
 		elog_fatal("could not start the raft engine: %s", error);
-}
-
-static void
-ignore_put(void *arg, int table, Bytes key, Bytes value)
-{
-}
-
-static void
-ignore_remove(void *arg, int table, Bytes key)
-{
 }
