@@ -74,6 +74,17 @@ fcntl.flock(lock, fcntl.LOCK_EX)
 refused('two at one time', 'another clav_backup')
 os.close(lock)
 
+if os.geteuid() == 0:
+    for name, path in ('in', store), ('below', store.parent):
+        os.chown(path, 54321, -1)
+        refused('root %s the directory of another user' % name, 'belongs to another user')
+        os.chown(path, 0, -1)
+    real, store = store, store.with_name('link')
+    store.symlink_to(real)
+    os.lchown(store, 54321, -1)
+    refused('root behind the link of another user', 'belongs to another user')
+    store = real
+
 (store / '29990101T000000Z-r1.snap').touch()
 backup('--keep=1')
 tap.equal([name[16:] for name in names() - lasting], ['-r2.snap'], 'the new snapshot stays when the clock went back')

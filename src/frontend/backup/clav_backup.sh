@@ -59,6 +59,22 @@ read_options() {
 	[[ $reserve_mib =~ ^(0|[1-9][0-9]{0,11})$ ]] || fail "--reserve must be a number of MiB" 2
 	[[ $# -eq 2 && -n $2 ]] || fail "name one directory; see --help" 2
 	dir=$(realpath -m -- "$2")
+	if ((EUID == 0)); then
+		require_root_owns "$(realpath -ms -- "$2")"
+		require_root_owns "$dir"
+	fi
+}
+
+# Fail if a part of the absolute path $1 belongs to another user.  That user could
+# put a symbolic link there, and etcdctl would overwrite any file of the system.
+require_root_owns() {
+	local path=$1
+	while [ -n "$path" ]; do
+		if [[ -e $path || -L $path ]] && [ "$(stat -c %u "$path")" != 0 ]; then
+			fail "$path belongs to another user; run clav_backup as that user, not as root"
+		fi
+		path=${path%/*}
+	done
 }
 
 # Write a snapshot to the file $1.  The server may use the same disk, and stops
