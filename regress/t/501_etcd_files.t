@@ -140,11 +140,25 @@ def test_failures():
     for (status, text), reason in (
             (tool(*export, '--root-password-file', new_path(b'\n')), "root's password"),
             (tool(*export, '--root-password-file', new_path(b'x' * 73)), '72 bytes'),
+            (tool(*export, '--root-password-file', new_path(b'pw\r\n')), 'carriage return'),
             (tool(*export[:-1], taken), 'exists already'),
             (tool(*export[:-2]), 'needs --output')):
         TAP.ok(status > 0 and reason in text and not glob.glob(output + '*'), 'nothing is left: ' + reason, text)
 
 
+def test_root():
+    """The package's empty directory belongs to the server's user, who could not read root's files."""
+    for command in ('clav_restore', new_path(GOOD)), ('clav_ctl', 'init'):
+        target = new_path()
+        os.mkdir(target, 0o700)
+        os.chown(target, 54321, -1)
+        status, text = tool(*command, '-D', target)
+        TAP.ok(status == 1 and 'runuser' in text and not os.listdir(target),
+               command[0] + ' as root refuses the directory of another user', text)
+
+
+if os.geteuid() == 0:
+    test_root()
 test_damage()
 test_odd_users()
 test_odd_keys()

@@ -44,6 +44,18 @@ foreign_entry(const char *dir, const char *name, uid_t *owner)
 	return !is_owner_of_new_files(dir, entry.st_uid);
 }
 
+/*
+ * True if this process is root and the directory belongs to another user.  That
+ * user could not read root's files there, and could redirect them with links.
+ */
+bool
+foreign_to_root(const char *dir)
+{
+	uid_t		owner;
+
+	return geteuid() == 0 && foreign_entry(dir, ".", &owner);
+}
+
 static bool
 is_trusted(uid_t user)
 {

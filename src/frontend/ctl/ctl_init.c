@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/foreign.h"
 #include "utils/guc.h"
 
 /* this program */
@@ -48,6 +49,12 @@ ctl_init(const CtlOptions *options)
 
 	if (options->cluster != NULL || options->new_member != NULL)
 		return init_members(options);
+	if (foreign_to_root(options->data_dir))
+	{
+		fprintf(stderr, "clav_ctl: %s belongs to another user; run this as that "
+				"user, with runuser -u\n", options->data_dir);
+		return CTL_FAILED;
+	}
 	if (!run_server_init(options))
 		return CTL_FAILED;
 	/*

@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/foreign.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -36,6 +37,7 @@ static int	start_with(const CtlOptions *options, const char *flag);
 static int	find_server(const CtlOptions *options, PidFile *pidfile);
 static int	signal_server(const CtlOptions *options, int signo,
 						  PidFile *pidfile);
+static bool signal_as_owner(const char *data_dir, pid_t pid, int signo);
 static bool read_settings(char **args);
 static bool is_same_path(const char *a, const char *b);
 static bool lock_is_held(const char *data_dir, pid_t *holder);
@@ -377,11 +379,31 @@ signal_server(const CtlOptions *options, int signo, PidFile *pidfile)
 
 	if (status == CTL_NOT_RUNNING)
 		fprintf(stderr, "clav_ctl: no server runs on %s\n", options->data_dir);
-	if (status != CTL_OK || kill(pidfile->pid, signo) == 0)
+	if (status != CTL_OK || signal_as_owner(options->data_dir, pidfile->pid, signo))
 		return status;
 	fprintf(stderr, "clav_ctl: could not signal process %d: %s\n",
 			(int) pidfile->pid, strerror(errno));
 	return CTL_FAILED;
+}
+
+/*
+ * The owner of the lock file can name any process there.  So root sends the
+ * signal with that user's rights only.  False with errno set.
+ */
+static bool
+signal_as_owner(const char *data_dir, pid_t pid, int signo)
+{
+	char		path[PATH_MAX];
+	struct stat st;
+	bool		is_sent;
+
+	if (!foreign_to_root(data_dir))
+		return kill(pid, signo) == 0;
+	snprintf(path, sizeof(path), "%s/" LOCK_FILE_NAME, data_dir);
+	if (lstat(path, &st) != 0 || setresuid(st.st_uid, st.st_uid, 0) != 0)
+		return false;
+	is_sent = kill(pid, signo) == 0;
+	return setresuid(0, 0, 0) == 0 && is_sent;
 }
 
 /*

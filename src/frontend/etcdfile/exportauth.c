@@ -81,12 +81,15 @@ exportauth_hash_root(const char *path, MemContext *mcx)
 	setbuf(file, NULL);
 	while (len < sizeof(line) && (c = getc(file)) != EOF && c != '\n')
 		line[len++] = (uint8_t) c;
-	is_hashed = len > 0 && !ferror(file) && utf8_is_text(bytes_make(line, len)) &&
+	/* a line from Windows would set a password that root cannot type */
+	is_hashed = len > 0 && line[len - 1] != '\r' && !ferror(file) &&
+		utf8_is_text(bytes_make(line, len)) &&
 		password_hash_bcrypt(bytes_make(line, len), hash);
 	secret_wipe(line, sizeof(line));
 	fclose(file);
 	if (!is_hashed)
-		elog_fatal_hint(NULL, "Its first line must have 1 to 72 bytes of UTF-8.",
+		elog_fatal_hint(NULL, "Its first line must have 1 to 72 bytes of UTF-8, "
+						"without a carriage return at the end.",
 						"could not take root's password from \"%s\"", path);
 	return bytes_from_cstr(hash);
 }

@@ -29,6 +29,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/foreign.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
@@ -297,6 +298,10 @@ take_directory(const char *path)
 
 	if (raft_create_data_dir(path))
 		return true;
+	if (foreign_to_root(path))
+		elog_fatal_hint("A server of that user could not read root's files.",
+						"Run clav_restore as that user, with runuser -u.",
+						"directory \"%s\" belongs to another user", path);
 	dir = opendir(path);
 	if (dir == NULL)
 		elog_fatal_hint(NULL, elog_errno_hint(errno),

@@ -14,4 +14,7 @@
  */
 extern bool foreign_entry(const char *dir, const char *name, uid_t *owner);
 
+/* True if this process is root and the directory belongs to another user. */
+extern bool foreign_to_root(const char *dir);
+
 #endif							/* LIB_FOREIGN_H */
