@@ -151,7 +151,7 @@ def test_accounts(server):
     TAP.equal(rights(login(new, 'ann', 'other')), rights(login(server, 'ann', 'ann-pw')), 'so do the rights')
 
 
-for sample_name in os.environ.get('ETCD_SAMPLES', '3.4-full 3.7-compacted').split():
+for sample_name in os.environ.get('ETCD_SAMPLES', '3.4-full 3.5-compacted 3.6-compacted 3.7-compacted').split():
     test_sample(sample_name)
 test_cluster()
 test_directory()
