@@ -179,7 +179,7 @@ def test_snapshots(s):
         mv /var/lib/claviger /var/lib/claviger.old
         install -d -o claviger -g claviger -m 700 /var/lib/claviger
         runuser -u claviger -- clav_restore /var/backups/claviger/*.snap --data-dir /var/lib/claviger
-        cp -a /var/lib/claviger.old/*.conf /var/lib/claviger
+        runuser -u claviger -- cp -a /var/lib/claviger.old/*.conf /var/lib/claviger
         systemctl start claviger; {READ_KEY}''', 'precious')
 
 
