@@ -345,6 +345,9 @@ CLOCK_USERS = {
     'src/backend/peer/credentials.c',           # the same, for the certificate of this member
     'src/backend/peer/channel.c',               # when the certificate of a peer ends
     'src/backend/raft/worker/hashthread.c',     # when members were compared, for the console
+    'src/backend/raft/archive/spool.c',         # the time of an archived entry
+    'src/backend/raft/archive/archiver.c',      # of a gap; and pthread_timedjoin_np() at a stop needs it
+    'src/backend/gateway/metricsarchive.c',     # the lag of the archive
 }
 
 
