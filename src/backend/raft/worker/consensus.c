@@ -32,6 +32,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/thread.h"
 #include "lib/waitset.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
@@ -91,9 +92,10 @@ static _Atomic bool is_standing_in;
 static _Atomic uint64_t durable_term;
 static _Atomic uint64_t durable_index;
 
+static void *watchdog_main(void *arg);
 static void open_descriptors(void);
 static void wait_for_events(bool has_more);
-static void end_as_orphan(void) NORETURN;
+static void end_as_orphan(void);
 static int	sleep_ms(void);
 static void read_signals(void);
 static void reload(void);
@@ -113,6 +115,7 @@ static void store_vote(const NodeUpdate *update);
 static void end_turn(void);
 static void answer(const NodeAnswer *a);
 static uint64_t now_ms(void);
+static void end_as_orphan(void) NORETURN;
 
 /*
  * Start the node and carry out its first update.  The log and apply threads
@@ -139,6 +142,7 @@ consensus_init(const ConsensusStart *start)
 	roster_init(start->options.engine.configuration);
 	follow(&update);
 	submission_init();
+	pthread_detach(thread_start(watchdog_main, "the watchdog thread"));
 }
 
 /*
@@ -204,27 +208,35 @@ consensus_wake(void)
 		elog_error("could not wake the consensus thread: %s", strerror(errno));
 }
 
-/*
- * While the consensus thread stands in, it may wait for the disk or for memory
- * without end.  That must not look like a stopped process (stallwatch.c), and the
- * worker must not outlive the postmaster with the lock on the data directory.
- */
-void
-consensus_keep_watch(void)
-{
-	if (!is_standing_in)
-		return;
-	atomic_fetch_add(&store_raft_status()->consensus_turns, 1);
-	if (poll(&(struct pollfd) {.fd = me.death_fd,.events = POLLIN}, 1, 0) > 0)
-		end_as_orphan();
-}
-
 void
 consensus_durable(uint64_t index, uint64_t term)
 {
 	atomic_store(&durable_term, term);
 	atomic_store(&durable_index, index);
 	consensus_wake();
+}
+
+/*
+ * Thread: watchdog, which touches no file and ends with the process.
+ *
+ * While the consensus thread stands in, it may wait for the disk or for memory
+ * without end.  That must not look like a stopped process (stallwatch.c), and the
+ * worker must not outlive the postmaster with the lock on the data directory.
+ */
+static void *
+watchdog_main(void *arg)
+{
+	(void) pthread_setname_np(pthread_self(), "clav watchdog");
+	for (;;)
+	{
+		(void) poll(NULL, 0, MAX_SLEEP_MS);
+		if (!is_standing_in)
+			continue;
+		atomic_fetch_add(&store_raft_status()->consensus_turns, 1);
+		if (poll(&(struct pollfd) {.fd = me.death_fd,.events = POLLIN}, 1, 0) > 0)
+			end_as_orphan();
+	}
+	return NULL;
 }
 
 /* ---- descriptors ---- */

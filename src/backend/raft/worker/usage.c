@@ -6,7 +6,6 @@
  * Backends may not open files, so the raft worker reads its numbers itself, once
  * a second, and publishes them in its status.  A thread of its own does this,
  * because older kernels need milliseconds to count thousands of descriptors.
- * The same thread calls consensus_keep_watch().
  */
 #include "server.h"
 
@@ -58,7 +57,6 @@ usage_main(void *arg)
 	{
 		nanosleep(&(struct timespec) {.tv_sec = INTERVAL_SEC}, NULL);
 		publish();
-		consensus_keep_watch();
 	}
 	return NULL;
 }

@@ -58,8 +58,6 @@ extern bool consensus_step(const NodeEvent *event);
 
 /* Any thread: make consensus look at what the other threads have done. */
 extern void consensus_wake(void);
-/* Thread: usage, once a second.  Does the duties of a blocked consensus thread. */
-extern void consensus_keep_watch(void);
 /* Thread: persist.  A checkpoint has made the tables durable up to index. */
 extern void consensus_durable(uint64_t index, uint64_t term);
 
