@@ -40,7 +40,7 @@ fdatasync(int fd)
 }
 
 int
-statvfs(const char *path, struct statvfs *result)
+statvfs		(const char *path, struct statvfs *result)
 {
 	hang();
 	return real_statvfs(path, result);
