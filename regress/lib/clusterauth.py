@@ -18,6 +18,8 @@ DENIED = 'permission denied'
 NO_USER = 'user name is empty'
 NO_LEADER = 'no leader'
 HOLD = ('apply-before-batch', 'hold')
+# For the first call on a new channel: gRPC connects again if its first attempt fails.
+PATIENT = dict(wait_for_ready=True, timeout=60 * claviger.SLOW)
 
 
 class Member(cluster.Member):
@@ -61,12 +63,12 @@ class Member(cluster.Member):
 
     def snapshot(self, token):
         stub = claviger.Client(self).channel.unary_stream('/etcdserverpb.Maintenance/Snapshot')
-        return b''.join(stub(b'', metadata=[('token', token)] if token else []))
+        return b''.join(stub(b'', metadata=[('token', token)] if token else [], **PATIENT))
 
     def keep_alive(self, token, lease):
         stub = claviger.Client(self).channel.stream_stream('/etcdserverpb.Lease/LeaseKeepAlive')
         answer, = stub(iter([cluster.pb.LeaseKeepAliveRequest(ID=lease).SerializeToString()]),
-                       metadata=[('token', token)] if token else [])
+                       metadata=[('token', token)] if token else [], **PATIENT)
         if cluster.pb.LeaseKeepAliveResponse.FromString(answer).TTL <= 0:
             raise Refusal('no such lease')
 
