@@ -90,7 +90,6 @@ static void answer_not_found(HttpExchange *x);
 static Bytes find_field(const HttpHead *head, const char *name);
 static bool list_has(const char *list, Bytes word);
 static Bytes host_name(Bytes host);
-static bool begins_with(Bytes text, const char *prefix);
 
 /* ---- what the carrier calls ---- */
 
@@ -208,7 +207,7 @@ split_target(HttpExchange *x)
 		x->path.len = (size_t) (mark - target.data);
 		x->query = bytes_make(mark + 1, target.len - x->path.len - 1);
 	}
-	if (begins_with(x->path, OLD_PREFIX))
+	if (bytes_has_prefix(x->path, OLD_PREFIX))
 	{
 		size_t		skip = strlen(OLD_PREFIX);
 		char	   *path = mcx_printf(x->mcx, "/v3/%.*s",
@@ -281,7 +280,7 @@ is_of_foreign_page(const HttpExchange *x)
 
 	if (origin.len == 0 || list_has(guc_cors, origin))
 		return false;
-	if (begins_with(origin, scheme) &&
+	if (bytes_has_prefix(origin, scheme) &&
 		bytes_equal(bytes_make(origin.data + n, origin.len - n),
 					x->head->host))
 		return false;
@@ -302,7 +301,7 @@ route(HttpExchange *x)
 		answer_written(x, VARS_CONTENT, vars_write);
 	else if (bytes_equal_cstr(x->path, "/version"))
 		answer_version(x);
-	else if (begins_with(x->path, "/v3/") && guc_enable_grpc_gateway)
+	else if (bytes_has_prefix(x->path, "/v3/") && guc_enable_grpc_gateway)
 		route_call(x);
 	else
 		answer_not_found(x);
@@ -428,12 +427,4 @@ host_name(Bytes host)
 	end = host.len == 0 ? NULL : memrchr(host.data, ':', host.len);
 	return end == NULL ? host :
 		bytes_make(host.data, (size_t) (end - host.data));
-}
-
-static bool
-begins_with(Bytes text, const char *prefix)
-{
-	size_t		n = strlen(prefix);
-
-	return text.len >= n && memcmp(text.data, prefix, n) == 0;
 }

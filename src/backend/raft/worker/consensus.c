@@ -95,7 +95,7 @@ static _Atomic uint64_t durable_index;
 static void *watchdog_main(void *arg);
 static void open_descriptors(void);
 static void wait_for_events(bool has_more);
-static void end_as_orphan(void);
+static void end_as_orphan(void) NORETURN;
 static int	sleep_ms(void);
 static void read_signals(void);
 static void reload(void);
@@ -115,7 +115,6 @@ static void store_vote(const NodeUpdate *update);
 static void end_turn(void);
 static void answer(const NodeAnswer *a);
 static uint64_t now_ms(void);
-static void end_as_orphan(void) NORETURN;
 
 /*
  * Start the node and carry out its first update.  The log and apply threads
