@@ -41,6 +41,8 @@
 
 #define NORETURN __attribute__((noreturn))
 #define UNUSED	 __attribute__((unused))
+/* for the rare path of a small function, which then needs few registers */
+#define NOINLINE __attribute__((noinline))
 #define CACHE_LINE_BYTES 64
 
 /*

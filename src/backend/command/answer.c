@@ -12,6 +12,9 @@
 #include "answer.h"
 #include "request/handler.h"
 
+/* most answers fit, and then their buffer never moves */
+#define USUAL_ANSWER_BYTES 1024
+
 ReqResult
 answer_pinned(Request *req, const AccessList *access, AnswerFn answer)
 {
@@ -23,6 +26,7 @@ answer_pinned(Request *req, const AccessList *access, AnswerFn answer)
 	if (error == ERR_NONE)
 	{
 		req->header_revision = v->kv_revision;
+		(void) buf_reserve(&req->body, USUAL_ANSWER_BYTES);
 		error = answer(req, v);
 	}
 	store_unpin();

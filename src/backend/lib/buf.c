@@ -14,6 +14,8 @@
 
 #define BUF_FIRST_BYTES 256
 
+static void grow(Buf *buf, size_t n) NOINLINE;
+
 /* Begin an empty buffer in the memory of mcx, or on the heap if mcx is NULL. */
 void
 buf_init(Buf *buf, MemContext *mcx)
@@ -28,7 +30,7 @@ buf_init(Buf *buf, MemContext *mcx)
 void
 buf_free(Buf *buf)
 {
-	if (buf->mcx == NULL)
+	if (buf->mcx == NULL && buf->data != NULL)
 		free(buf->data);
 	*buf = (Buf) {.mcx = buf->mcx};
 }
@@ -43,17 +45,7 @@ buf_reserve(Buf *buf, size_t n)
 {
 	Assert(buf->len <= buf->cap && n < SIZE_MAX / 4);
 	if (unlikely(buf->cap - buf->len < n))
-	{
-		size_t		cap = size_max(buf->cap * 2, BUF_FIRST_BYTES);
-
-		while (cap - buf->len < n)
-			cap *= 2;
-		if (buf->mcx != NULL)
-			buf->data = mcx_grow(buf->mcx, buf->data, buf->len, cap);
-		else
-			buf->data = xrealloc(buf->data, cap);
-		buf->cap = cap;
-	}
+		grow(buf, n);
 	return buf->data + buf->len;
 }
 
@@ -348,4 +340,19 @@ cursor_get_bytes(Cursor *cur, Bytes *b)
 		return true;
 	*cur = save;
 	return false;
+}
+
+/* Make room for n more bytes, at least by doubling. */
+static void
+grow(Buf *buf, size_t n)
+{
+	size_t		cap = size_max(buf->cap * 2, BUF_FIRST_BYTES);
+
+	while (cap - buf->len < n)
+		cap *= 2;
+	if (buf->mcx != NULL)
+		buf->data = mcx_grow(buf->mcx, buf->data, buf->len, cap);
+	else
+		buf->data = buf->data == NULL ? xmalloc(cap) : xrealloc(buf->data, cap);
+	buf->cap = cap;
 }

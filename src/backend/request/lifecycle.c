@@ -45,6 +45,8 @@
 #define HEADER_MEMBER_ID 2
 #define HEADER_REVISION 3
 #define HEADER_RAFT_TERM 4
+/* more than tag, length and four numbers need; the length fits into one byte */
+#define HEADER_MAX_BYTES 64
 
 /* codes of gRPC */
 #define CODE_OK 0
@@ -439,12 +441,12 @@ report_end(const Request *req, int code, int64_t end_us)
 static void
 make_answer(Request *req)
 {
-	Buf			header;
+	uint8_t		room[HEADER_MAX_BYTES];
+	Buf			header = {.data = room,.cap = sizeof(room),.mcx = req->mcx};
 
 	Assert(req->error == ERR_NONE && req->answer.len == 0);
 	if ((req->rpc->flags & RPC_FLAG_NO_HEADER) == 0)
 	{
-		buf_init(&header, req->mcx);
 		request_put_header(req, &header);
 		buf_reserve(&req->body, header.len);
 		if (req->body.len > 0)
@@ -460,22 +462,23 @@ make_answer(Request *req)
 void
 request_put_header(const Request *req, Buf *out)
 {
-	/* static, so that the headers of a stream share one allocation */
-	static Buf	fields;
 	const RaftStatus *status = store_raft_status();
 	int64_t		revision = 0;
+	size_t		start;
 
 	if ((req->rpc->flags & RPC_FLAG_NO_REVISION) == 0 &&
 		req->header_revision != HEADER_REVISION_ZERO)
 		revision = req->header_revision != 0 ? req->header_revision :
 			current_revision();
-	fields.len = 0;
-	pbwire_put_uint(&fields, HEADER_CLUSTER_ID,
-					atomic_load(&status->cluster_id));
-	pbwire_put_uint(&fields, HEADER_MEMBER_ID, atomic_load(&status->member_id));
-	pbwire_put_int(&fields, HEADER_REVISION, revision);
-	pbwire_put_uint(&fields, HEADER_RAFT_TERM, atomic_load(&status->term));
-	pbwire_put_bytes_always(out, HEADER_FIELD, buf_bytes(&fields));
+	pbwire_tag(out, HEADER_FIELD, PBWIRE_BYTES);
+	buf_put_u8(out, 0);			/* the length, which is set below */
+	start = out->len;
+	pbwire_put_uint(out, HEADER_CLUSTER_ID, atomic_load(&status->cluster_id));
+	pbwire_put_uint(out, HEADER_MEMBER_ID, atomic_load(&status->member_id));
+	pbwire_put_int(out, HEADER_REVISION, revision);
+	pbwire_put_uint(out, HEADER_RAFT_TERM, atomic_load(&status->term));
+	Assert(out->len - start < HEADER_MAX_BYTES);
+	out->data[start - 1] = (uint8_t) (out->len - start);
 }
 
 static int64_t

@@ -58,10 +58,11 @@ bytes_compare(Bytes a, Bytes b)
 	return a.len < b.len ? -1 : a.len > b.len;
 }
 
+/* If b is a literal, the compiler needs no call of memcmp(). */
 static inline bool
 bytes_equal(Bytes a, Bytes b)
 {
-	return a.len == b.len && (a.len == 0 || memcmp(a.data, b.data, a.len) == 0);
+	return a.len == b.len && (b.len == 0 || memcmp(a.data, b.data, b.len) == 0);
 }
 
 static inline bool

@@ -17,7 +17,8 @@
 #include "utils/elog.h"
 #include "utils/mmgr.h"
 
-#define BLOCK_MIN_BYTES 1024
+/* with its header 1 kB: glibc has a fast cache for pieces up to that size */
+#define BLOCK_MIN_BYTES (1024 - sizeof(Block))
 #define BLOCK_MAX_BYTES (256 * 1024)
 #define PIECE_ALIGN 16
 
@@ -47,17 +48,21 @@ struct MemContext
 	SLIST_HEAD(, Cleanup) cleanups;
 };
 
+static void *alloc_in_new_block(MemContext *mcx, size_t size) NOINLINE;
 static Block *block_create(size_t size);
 static void run_cleanups(MemContext *mcx);
 
 MemContext *
 mcx_create(MemContext *parent, const char *name)
 {
-	MemContext *mcx = xcalloc(1, sizeof(*mcx));
+	/* not calloc(), which passes by glibc's cache */
+	MemContext *mcx = xmalloc(sizeof(*mcx));
 
-	mcx->name = name;
-	mcx->next_block_bytes = BLOCK_MIN_BYTES;
-	mcx->parent = parent;
+	*mcx = (MemContext) {
+		.parent = parent,
+		.name = name,
+		.next_block_bytes = BLOCK_MIN_BYTES,
+	};
 	if (parent != NULL)
 		LIST_INSERT_HEAD(&parent->children, mcx, link);
 	return mcx;
@@ -111,29 +116,11 @@ mcx_alloc(MemContext *mcx, size_t size)
 	Assert(open == NULL || open->used <= open->size);
 	if (unlikely(need < size))
 		elog_fatal("memory request of %zu bytes is too large", size);
-	if (likely(open != NULL && open->size - open->used >= need))
-	{
-		piece = open->data + open->used;
-		open->used += need;
-		return piece;
-	}
-	if (need > mcx->next_block_bytes / 4)
-	{
-		Block	   *own = block_create(need);
-
-		own->used = need;
-		if (open == NULL)
-			SLIST_INSERT_HEAD(&mcx->blocks, own, link);
-		else
-			SLIST_INSERT_AFTER(open, own, link);
-		return own->data;
-	}
-	open = block_create(mcx->next_block_bytes);
-	SLIST_INSERT_HEAD(&mcx->blocks, open, link);
-	if (mcx->next_block_bytes < BLOCK_MAX_BYTES)
-		mcx->next_block_bytes *= 2;
-	open->used = need;
-	return open->data;
+	if (unlikely(open == NULL || open->size - open->used < need))
+		return alloc_in_new_block(mcx, need);
+	piece = open->data + open->used;
+	open->used += need;
+	return piece;
 }
 
 void *
@@ -180,9 +167,12 @@ mcx_strndup(MemContext *mcx, const void *data, size_t len)
 	return copy;
 }
 
+/* The result's data is never NULL. */
 Bytes
 mcx_bytes_dup(MemContext *mcx, Bytes b)
 {
+	if (b.len == 0)
+		return BYTES_LITERAL("");
 	return bytes_make(mcx_memdup(mcx, b.data, b.len), b.len);
 }
 
@@ -288,6 +278,24 @@ secret_free(char *secret)
 	if (secret != NULL)
 		secret_wipe(secret, strlen(secret));
 	free(secret);
+}
+
+/* The size is a multiple of PIECE_ALIGN. */
+static void *
+alloc_in_new_block(MemContext *mcx, size_t size)
+{
+	Block	   *open = SLIST_FIRST(&mcx->blocks);
+	bool		is_large = size > mcx->next_block_bytes / 4;
+	Block	   *block = block_create(is_large ? size : mcx->next_block_bytes);
+
+	if (is_large && open != NULL)
+		SLIST_INSERT_AFTER(open, block, link);
+	else
+		SLIST_INSERT_HEAD(&mcx->blocks, block, link);
+	if (!is_large)
+		mcx->next_block_bytes = size_min(2 * block->size, BLOCK_MAX_BYTES);
+	block->used = size;
+	return block->data;
 }
 
 /* The data of the block is not initialised. */
