@@ -31,6 +31,7 @@
 #include "server.h"
 
 /* system */
+#include <sched.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -48,8 +49,8 @@
 #define MAX_SLOTS 65536
 
 /*
- * A shard has the counters of the processes whose slot numbers are equal modulo
- * COUNTER_SHARDS, so that few processes write the same cache lines.
+ * A process counts in the shard of the processor that it runs on, so that the
+ * cache lines stay with that processor.
  */
 typedef struct CounterShard
 {
@@ -603,11 +604,11 @@ histogram_bucket(uint64_t first_us, uint32_t nbuckets, uint64_t us)
 	return bucket;
 }
 
-/* Processes without a slot share the first. */
+/* Any shard is correct, also after a move to another processor or an error. */
 static CounterShard *
 own_shard(void)
 {
-	return &counters->shards[own_slot < 0 ? 0 : own_slot % COUNTER_SHARDS];
+	return &counters->shards[(unsigned) sched_getcpu() % COUNTER_SHARDS];
 }
 
 /* Where each subsystem begins; returns the size of the whole area. */
