@@ -100,9 +100,12 @@ usage_range(const UsageItem *item)
 bool
 usage_add(UsageSet *set, const UsageItem *item)
 {
-	UsageItem	fresh = *item;
+	UsageItem	fresh;
 
 	Assert(set->n <= USAGE_MAX_ITEMS);
+	if (likely(set->n > 0 && covers(&set->items[0], item)))
+		return false;
+	fresh = *item;
 	for (uint32_t i = 0; i < set->n; i++)
 	{
 		UsageItem  *old = &set->items[i];

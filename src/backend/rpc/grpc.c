@@ -67,6 +67,7 @@ static int	count_frame(GrpcSession *session, GuardKind kind);
 static bool carries_nothing(const nghttp2_frame_hd *hd);
 static int	on_ping(GrpcSession *session, const nghttp2_ping *ping);
 
+static GrpcStream *find_stream(const GrpcSession *session, int32_t id);
 static int	on_begin_frame(nghttp2_session *h2, const nghttp2_frame_hd *hd,
 						   void *arg);
 static int	on_begin_headers(nghttp2_session *h2, const nghttp2_frame *frame,
@@ -541,6 +542,17 @@ carries_nothing(const nghttp2_frame_hd *hd)
 
 /* ---- callbacks of nghttp2 ---- */
 
+/* NULL if it is closed or was refused.  Most frames belong to the newest stream. */
+static GrpcStream *
+find_stream(const GrpcSession *session, int32_t id)
+{
+	GrpcStream *newest = TAILQ_LAST(&session->streams, GrpcStreams);
+
+	if (newest != NULL && newest->id == id)
+		return newest;
+	return nghttp2_session_get_stream_user_data(session->h2, id);
+}
+
 /* Called before the frame is read, so that floods are found early. */
 static int
 on_begin_frame(nghttp2_session *h2, const nghttp2_frame_hd *hd, void *arg)
@@ -601,8 +613,7 @@ on_header(nghttp2_session *h2, const nghttp2_frame *frame,
 		  const uint8_t *name, size_t name_len, const uint8_t *value,
 		  size_t value_len, uint8_t flags, void *arg)
 {
-	GrpcStream *stream = nghttp2_session_get_stream_user_data(h2,
-															  frame->hd.stream_id);
+	GrpcStream *stream = find_stream(arg, frame->hd.stream_id);
 	Bytes		key = bytes_make(name, name_len);
 	Bytes		text = bytes_make(value, value_len);
 
@@ -638,7 +649,7 @@ static int
 on_data_chunk(nghttp2_session *h2, uint8_t flags, int32_t id,
 			  const uint8_t *data, size_t len, void *arg)
 {
-	GrpcStream *stream = nghttp2_session_get_stream_user_data(h2, id);
+	GrpcStream *stream = find_stream(arg, id);
 
 	nghttp2_session_consume_connection(h2, len);
 	if (stream == NULL)
@@ -666,7 +677,7 @@ on_frame_recv(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 		stream_settings_acknowledged(session);
 	if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA)
 		return 0;
-	stream = nghttp2_session_get_stream_user_data(h2, frame->hd.stream_id);
+	stream = find_stream(session, frame->hd.stream_id);
 	if (stream == NULL)
 		return 0;
 	if (frame->hd.type == NGHTTP2_HEADERS && !head_is_complete(stream, frame))
@@ -724,7 +735,7 @@ on_frame_send(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 	if ((frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0)
 		return 0;
 	/* the request is answered before the end of its body: refuse the rest */
-	stream = nghttp2_session_get_stream_user_data(h2, frame->hd.stream_id);
+	stream = find_stream(session, frame->hd.stream_id);
 	if (stream != NULL && !stream->is_half_closed &&
 		stream->phase != STREAM_WEB)
 		nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE, frame->hd.stream_id,
@@ -735,7 +746,7 @@ on_frame_send(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 static int
 on_stream_close(nghttp2_session *h2, int32_t id, uint32_t code, void *arg)
 {
-	GrpcStream *stream = nghttp2_session_get_stream_user_data(h2, id);
+	GrpcStream *stream = find_stream(arg, id);
 
 	if (stream != NULL)
 		stream_close(stream);

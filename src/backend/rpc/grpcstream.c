@@ -764,9 +764,8 @@ start(GrpcStream *stream, Bytes message)
 	make_request(stream);
 	/* decodes the message, and needs its bytes no longer than this */
 	dispatch_request(stream->req, message);
-	/* passwords */
-	if (strcmp(stream->rpc->service, "etcdserverpb.Auth") == 0)
-		wipe(bytes_make(stream->frame.data, stream->frame.len));
+	/* the message may hold a password */
+	wipe(bytes_make(stream->frame.data, stream->frame.len));
 	grpcframe_reset(&stream->frame);
 	stream_note_held(stream);
 }
