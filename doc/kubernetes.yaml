@@ -106,7 +106,7 @@ spec:
         - {name: client, containerPort: 2379}
         - {name: peer, containerPort: 2380}
         - {name: metrics, containerPort: 2381}
-        # 30 minutes: after a start, /livez answers only once there is a quorum
+        # 30 minutes: /livez is silent while the member loads or fetches its data
         startupProbe:
           httpGet: {path: /livez, port: metrics}
           timeoutSeconds: 10

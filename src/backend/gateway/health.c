@@ -94,7 +94,7 @@ static void run_checks(HealthRun *run, Bytes only);
 static unsigned wanted_checks(const HealthRun *run, Bytes only);
 static bool is_excluded(const HttpExchange *x, const char *name);
 static bool has_alarm(AlarmType type);
-static const char *read_locally(void);
+static const char *read_locally(HealthPage page);
 static void read_linearizably(HealthRun *run);
 static void answer_health(HealthRun *run, const char *reason);
 static void answer_checks(HealthRun *run);
@@ -188,7 +188,7 @@ run_health(HealthRun *run)
 		reason = "RAFT NO LEADER";
 	if (reason == NULL && is_local)
 	{
-		const char *failure = read_locally();
+		const char *failure = read_locally(run->page);
 
 		if (failure != NULL)
 			reason = mcx_printf(x->mcx, "RANGE ERROR:%s", failure);
@@ -237,7 +237,7 @@ run_checks(HealthRun *run, Bytes only)
 		has_alarm(ALARM_CORRUPT))
 		run->failures[CHECK_DATA_CORRUPTION] = "alarm activated: CORRUPT";
 	if (run->checks & BIT(CHECK_SERIALIZABLE_READ))
-		run->failures[CHECK_SERIALIZABLE_READ] = read_locally();
+		run->failures[CHECK_SERIALIZABLE_READ] = read_locally(run->page);
 	if (run->checks & BIT(CHECK_NON_LEARNER) &&
 		atomic_load(&status->is_learner))
 		run->failures[CHECK_NON_LEARNER] = "not supported for learner";
@@ -317,14 +317,15 @@ has_alarm(AlarmType type)
 }
 
 /*
- * Is the store loaded, and does the raft worker make progress? Returns the
- * reason if not, else NULL.
+ * Does the member serve reads, and does the raft worker make progress?  Returns
+ * the reason if not, else NULL.  A member that waits for the others passes
+ * /livez, because a restart would not help.
  */
 static const char *
-read_locally(void)
+read_locally(HealthPage page)
 {
-	if (!atomic_load(&store_raft_status()->is_ready))
-		return "the store is not loaded";
+	if (page != PAGE_LIVEZ && !atomic_load(&store_raft_status()->is_ready))
+		return "the member waits for its cluster";
 	if (control_worker_is_stalled())
 		return "the raft worker makes no progress";
 	(void) store_pin();

@@ -83,6 +83,7 @@ static bool is_of_foreign_page(const HttpExchange *x);
 static void route(HttpExchange *x);
 static void route_call(HttpExchange *x);
 static const RpcInfo *find_route(Bytes path);
+static void answer_metrics(HttpExchange *x);
 static void answer_version(HttpExchange *x);
 static void answer_written(HttpExchange *x, const char *content_type,
 						   void (*write) (Buf *out));
@@ -294,7 +295,7 @@ route(HttpExchange *x)
 	if (health_is_path(x->path))
 		health_start(x);
 	else if (bytes_equal_cstr(x->path, "/metrics"))
-		answer_written(x, METRICS_CONTENT, metrics_write);
+		answer_metrics(x);
 	else if (x->carrier->conn->is_for_metrics)
 		answer_not_found(x);
 	else if (bytes_equal_cstr(x->path, "/debug/vars"))
@@ -341,6 +342,21 @@ find_route(Bytes path)
 		if (bytes_equal_cstr(path, routes[i].path))
 			return rpc_info(routes[i].rpc);
 	return NULL;
+}
+
+/*
+ * A member that has not yet caught up must count as down in Prometheus.  Its
+ * values are old, and might say that authentication is off.
+ */
+static void
+answer_metrics(HttpExchange *x)
+{
+	if (x->carrier->conn->is_for_metrics &&
+		!atomic_load(&store_raft_status()->is_ready))
+		exchange_answer(x, 503, CONTENT_TEXT,
+						BYTES_LITERAL("the member waits for its cluster\n"));
+	else
+		answer_written(x, METRICS_CONTENT, metrics_write);
 }
 
 static void

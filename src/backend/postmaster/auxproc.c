@@ -24,6 +24,7 @@
 #include "auxproc.h"
 #include "certwatch.h"
 #include "stallwatch.h"
+#include "storage/cow/store.h"
 #include "storage/ipc/control.h"
 
 #define PAUSE_MIN_MS 100
@@ -154,12 +155,18 @@ auxproc_signal_all(int signo)
 
 /* ---- static ---- */
 
-/* Without TLS there is nothing to sign, and without log files nothing to copy. */
+/*
+ * Without TLS there is nothing to sign, and without log files nothing to copy.
+ * The other processes act on the store, so they wait until it is current.
+ */
 static bool
 is_needed(const AuxProc *proc)
 {
-	return (proc != &procs[AUX_SIGNER] || certwatch_vault_fd() >= 0) &&
-		(proc != &procs[AUX_LOGGER] || elog_pipe_end() >= 0);
+	if (proc == &procs[AUX_SIGNER])
+		return certwatch_vault_fd() >= 0;
+	if (proc == &procs[AUX_LOGGER])
+		return elog_pipe_end() >= 0;
+	return atomic_load(&store_raft_status()->is_ready);
 }
 
 /* On failure the next attempt comes after a pause. */

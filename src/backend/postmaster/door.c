@@ -204,7 +204,7 @@ door_next_ms(void)
 }
 
 void
-door_turn(void)
+door_turn(bool serves_clients)
 {
 	int			ready[WAITSET_READY];
 	int			n = waitset_wait(door.waitset, 0, ready);
@@ -221,6 +221,11 @@ door_turn(void)
 				accept_visitors(&door.listeners[j]);
 	for (Gate *gate = gates; gate < gates + lengthof(gates); gate++)
 	{
+		if (!serves_clients && gate->kind != CHILD_METRICS)
+		{
+			open_gate(gate, false);
+			continue;
+		}
 		review(gate);
 		admit_visitors(gate);
 		open_gate(gate, door.now_ms >= gate->paused_until_ms);

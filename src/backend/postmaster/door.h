@@ -23,12 +23,13 @@ extern void door_init(const Listener *listeners, int n,
 					  void (*on_new_certificates) (void));
 
 /*
- * While the server serves clients, call door_turn() when door_fd() is readable,
+ * While the server takes connections, call door_turn() when door_fd() is readable,
  * a child has ended, or door_next_ms() milliseconds have passed (-1: no limit).
+ * Without serves_clients, only connections for metrics get a process.
  */
 extern int	door_fd(void);
 extern int64_t door_next_ms(void);
-extern void door_turn(void);
+extern void door_turn(bool serves_clients);
 
 /* the backend of this slot has ended */
 extern void door_on_exit(int slot);

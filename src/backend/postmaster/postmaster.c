@@ -17,6 +17,10 @@
  *	                                                          v
  *	                                                   STOPPING_WORKER --> end
  *
+ * A member that has loaded its data but finds no leader passes through WAITING
+ * between STARTING and RUNNING.  There only the ports for metrics are served, so
+ * that a liveness probe does not end a member whose vote the others need.
+ *
  * When a backend dies, only its own connection ends, and the postmaster frees
  * its slot.  When the raft worker dies, the postmaster stops all backends,
  * because the memory that they read has no writer any more.  It then creates
@@ -106,6 +110,7 @@
 typedef enum PostmasterState
 {
 	PM_STARTING,
+	PM_WAITING,
 	PM_RUNNING,
 	PM_DRAINING,
 	PM_STOPPING_AUXILIARIES,
@@ -157,6 +162,7 @@ static int	compare_bytes(const void *a, const void *b);
 static void close_in_child(void);
 static void run_loop(void);
 static void stop_if_removed(void);
+static bool is_door_open(void);
 static void check_worker_ready(void);
 static void note_waiting(void);
 static void watch_worker(void);
@@ -572,14 +578,15 @@ run_loop(void)
 			if (ready[i] == signal_fd)
 				on_signals();
 		}
-		if (state == PM_STARTING || state == PM_RUNNING)
+		if (state == PM_STARTING || is_door_open())
 			stop_if_removed();
-		if (state == PM_STARTING)
+		if (state == PM_STARTING || state == PM_WAITING)
 			check_worker_ready();
 		if (state == PM_RUNNING)
-		{
-			door_turn();
 			exposure_check_listeners(listeners, nclients);
+		if (is_door_open())
+		{
+			door_turn(state == PM_RUNNING);
 			auxproc_start_due();
 			auxproc_replace_stopped(guc_worker_stall_timeout);
 			if (certwatch_on_timer())
@@ -607,6 +614,8 @@ state_timeout_ms(void)
 	if (state == PM_STARTING)
 		return (int) clock_earlier(READY_POLL_MAX_MS, READY_POLL_MS +
 								   (clock_monotonic_ms() - starting_since_ms) / 50);
+	if (state == PM_WAITING)
+		return (int) clock_earlier(READY_POLL_MAX_MS, door_next_ms());
 	if (state == PM_RUNNING)
 		return (int) clock_earlier(clock_earlier(auxproc_next_start_ms(), door_next_ms()),
 								   clock_earlier(certwatch_next_ms(), STALL_LOOK_MS));
@@ -624,12 +633,18 @@ state_timeout_ms(void)
 	return -1;
 }
 
-/* Connections are only accepted in PM_RUNNING. */
 static void
 set_state(PostmasterState next)
 {
 	state = next;
-	waitset_watch(waitset, door_fd(), next == PM_RUNNING ? EPOLLIN : 0);
+	waitset_watch(waitset, door_fd(), is_door_open() ? EPOLLIN : 0);
+}
+
+/* Does any listener accept connections in this state? */
+static bool
+is_door_open(void)
+{
+	return state == PM_WAITING || state == PM_RUNNING;
 }
 
 /* The exit status is 0, so that a service manager does not start it again. */
@@ -648,7 +663,7 @@ stop_if_removed(void)
 static void
 check_worker_ready(void)
 {
-	Assert(state == PM_STARTING);
+	Assert(state == PM_STARTING || state == PM_WAITING);
 	if (!atomic_load(&store_raft_status()->is_ready))
 	{
 		note_waiting();
@@ -665,7 +680,10 @@ check_worker_ready(void)
 	sdnotify_ready();
 }
 
-/* Tell the log, clav_ctl and systemd if the data is loaded but no leader comes. */
+/*
+ * If the data is loaded but no leader comes, go to PM_WAITING, and tell the log,
+ * clav_ctl and systemd.  That state lasts while the member then catches up.
+ */
 static void
 note_waiting(void)
 {
@@ -683,6 +701,7 @@ note_waiting(void)
 	publish_state(is_waiting ? "waiting" : "starting");
 	if (!is_waiting)
 		return;
+	set_state(PM_WAITING);
 	elog_info("waiting for other members: clients are served when a majority "
 			  "has elected a leader");
 	sdnotify_waiting();
@@ -703,7 +722,7 @@ watch_worker(void)
 		.table_waits = atomic_load(&status->table_waits),
 	};
 
-	Assert(state == PM_RUNNING);
+	Assert(is_door_open());
 	switch (stallwatch_look(&stall_watch, &pulse, clock_monotonic_ms(),
 							guc_worker_stall_timeout))
 	{
@@ -809,7 +828,7 @@ on_child_exits(void)
 		if (child.kind == CHILD_RAFT_WORKER)
 			on_worker_exit(status);
 		else if (child.kind == CHILD_AUXILIARY)
-			auxproc_on_exit(&child, status, state == PM_RUNNING);
+			auxproc_on_exit(&child, status, is_door_open());
 		else if (child.kind != CHILD_NONE)
 			on_client_exit(&child, status);
 	}
@@ -873,7 +892,7 @@ begin_restart(void)
 static void
 begin_start_over(void)
 {
-	is_stop_wanted = state != PM_STARTING && state != PM_RUNNING;
+	is_stop_wanted = state != PM_STARTING && !is_door_open();
 	restart_due_ms = clock_monotonic_ms();
 	grace_until_ms = restart_due_ms + START_OVER_GRACE_MS;
 	set_state(PM_CRASHED);
@@ -977,7 +996,7 @@ begin_stop(int signo)
 		return;
 	}
 	/* a fast stop may follow a smart one while there are clients */
-	if (state != PM_STARTING && state != PM_RUNNING && state != PM_DRAINING)
+	if (state != PM_STARTING && !is_door_open() && state != PM_DRAINING)
 		return;
 	elog_info(signo == SIGTERM ? "stop asked for: finishing running requests"
 			  : "fast stop asked for: ending running requests");
