@@ -277,28 +277,23 @@ lock_grants_and_puts(void **state)
 	assert_int_equal(world.nsubmitted, 3);
 }
 
-/* its key has been put, and is gone when it looks; it may come yet */
+/* its key has been put, and is gone when it looks; a later key is a retry's */
 static void
-lock_takes_back_what_it_put(void **state)
+lock_without_its_key_deletes_nothing(void **state)
 {
 	LogOp		op;
 
 	send_lock("l", 0x1a);
 	op = submitted(LOGOP_TXN);
 	expect_put(&op, "l/1a", 0x1a);
+	/* an earlier call's key was in the way, and is gone now */
+	double_complete(&(Completion) {.revision = 42});
+	op = submitted(LOGOP_TXN);
+	expect_put(&op, "l/1a", 0x1a);
 	double_complete(&(Completion) {.revision = 43,.count = 1});
 	assert_int_equal(world.answer.n, 1);
 	assert_string_equal(world.answer.text, "mutex: session is expired");
 	assert_int_equal(world.nsubmitted, 2);
-	op = submitted(LOGOP_TXN);
-	assert_int_equal(op.txn.compares[0].target, COMPARE_CREATE);
-	assert_int_equal(op.txn.compares[0].result, COMPARE_GREATER);
-	assert_int_equal(op.txn.compares[0].number, TEST_REVISION);
-	assert_int_equal(op.txn.success[0].kind, KVOP_DELETE);
-	assert_true(bytes_equal_cstr(op.txn.success[0].delete.range.begin, "l/1a"));
-	/* whatever comes of it, nobody is told */
-	double_complete(&(Completion) {.revision = 44,.count = 1});
-	assert_int_equal(world.answer.n, 1);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -315,7 +310,7 @@ main(void)
 		TEST(keep_alive_through_the_log),
 		TEST(lock_without_the_right_leaves_nothing),
 		TEST(lock_grants_and_puts),
-		TEST(lock_takes_back_what_it_put),
+		TEST(lock_without_its_key_deletes_nothing),
 	};
 
 	requests_init();

@@ -7,8 +7,7 @@
  *	(lease 0)       |           |    ^
  *	                |           v    |  the key before it, or the own key, is deleted
  *	                |          waiting
- *	                '--> if the own key has another value, Campaign puts its value and
- *	                     looks again
+ *	                '--> if the key exists already, put it again and look again
  *
  * look() finds, on one pinned version, the newest of the keys that were created
  * before the client's key.  The request waits for the deletion of this key
@@ -18,13 +17,25 @@
  *
  * If the request ends early (cancelled, deadline, connection lost), its key
  * must not block other clients until the lease expires.  So on_request_gone()
- * deletes the key, but only if this request has created it: an earlier request
- * of the same client may hold the name with this key.
+ * deletes the key.  But all requests with one lease share the key, and the
+ * deletion may reach the log after a retry, also one at another member.  Three
+ * rules keep the deletion from releasing a name that a client holds:
+ *
+ * 1. Each request puts the key, even if the key exists.  A deletion compares
+ *    the revision of its request's put, so a later put disarms the deletion.
+ * 2. A request deletes only if its put has created the key, or if the key was
+ *    not yet the first after the put.  Otherwise the client may hold the name.
+ * 3. If another request has put the key since, a request puts it once more
+ *    before it answers.  That disarms the other's deletion.  The key is the
+ *    first by then, so by rule 2 later puts arm no deletion.
+ *
+ * If the outcome of a put stays unknown, the key is left to its lease.
  */
 #include "server.h"
 
 /* lib and utils */
 #include "utils/elog.h"
+#include "utils/injection.h"
 
 /* this layer and below */
 #include "contend.h"
@@ -47,9 +58,10 @@ typedef struct Contender
 	KeyRange	range;			/* all keys of the name */
 	AccessList	access;			/* rights that look() needs */
 
-	bool		is_proposed;	/* the put of the key may be in the log */
-	bool		is_held;		/* the client holds the name */
-	int64_t		before;			/* a revision before the put of the key */
+	int64_t		put_revision;	/* of the request's last put; 0: none yet */
+	bool		must_withdraw;	/* delete the key at the end (rule 2) */
+	int64_t		put_as_first;	/* the key's create revision, if the request has
+								 * put the key when it was the first (rule 3) */
 
 	Watch		own;
 	Watch		blocker;
@@ -58,12 +70,13 @@ typedef struct Contender
 
 static ReqResult on_granted(Request *req, const Completion *done);
 static ReqResult grant(Request *req);
-static ReqResult put_key(Request *req);
+static ReqResult put_key(Request *req, int64_t create_revision);
 static ReqResult on_put(Request *req, const Completion *done);
-static ReqResult put_value(Request *req, int64_t own_revision);
-static ReqResult on_value(Request *req, const Completion *done);
+static void note_put(Contender *c, const Completion *done);
 static ReqResult look(Request *req);
 static ReqResult look_at(Request *req, const StoreVersion *v);
+static bool must_put_again(const Contender *c, const KvVersion *own,
+						   bool is_first);
 static ReqResult wait_for(Request *req, const StoreVersion *v,
 						  const KvVersion *blocker);
 static void go_on(Contender *c);
@@ -73,7 +86,10 @@ static const KvVersion *newest_before(const StoreVersion *v,
 static void make_key(Contender *c);
 static TxnOp *put_txn(Contender *c, int64_t revision);
 static void on_request_gone(void *arg);
-static void withdraw(const Contender *c);
+static Request *create_cleanup(const Request *req);
+static Request *make_heir(Request *req);
+static ReqResult on_inherited_put(Request *heir, const Completion *done);
+static ReqResult withdraw(Request *cleanup, const Contender *c);
 static void on_withdrawn(Request *req);
 
 static ErrCode watch_authorize(Watch *watch, const StoreVersion *v);
@@ -123,7 +139,7 @@ contend(Request *req, const ContendAsk *ask)
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	mcx_on_reset(req->mcx, on_request_gone, c);
-	return ask->lease == 0 ? grant(req) : put_key(req);
+	return ask->lease == 0 ? grant(req) : put_key(req, 0);
 }
 
 KeyRange
@@ -176,7 +192,7 @@ grant(Request *req)
 		.lease.ttl_sec = lease_effective_ttl(DEFAULT_TTL_SEC),
 	};
 
-	Assert(!c->is_proposed);
+	Assert(c->put_revision == 0);
 	op.lease.id = c->ask.lease = lease_choose_id(store_pin());
 	store_unpin();
 	return request_propose(req, &op, on_granted);
@@ -192,57 +208,49 @@ on_granted(Request *req, const Completion *done)
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
 	make_key(req->handler_state);
-	return put_key(req);
+	return put_key(req, 0);
 }
 
-/* Propose the transaction that creates the contender's key. */
+/* Put the key, if it has this create revision (0: does not exist). */
 static ReqResult
-put_key(Request *req)
+put_key(Request *req, int64_t create_revision)
 {
 	Contender  *c = req->handler_state;
 	LogOp		op = {.kind = LOGOP_TXN};
 
-	Assert(c->ask.lease != 0 && !c->is_proposed);
-	c->before = store_pin()->kv_revision;
-	store_unpin();
-	op.txn = *put_txn(c, 0);
-	c->is_proposed = true;
+	Assert(c->ask.lease != 0);
+	op.txn = *put_txn(c, create_revision);
+	req->make_heir = make_heir;
 	return request_propose(req, &op, on_put);
 }
 
-/* The contender's key was written, or refused. */
+/* The transaction of put_key() was applied, or refused. */
 static ReqResult
 on_put(Request *req, const Completion *done)
 {
-	Contender  *c = req->handler_state;
-
-	Assert(c->is_proposed && !c->is_held);
+	req->make_heir = NULL;
 	if (done->error != ERR_NONE)
-	{
-		c->is_proposed = false;
 		return request_fail(req, done->error);
-	}
+	note_put(req->handler_state, done);
 	return look(req);
 }
 
-/* Put the value, if the key still has the same create revision. */
-static ReqResult
-put_value(Request *req, int64_t own_revision)
+/* If the transaction has put the key, note the revision and apply rule 2. */
+static void
+note_put(Contender *c, const Completion *done)
 {
-	Contender  *c = req->handler_state;
-	LogOp		op = {.kind = LOGOP_TXN};
+	const StoreVersion *v;
+	const KvVersion *own;
 
-	Assert(own_revision > 0 && !c->ask.keeps_value);
-	op.txn = *put_txn(c, own_revision);
-	return request_propose(req, &op, on_value);
-}
-
-static ReqResult
-on_value(Request *req, const Completion *done)
-{
-	if (done->error != ERR_NONE)
-		return request_fail(req, done->error);
-	return look(req);
+	if (done->error != ERR_NONE || done->count == 0)
+		return;
+	v = store_pin();
+	own = mvcc_get(v, c->key, 0);
+	c->put_revision = done->revision;
+	c->must_withdraw = own != NULL && own->mod_revision == done->revision &&
+		(own->create_revision == done->revision ||
+		 newest_before(v, c, own->create_revision) != NULL);
+	store_unpin();
 }
 
 /* ---- looking and waiting ---- */
@@ -272,22 +280,39 @@ look_at(Request *req, const StoreVersion *v)
 	const KvVersion *own;
 	const KvVersion *blocker;
 
-	Assert(c->is_proposed && !c->is_held);
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	own = mvcc_get(v, c->key, 0);
+	/* the key of an earlier request was deleted before this one could put it */
+	if (own == NULL && c->put_revision == 0)
+		return put_key(req, 0);
 	if (own == NULL)
 		return request_fail(req, c->ask.expired);
-	if (!c->ask.keeps_value &&
-		!bytes_equal(kvversion_value(own), c->ask.value))
-		return put_value(req, own->create_revision);
 	blocker = newest_before(v, c, own->create_revision);
+	if (must_put_again(c, own, blocker == NULL))
+	{
+		if (blocker == NULL)
+			c->put_as_first = own->create_revision;
+		return put_key(req, own->create_revision);
+	}
 	if (blocker != NULL)
 		return wait_for(req, v, blocker);
-	c->is_held = true;
+	c->must_withdraw = false;
 	req->header_revision = v->kv_revision;
 	c->ask.held(req, v, own);
 	return REQ_DONE;
+}
+
+/* Does rule 1, a Campaign's value or rule 3 demand a put of the existing key? */
+static bool
+must_put_again(const Contender *c, const KvVersion *own, bool is_first)
+{
+	if (c->put_revision == 0)
+		return true;
+	if (!c->ask.keeps_value && !bytes_equal(kvversion_value(own), c->ask.value))
+		return true;
+	return is_first && own->mod_revision != c->put_revision &&
+		own->create_revision != c->put_as_first;
 }
 
 /* Park the request until `blocker` or the client's own key is deleted. */
@@ -444,6 +469,7 @@ put_txn(Contender *c, int64_t revision)
 		.key = c->key,
 		.value = c->ask.value,
 		.lease = c->ask.lease,
+		.ignore_value = revision != 0 && c->ask.keeps_value,
 	};
 	txn->failure = mcx_alloc0(mcx, sizeof(*txn->failure));
 	txn->failure[0].kind = KVOP_RANGE;
@@ -463,23 +489,69 @@ on_request_gone(void *arg)
 	Contender  *c = arg;
 
 	stop_watches(c);
-	if (c->is_proposed && !c->is_held)
-		withdraw(c);
+	if (c->must_withdraw)
+	{
+		Request    *cleanup = create_cleanup(c->req);
+
+		request_resume(cleanup, withdraw(cleanup, c));
+	}
+}
+
+/* A request that outlives req, with the rights of the same caller. */
+static Request *
+create_cleanup(const Request *req)
+{
+	Request    *cleanup = request_create_own(&withdraw_rpc, &req->identity,
+											 &withdraw_ops, NULL);
+
+	cleanup->must_arrive = true;
+	return cleanup;
 }
 
 /*
- * Delete the key if this request has created it.  The deletion is a request of
- * its own, with the rights of the same caller.  Its place in the ring is behind
- * the put, if that is still on its way.
+ * Request.make_heir: the request ends while its put is on the way.  The
+ * deletion needs the revision of that put, so the heir waits for the answer.
  */
-static void
-withdraw(const Contender *c)
+static Request *
+make_heir(Request *req)
+{
+	const Contender *c = req->handler_state;
+	Request    *heir = create_cleanup(req);
+	Contender  *copy = mcx_alloc0(heir->mcx, sizeof(*copy));
+
+	copy->req = heir;
+	copy->ask.lease = c->ask.lease;
+	copy->range = contend_range(heir->mcx, c->ask.name);
+	make_key(copy);
+	heir->handler_state = copy;
+	heir->on_completion = on_inherited_put;
+	return heir;
+}
+
+static ReqResult
+on_inherited_put(Request *heir, const Completion *done)
+{
+	Contender  *c = heir->handler_state;
+
+	note_put(c, done);
+	if (!c->must_withdraw)
+		return request_fail(heir, done->error != ERR_NONE ? done->error :
+							ERR_KEY_NOT_FOUND);
+	return withdraw(heir, c);
+}
+
+/*
+ * Delete the key, unless it was put again after the contender's put.
+ * cleanup_may_pass() in the raft worker knows the form of this transaction.
+ */
+static ReqResult
+withdraw(Request *cleanup, const Contender *c)
 {
 	CompareOp	compare = {
 		.range = keyrange_make(c->key, BYTES_EMPTY),
-		.result = COMPARE_GREATER,
-		.target = COMPARE_CREATE,
-		.number = c->before,
+		.result = COMPARE_EQUAL,
+		.target = COMPARE_MOD,
+		.number = c->put_revision,
 	};
 	KvOp		delete = {.kind = KVOP_DELETE,.delete.range = compare.range};
 	LogOp		op = {
@@ -491,12 +563,10 @@ withdraw(const Contender *c)
 			.success = &delete,
 		},
 	};
-	Request    *req = request_create_own(&withdraw_rpc, &c->req->identity,
-										 &withdraw_ops, NULL);
 
-	Assert(c->is_proposed && !c->is_held);
-	req->must_arrive = true;
-	request_resume(req, request_propose(req, &op, NULL));
+	Assert(c->must_withdraw && c->put_revision > 0);
+	(void) INJECTION_POINT("contend-before-withdraw");
+	return request_propose(cleanup, &op, NULL);
 }
 
 static void

@@ -61,6 +61,7 @@ static size_t unsent_bytes;
 
 static void line_up(SubmitKind kind, uint64_t id, Bytes payload);
 static bool send_record(const UnsentRecord *record);
+static void pass_record(const Request *req, Request *heir);
 static void enter(Request *req, int64_t timeout_ms);
 static void show_wait(void);
 static RequestList *bucket_of(uint64_t ring_id);
@@ -169,7 +170,11 @@ pending_give_up(Request *req)
 	if (req->ring_id != 0 && req->ring_kind == SUBMIT_LOGOP)
 		counter_add(COUNTER_PROPOSALS_FAILED, 1);
 	if (req->ring_id != 0 && req->ring_position != PENDING_UNSENT)
+	{
 		ring_withdraw(req->ring_position);
+		if (req->make_heir != NULL)
+			pass_record(req, req->make_heir(req));
+	}
 	pending_forget(req);
 }
 
@@ -262,6 +267,18 @@ send_record(const UnsentRecord *record)
 		return false;
 	req->ring_position = ring_last_position();
 	return true;
+}
+
+/* Let `heir` wait for the answer to the record of req. */
+static void
+pass_record(const Request *req, Request *heir)
+{
+	Assert(!pending_has(heir) && heir->on_completion != NULL);
+	heir->ring_id = req->ring_id;
+	heir->ring_kind = req->ring_kind;
+	heir->ring_position = req->ring_position;
+	LIST_INSERT_HEAD(bucket_of(heir->ring_id), heir, bucket_link);
+	enter(heir, guc_request_timeout_ms());
 }
 
 /* Add the request to the list, with the time when it expires. */

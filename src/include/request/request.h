@@ -221,6 +221,13 @@ struct Request
 	ReqReadFn	on_read;		/* it may read from the published version */
 	ReqVerdictFn on_verdict;	/* the authenticator has answered */
 
+	/*
+	 * Called if the request is given up while the raft worker has its record.
+	 * Returns a request of the server's own, whose on_completion gets the
+	 * worker's answer.  NULL: the answer is dropped.
+	 */
+	Request    *(*make_heir) (Request *req);
+
 	/* events of a stream; its handler sets them */
 	ReqMessageFn on_message;	/* bidi: the client's next message */
 	ReqEventFn	on_half_close;	/* the client sends no more messages; NULL: the

@@ -279,7 +279,7 @@ cleanup_may_pass(uint32_t slot, const Submission *s)
 	const TxnOp *txn = &me.op.txn;
 
 	if (me.op.kind != LOGOP_TXN || txn->ncompares != 1 || txn->nsuccess != 1 ||
-		txn->nfailure != 0 || txn->compares[0].target != COMPARE_CREATE ||
+		txn->nfailure != 0 || txn->compares[0].target != COMPARE_MOD ||
 		txn->success[0].kind != KVOP_DELETE ||
 		txn->success[0].delete.range.kind != KEYRANGE_POINT)
 		return false;
