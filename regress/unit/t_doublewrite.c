@@ -334,6 +334,55 @@ test_read_back(void **state)
 	buf_free(&value);
 }
 
+/*
+ * Zero a page of a table whose keys from `from` on were put after the
+ * checkpoint, so that recovery reads their pages.  Expect so many records
+ * after recovery; -1: the scan must fail.
+ */
+static void
+expect_with_zeros(int page, int from, int expected)
+{
+	static const uint8_t zeros[16384];
+	TableEnv   *env = new_env();
+	char		path[128];
+	int			n = 0;
+	int			fd;
+	int			status;
+
+	put_keys(env, 1, 1000, BYTES_LITERAL(VALUE));
+	assert_int_equal(OPS->checkpoint(env), 0);
+	put_keys(env, from, 1000, BYTES_LITERAL("new"));
+	OPS->close(env);
+	snprintf(path, sizeof(path), "%s/key.db", home);
+	fd = open(path, O_WRONLY);
+	assert_true(pwrite(fd, zeros, sizeof(zeros), page * 16384) > 0);
+	close(fd);
+	/* in a child, because the library frees nothing after a damaged page */
+	if (fork() == 0)
+	{
+		alarm(60);
+		if (OPS->open(home, false, &env) == 0 &&
+			OPS->scan(env, TABLE_KEY, count_record, &n) != 0)
+			n = -1;
+		_exit(n == expected ? 0 : 1);
+	}
+	assert_true(wait(&status) > 0);
+	assert_int_equal(status, 0);
+}
+
+/* At the checkpoint, page 1 is the root and pages 2 to 4 are the leaves. */
+static void
+test_zeros_before_recovery(void **state)
+{
+	expect_with_zeros(3, 1, -1);
+	expect_with_zeros(1, 1001, -1);
+	expect_with_zeros(4, 1001, -1);
+	/* the library would search for the first leaf for ever */
+	expect_with_zeros(2, 1, -1);
+	/* a newer page may never have been written, and recovery rebuilds it */
+	expect_with_zeros(5, 1001, 2000);
+}
+
 static int
 setup(void **state)
 {
@@ -368,6 +417,7 @@ main(void)
 		cmocka_unit_test(test_void_at_end),
 		cmocka_unit_test(test_error_stays),
 		cmocka_unit_test(test_read_back),
+		cmocka_unit_test(test_zeros_before_recovery),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

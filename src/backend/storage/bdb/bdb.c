@@ -96,7 +96,8 @@ static uint64_t bdb_size_bytes(TableEnv *env);
 static const char *bdb_text(TableEnv *env, int code);
 
 static int	find_tables(const char *dir);
-static int	environment_open(TableEnv *env);
+static int	environment_recover(TableEnv *env);
+static int	environment_open(TableEnv *env, uint32_t flags);
 static int	tables_open(TableEnv *env, bool create);
 static int	table_open(TableEnv *env, TableId table, bool create);
 static int	sync_dir(const char *dir);
@@ -185,7 +186,7 @@ bdb_open(const char *dir, bool create, TableEnv **result)
 		return rc;
 	env = xcalloc(1, sizeof(*env));
 	strcpy(env->dir, dir);
-	rc = environment_open(env);
+	rc = environment_recover(env);
 	if (rc == 0)
 		rc = INJECTION_POINT("bdb-recovered");
 	if (rc == 0)
@@ -380,10 +381,9 @@ bdb_get(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found)
 /*
  * Call fn for the records of a table in the order of their keys.
  *
- * The library takes a page of zeros for the end of the table.  A scan reads only
- * pages that the tree refers to, so here such a page is damage.
- *
- * XXX A page of zeros that recovery has left in the cache is not read again.
+ * The library takes a page of zeros for the end of the table, or loops for ever
+ * if the page is the first leaf.  A scan reads only pages that the tree refers
+ * to, so here such a page is damage.
  */
 static int
 bdb_scan(TableEnv *env, TableId table,
@@ -399,8 +399,10 @@ bdb_scan(TableEnv *env, TableId table,
 	if (rc != 0)
 		return rc;
 	data.data = xmalloc(data.ulen);
+	doublewrite_refuse_blanks(true);
 	while ((rc = scan_bulk(cursor, &key, &data, fn, arg)) == 0)
 		;
+	doublewrite_refuse_blanks(false);
 	free(data.data);
 	free(key.data);
 	(void) cursor->close(cursor);
@@ -456,9 +458,29 @@ find_tables(const char *dir)
 	return stat(path, &st) == 0 ? 0 : errno;
 }
 
-/* Always runs recovery, because the last process may have crashed. */
+/*
+ * Open the environment with recovery, because the last process may have crashed.
+ *
+ * Recovery may read pages of zeros.  It rebuilds those that were never written,
+ * but leaves damaged ones in the cache, where bdb_scan() would not notice them.
+ * So the environment is then opened again, with an empty cache.  That loses
+ * nothing, because recovery ends with a checkpoint.
+ */
 static int
-environment_open(TableEnv *env)
+environment_recover(TableEnv *env)
+{
+	uint64_t	blank_reads = doublewrite_blank_reads();
+	int			rc = environment_open(env, DB_RECOVER);
+
+	if (rc != 0 || doublewrite_blank_reads() == blank_reads)
+		return rc;
+	rc = env->env->close(env->env, 0);
+	env->env = NULL;
+	return rc != 0 ? rc : environment_open(env, 0);
+}
+
+static int
+environment_open(TableEnv *env, uint32_t flags)
 {
 	DB_ENV	   *dbenv;
 	int			rc = db_env_create(&env->env, 0);
@@ -480,7 +502,7 @@ environment_open(TableEnv *env)
 		return rc;
 	return dbenv->open(dbenv, env->dir,
 					   DB_PRIVATE | DB_CREATE | DB_INIT_MPOOL | DB_INIT_TXN |
-					   DB_INIT_LOG | DB_THREAD | DB_RECOVER, FILE_MODE);
+					   DB_INIT_LOG | DB_THREAD | flags, FILE_MODE);
 }
 
 /*

@@ -110,6 +110,7 @@ static struct
 	size_t		pending_bytes;
 	int			error;			/* the first error; no sync succeeds after it */
 	uint64_t	blank_reads;
+	bool		refuses_blanks;
 } dw = {
 	.dir_fd = -1,
 	.fd = -1,
@@ -201,6 +202,12 @@ uint64_t
 doublewrite_blank_reads(void)
 {
 	return dw.blank_reads;
+}
+
+void
+doublewrite_refuse_blanks(bool on)
+{
+	dw.refuses_blanks = on;
 }
 
 bool
@@ -421,7 +428,12 @@ read_page(int fd, void *data, size_t n, off_t offset)
 
 	if (offset > 0 && got >= PAGE_ID_BYTES &&
 		memcmp(data, zeros, sizeof(zeros)) == 0)
+	{
 		dw.blank_reads++;
+		/* after an error of this hook, the library would read the page itself */
+		if (dw.refuses_blanks)
+			memset(data, 0xff, (size_t) got);
+	}
 	return got;
 }
 

@@ -38,6 +38,9 @@ extern void doublewrite_end(void);
  */
 extern uint64_t doublewrite_blank_reads(void);
 
+/* While on, the library gets such a page with a wrong checksum, and fails. */
+extern void doublewrite_refuse_blanks(bool on);
+
 /* For bulk.c: the calling thread works on files outside the environment. */
 extern void doublewrite_exempt_thread(bool on);
 
