@@ -135,7 +135,7 @@ def check_console(server):
               'GET without the right')
     for statement, want in (('SELECT count(*) FROM keys', ['SELECT', 'keys']), ('SELECT value FROM history', ['SELECT', 'keys']),
                             ('SELECT * FROM users', ['SELECT', None]), ('KILL SESSION %d' % alice.pid, ['KILL SESSION', str(alice.pid)]),
-                            ('ALTER SYSTEM SET password_grace = 0', ['ALTER SYSTEM', 'password_grace'])):
+                            ('ALTER SYSTEM SET max_learners = 1', ['ALTER SYSTEM', 'max_learners'])):
         TAP.equal(event(root, statement, 'statement', 'target'), [None] + want, statement)
     root.close()
 

@@ -127,10 +127,11 @@ def check_alarm(leader, slow):
         expect(ask({'put': lambda: slow.put('other', '')}), [None], 'a disarmed alarm')
 
 
-def set_staleness(session, seconds):
+def set_staleness(member, session, seconds):
     def is_set():
         return session.value('SHOW auth_max_staleness').rstrip('s ') == str(seconds)
-    session.ask("ALTER SYSTEM SET auth_max_staleness = '%d'" % seconds)
+    with open(os.path.join(member.data, 'claviger.conf'), 'w') as file:
+        file.write('auth_max_staleness = %d;\n' % seconds)
     session.ask('RELOAD')
     assert claviger.wait_until(is_set)
 
@@ -142,7 +143,7 @@ def check_staleness(cluster, leader, slow):
     token, session = leader.add_user('carol', 'reader'), slow.console()
     keys = {'serializable': lambda: slow.get('k', token=token, serializable=True),
             'watch': lambda: slow.watch(token).close()}
-    set_staleness(session, 0)
+    set_staleness(slow, session, 0)
     with slow.lagging() as ask:
         leader.call('Auth/RoleRevokePermission', role='reader', key=b'k')
         expect(ask(keys), [DENIED], 'with auth_max_staleness 0, a serializable read knows each revocation')
@@ -150,14 +151,14 @@ def check_staleness(cluster, leader, slow):
 
     def now(wanted):
         return {name: outcome(request) for name, request in wanted.items()}
-    set_staleness(session, 3599)
+    set_staleness(slow, session, 3599)
     cluster.isolate(slow)
     leader.call('Auth/RoleDelete', role='reader')
     cluster.wait(lambda: slow.status().leader == 0, 'the loss of the leader')
     expect(now(keys), [None], 'a member that is cut off serves keys by its old rights')
     TAP.equal(reads([slow], leader.login('root', ROOT_PASSWORD), serializable=True), [NO_LEADER],
               'it sends a newer token to other members')
-    set_staleness(session, 1)
+    set_staleness(slow, session, 1)
     TAP.ok(claviger.wait_until(lambda: set(now(keys).values()) == {NO_LEADER}), 'after auth_max_staleness it serves no keys')
     expect(now({'status': lambda: slow.call('Maintenance/Status'), 'members': lambda: slow.call('Cluster/MemberList'),
                 'snapshot': lambda: slow.snapshot(cluster.token), 'console': lambda: session.ask('SELECT * FROM members')}),

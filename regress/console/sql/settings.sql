@@ -16,6 +16,16 @@ ALTER SYSTEM SET advertise_client_urls = 'http://elsewhere:2379';
 ALTER SYSTEM SET core_files = true;
 ALTER SYSTEM SET force_new_cluster = true;
 ALTER SYSTEM SET backend_sandbox = false;
+ALTER SYSTEM SET rbac = false;
+ALTER SYSTEM SET audit_required = false;
+ALTER SYSTEM SET client_cert_auth = false;
+ALTER SYSTEM SET client_cert_allowed_hostname = '';
+ALTER SYSTEM SET auth_max_staleness = 3600;
+ALTER SYSTEM SET argon2_iterations = 1;
+ALTER SYSTEM SET password_grace = 3600;
+ALTER SYSTEM SET module_login_lifetime = 0;
+ALTER SYSTEM SET cors = '*';
+ALTER SYSTEM RESET audit_required;
 ALTER SYSTEM RESET max_connections;
 ALTER SYSTEM RESET no_such_setting;
 

@@ -20,6 +20,8 @@
 #define SYSTEM_FILE "claviger.auto.conf"
 
 static bool is_protected(const GucEntry *entry);
+static bool guards_access(const GucEntry *entry);
+static bool has_any_prefix(const char *name, const char *const *prefixes, size_t n);
 static bool check_with_others(GucDraft *draft, const GucEntry *entry);
 static bool write_system(GucDraft *draft, const char *dir);
 static void put_string(Buf *out, const char *text);
@@ -58,6 +60,9 @@ guc_alter_system(const char *name, const char *value, char *text, size_t size)
 	guc_draft_value(&draft, guc_lookup(BYTES_LITERAL("data_dir")))->string = guc_data_dir;
 	if (entry == NULL || entry->variable == NULL)
 		ok = guc_fail_unknown(&draft, name, "ALTER SYSTEM");
+	else if (guards_access(entry))
+		ok = guc_draft_fail(&draft, "setting \"%s\" concerns access or the audit, and can be changed in the settings file only",
+							entry->name);
 	else if (is_protected(entry))
 		ok = guc_draft_fail(&draft, "setting \"%s\" concerns the machine, and can be changed in the settings file only",
 							entry->name);
@@ -87,9 +92,8 @@ static bool
 is_protected(const GucEntry *entry)
 {
 	static const char *const harmless_strings[] = {
-		"auto_compaction_mode", "auto_compaction_retention", "cipher_suites",
-		"client_cert_allowed_hostname", "cors", "host_whitelist", "log_format",
-		"log_level", "metrics", "tls_max_version", "tls_min_version",
+		"auto_compaction_mode", "auto_compaction_retention", "log_format",
+		"log_level", "metrics",
 	};
 	static const char *const protected_prefixes[] = {
 		"archive_", "backend_sandbox", "core_files", "force_new_cluster",
@@ -101,12 +105,35 @@ is_protected(const GucEntry *entry)
 		if (strcmp(entry->name, harmless_strings[i]) == 0)
 			return false;
 	}
-	for (size_t i = 0; i < lengthof(protected_prefixes); i++)
+	return entry->kind == GUC_KIND_STRING ||
+		has_any_prefix(entry->name, protected_prefixes, lengthof(protected_prefixes));
+}
+
+/*
+ * Can the setting weaken authentication, authorization or the audit?  Those
+ * bind administrators too, so only the owner of the settings file changes them.
+ */
+static bool
+guards_access(const GucEntry *entry)
+{
+	static const char *const prefixes[] = {
+		"argon2_", "audit_", "auth_max_staleness", "auth_token", "auto_tls",
+		"cipher_suites", "client_cert_", "cors", "host_whitelist", "module_",
+		"password_", "rbac", "self_signed_", "tls_",
+	};
+
+	return has_any_prefix(entry->name, prefixes, lengthof(prefixes));
+}
+
+static bool
+has_any_prefix(const char *name, const char *const *prefixes, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
 	{
-		if (bytes_has_prefix(bytes_from_cstr(entry->name), protected_prefixes[i]))
+		if (bytes_has_prefix(bytes_from_cstr(name), prefixes[i]))
 			return true;
 	}
-	return entry->kind == GUC_KIND_STRING;
+	return false;
 }
 
 /* Does the new value fit the others that are in force? */
