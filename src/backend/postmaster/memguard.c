@@ -46,6 +46,7 @@ memguard_create_store(void)
 		getrlimit(RLIMIT_AS, &addresses) == 0 &&
 		addresses.rlim_cur == RLIM_INFINITY;
 
+	store_use_huge_pages(guc_huge_pages);
 	if (!(may_reserve && store_create(machine)) && !store_create(wanted))
 		return false;
 	store_set_limit(size_min(wanted, machine));

@@ -66,6 +66,7 @@ GUC_INT(max_request_bytes, 1572864, 1024, 104857600, "bytes", GUC_START, "Greate
 GUC_INT(max_concurrent_streams, 1000, 1, 4294967295, "", GUC_RELOAD, "Greatest number of requests at one time on a connection.")
 GUC_INT(max_connections, 1000, 1, 60000, "", GUC_START, "Greatest number of client connections.")
 GUC_INT(shared_memory_size, 0, 0, INT64_MAX, "bytes", GUC_START, "Memory for the store, of which data may take three quarters; 0 means four times the quota and 8 GiB more. The memory of the machine or cgroup limits it too.")
+GUC_BOOL(huge_pages, true, GUC_START, "Keep the store in transparent huge pages as far as the kernel has them. This saves each connection page tables and page faults.")
 GUC_INT(snapshot_max_bytes, 0, 0, INT64_MAX, "bytes", GUC_START, "Memory that readers of old snapshots may hold before the oldest are ended; 0 means an eighth of the memory for the store, at most 512 MiB.")
 GUC_INT(snapshot_max_age, 10000, 100, 3600000, "ms", GUC_RELOAD, "Longest time one request may read one snapshot of the store.")
 GUC_INT(console_max_rows, 10000000, 1, INT64_MAX, "", GUC_RELOAD, "Most rows that one query of the console may return.")

@@ -19,6 +19,11 @@
  * others itself before it touches them, and then a lack of memory is an error
  * that it can report.  Kernels before 5.14 cannot populate; there the writer
  * touches new pages directly.
+ *
+ * Each backend needs its own page tables and page faults for the store.  Huge
+ * pages save most of both.  By default Linux ignores MADV_HUGEPAGE for shared
+ * memory, so the thread also uses MADV_COLLAPSE (Linux 6.1).  An extent that was
+ * given back and is used again gets only the advice.
  */
 #include "server.h"
 
@@ -42,9 +47,12 @@
 #include "storage/cow/store.h"
 #include "store_private.h"
 
-/* older headers lack it; an older kernel answers EINVAL */
+/* older headers lack them; an older kernel answers EINVAL */
 #ifndef MADV_POPULATE_WRITE
 #define MADV_POPULATE_WRITE 23
+#endif
+#ifndef MADV_COLLAPSE
+#define MADV_COLLAPSE 25
 #endif
 
 #define STORE_MAGIC UINT64_C(0x31726567697661c3)
@@ -57,6 +65,7 @@ StoreHeader *store_header;
 static size_t reserved_bytes;
 static size_t limit_bytes;
 static int	writer_fd = -1;
+static bool use_huge_pages;
 
 /* ---- of the writer ---- */
 static Slab *slab;
@@ -91,6 +100,7 @@ static bool release_extent(void *arg, size_t offset);
 static void populate_start(void);
 static void populate_stop(void);
 static void populate_want(size_t offset);
+static void try_huge_page(size_t offset);
 static void *populate_main(void *arg);
 
 static const SlabOps slab_ops = {
@@ -184,6 +194,12 @@ void
 store_use_populate_thread(bool on)
 {
 	use_populate_thread = on;
+}
+
+void
+store_use_huge_pages(bool on)
+{
+	use_huge_pages = on;
 }
 
 void
@@ -383,7 +399,8 @@ static void
 advise_mapping(void)
 {
 	/* advice only: the store also works with small pages */
-	(void) madvise(store_header, reserved_bytes, MADV_HUGEPAGE);
+	(void) madvise(store_header, reserved_bytes,
+				   use_huge_pages ? MADV_HUGEPAGE : MADV_NOHUGEPAGE);
 	/* keep password hashes and values out of core files */
 	(void) madvise(store_header, reserved_bytes, MADV_DONTDUMP);
 }
@@ -400,7 +417,7 @@ populate_range(size_t offset, size_t bytes)
 {
 	int			rc;
 
-	Assert(offset >= HEADER_BYTES && offset + bytes <= reserved_bytes);
+	Assert(offset + bytes <= reserved_bytes);
 	do
 	{
 		rc = madvise((uint8_t *) store_header + offset, bytes,
@@ -539,6 +556,18 @@ populate_wait(size_t done, bool failed)
 	return wanted;
 }
 
+/*
+ * Thread: populate, because the kernel may have to compact memory first.  The
+ * extent keeps its content, also if it is in use.  A failure leaves small pages.
+ */
+static void
+try_huge_page(size_t offset)
+{
+	/* the kernel does not collapse an extent without a page */
+	if (use_huge_pages && populate_range(offset, SLAB_PAGE_BYTES))
+		(void) madvise((uint8_t *) store_header + offset, SLAB_EXTENT_BYTES, MADV_COLLAPSE);
+}
+
 /* Thread: populate. */
 static void *
 populate_main(void *arg)
@@ -546,8 +575,10 @@ populate_main(void *arg)
 	size_t		done = HEADER_BYTES;
 	bool		failed = false;
 
+	try_huge_page(0);
 	while (populate_wait(done, failed) > 0)
 	{
+		try_huge_page(done);
 		/*
 		 * Populate one extent at a time.  The kernel locks the address space
 		 * for reading meanwhile, and an mmap() in another thread has to wait.

@@ -270,6 +270,8 @@ extern bool store_create(size_t reserve_bytes);
  * allocator does not enforce it, because committed entries must be applied.
  */
 extern void store_set_limit(size_t bytes);
+/* Before store_create(): ask the kernel for huge pages.  It need not give any. */
+extern void store_use_huge_pages(bool on);
 extern size_t store_limit_bytes(void);
 
 /*
