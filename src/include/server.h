@@ -41,7 +41,7 @@
 
 #define NORETURN __attribute__((noreturn))
 #define UNUSED	 __attribute__((unused))
-/* for the rare path of a small function, which then needs few registers */
+/* keeps rare code apart from code that each request runs */
 #define NOINLINE __attribute__((noinline))
 #define CACHE_LINE_BYTES 64
 

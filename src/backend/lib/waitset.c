@@ -6,10 +6,14 @@
 
 /* system */
 #include <sys/signalfd.h>
+#include <sys/timerfd.h>
 
 /* lib and utils */
 #include "lib/waitset.h"
+#include "utils/clock.h"
 #include "utils/elog.h"
+
+static bool start_timer(WaitTimer *timer, int64_t due_ms);
 
 int
 waitset_open(void)
@@ -65,4 +69,51 @@ waitset_wait(int set, int64_t timeout_ms, int ready[WAITSET_READY])
 	for (int i = 0; i < n; i++)
 		ready[i] = events[i].data.fd;
 	return n < 0 ? 0 : n;
+}
+
+WaitTimer
+waitset_add_timer(int set)
+{
+	int			fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+
+	if (fd < 0)
+		elog_fatal("could not create a timer descriptor: %s", strerror(errno));
+	/* with EPOLLET the descriptor need not be read */
+	waitset_watch(set, fd, EPOLLIN | EPOLLET);
+	return (WaitTimer) {.fd = fd,.due_ms = -1};
+}
+
+/* A running timer is left alone, unless it would expire too late. */
+int
+waitset_wait_until(int set, WaitTimer *timer, int64_t until_ms,
+				   int ready[WAITSET_READY])
+{
+	bool		may_sleep = clock_earlier(timer->due_ms, until_ms) == timer->due_ms ||
+		start_timer(timer, until_ms);
+	int			n = waitset_wait(set, may_sleep ? -1 : 0, ready);
+
+	for (int i = 0; i < n; i++)
+	{
+		if (ready[i] == timer->fd)
+			timer->due_ms = -1;
+	}
+	return n;
+}
+
+/*
+ * Returns false if the time has passed.  The kernel gets a duration: its clock is
+ * ahead of the coarse one, so a point in time would make the caller spin.
+ */
+static bool
+start_timer(WaitTimer *timer, int64_t due_ms)
+{
+	int64_t		ms = due_ms - clock_coarse_ms();
+	struct itimerspec setting = {.it_value = {ms / 1000, ms % 1000 * 1000000}};
+
+	if (ms <= 0)
+		return false;
+	if (timerfd_settime(timer->fd, 0, &setting, NULL) != 0)
+		elog_fatal("could not start a timer: %s", strerror(errno));
+	timer->due_ms = due_ms;
+	return true;
 }

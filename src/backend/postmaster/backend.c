@@ -86,6 +86,7 @@ typedef struct Backend
 	Session    *session;
 	MemContext *mcx;
 	int			waitset;
+	WaitTimer	timer;
 	int			signal_fd;
 	int			death_fd;		/* its end of file: the postmaster is gone */
 	bool		has_rings;		/* it may serve requests */
@@ -122,7 +123,7 @@ static size_t ask_signer(const SigningQuestion *question, uint8_t *signature,
 static MailboxState await_signer(Bytes *answer);
 static SessionProtocol sniff_protocol(ListenerUse use);
 static void open_session(const BackendStart *start, SessionProtocol protocol);
-static void serve(void);
+static void serve(void) NOINLINE;
 static bool read_input(void);
 static bool give_input(size_t len);
 static bool write_output(void);
@@ -132,7 +133,7 @@ static bool may_read(void);
 static void send_rest(void);
 static bool is_time_over(void);
 static void wait_for_events(void);
-static int	next_timeout_ms(void);
+static int64_t next_timer_ms(void);
 static void on_timers(void);
 static void check_proof(int64_t now);
 static void end_session_by(int64_t deadline_ms);
@@ -186,6 +187,7 @@ attach(const BackendStart *start)
 {
 	backend.mcx = mcx_create(NULL, "backend");
 	poll_socket(EPOLLIN);
+	backend.timer = waitset_add_timer(backend.waitset);
 	backend.proof_ms = -1;
 	backend.death_fd = start->death_fd;
 	waitset_watch(backend.waitset, backend.death_fd, 0);
@@ -467,16 +469,14 @@ send_rest(void)
 static bool
 is_time_over(void)
 {
-	int64_t		now = clock_coarse_ms();
-
-	if (backend.is_blocked && now >= backend.blocked_ms +
+	if (backend.is_blocked && clock_coarse_ms() >= backend.blocked_ms +
 		guc_client_send_timeout)
 	{
 		elog_info("closing the connection of %s: it takes no answers",
 				  conn_peer_name(backend.conn));
 		return true;
 	}
-	return backend.deadline_ms >= 0 && now >= backend.deadline_ms;
+	return backend.deadline_ms >= 0 && clock_coarse_ms() >= backend.deadline_ms;
 }
 
 /* Is there room for more input? */
@@ -621,7 +621,7 @@ static void
 wait_for_events(void)
 {
 	int			ready[WAITSET_READY];
-	int			timeout = next_timeout_ms();
+	int64_t		until_ms = next_timer_ms();
 	int			n;
 
 	if (backend.has_rings)
@@ -630,11 +630,11 @@ wait_for_events(void)
 							  session_streams(backend.session),
 							  memory_order_relaxed);
 		if (!ring_arm_completions() || watch_is_due())
-			timeout = 0;
+			until_ms = 0;
 	}
 	if (backend.has_yielded || (may_read() && conn_has_pending(backend.conn)))
-		timeout = 0;
-	n = waitset_wait(backend.waitset, timeout, ready);
+		until_ms = 0;
+	n = waitset_wait_until(backend.waitset, &backend.timer, until_ms, ready);
 	backend.is_readable = false;
 	for (int i = 0; i < n; i++)
 	{
@@ -655,12 +655,11 @@ wait_for_events(void)
 	(void) INJECTION_POINT("backend-loop");
 }
 
-/* How long the loop may sleep; -1: until an event. */
-static int
-next_timeout_ms(void)
+/* Until when the loop may sleep; -1: until an event. */
+static int64_t
+next_timer_ms(void)
 {
 	int64_t		next = clock_earlier(backend.deadline_ms, backend.proof_ms);
-	int64_t		now;
 
 	if (backend.is_blocked)
 		next = clock_earlier(next, backend.blocked_ms + guc_client_send_timeout);
@@ -670,12 +669,7 @@ next_timeout_ms(void)
 		if (backend.has_rings)
 			next = clock_earlier(next, requests_next_expiry_ms());
 	}
-	if (next < 0)
-		return -1;
-	now = clock_coarse_ms();
-	if (next <= now)
-		return 0;
-	return next - now > INT_MAX ? INT_MAX : (int) (next - now);
+	return next;
 }
 
 /*

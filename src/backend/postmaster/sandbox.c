@@ -136,7 +136,7 @@ compile(void)
 		SCMP_SYS(getpid), SCMP_SYS(gettid), SCMP_SYS(brk), SCMP_SYS(munmap),
 		SCMP_SYS(close), SCMP_SYS(shutdown), SCMP_SYS(rt_sigreturn),
 		SCMP_SYS(rt_sigprocmask), SCMP_SYS(exit), SCMP_SYS(exit_group),
-		SCMP_SYS(poll),
+		SCMP_SYS(poll), SCMP_SYS(timerfd_settime),
 	};
 	scmp_filter_ctx rules = seccomp_init(SCMP_ACT_ERRNO(EPERM));
 	int			fd = memfd_create("filter", MFD_CLOEXEC);

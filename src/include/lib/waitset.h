@@ -15,6 +15,16 @@
 /* at most so many ready descriptors are reported at once */
 #define WAITSET_READY 16
 
+/*
+ * A timeout for a loop that sleeps often and is nearly always woken early.  For a
+ * timeout of waitset_wait() the kernel starts and stops a timer each time.
+ */
+typedef struct WaitTimer
+{
+	int			fd;
+	int64_t		due_ms;			/* -1: not running */
+} WaitTimer;
+
 extern int	waitset_open(void);
 
 /*
@@ -34,5 +44,16 @@ extern int	waitset_watch_signals(int set, const sigset_t *signals);
  * over (-1: never).  Returns how many descriptors stand in ready.
  */
 extern int	waitset_wait(int set, int64_t timeout_ms, int ready[WAITSET_READY]);
+
+/* Returns a timer whose new descriptor is in the set. */
+extern WaitTimer waitset_add_timer(int set);
+
+/*
+ * Like waitset_wait(), but until clock_coarse_ms() reaches until_ms (-1: never).
+ * The sleep may also end at the time that an earlier call has named.  The
+ * timer's descriptor may stand in ready, and needs no handling.
+ */
+extern int	waitset_wait_until(int set, WaitTimer *timer, int64_t until_ms,
+							   int ready[WAITSET_READY]);
 
 #endif							/* LIB_WAITSET_H */
