@@ -210,17 +210,24 @@ proof_revoke_token(int slot, uint32_t place)
 	atomic_store(&records[slot].tokens[place].revocation,
 				 atomic_load(&notes[slot].revocations) + 1);
 	atomic_fetch_add(&notes[slot].revocations, 1);
+	atomic_store(&control_slot(slot)->has_revocations, true);
 }
 
+/* Each turn of a backend calls this, so the flag is in a page that it uses anyway. */
 uint32_t
 proof_take_revoked(void)
 {
 	static uint32_t seen;
 	static bool has_seen;
 	int			slot = control_own_slot();
-	uint32_t	now = atomic_load(&notes[slot].revocations);
+	uint32_t	now;
 	uint32_t	places = 0;
 
+	if (likely(has_seen && !atomic_load(&control_slot(slot)->has_revocations)))
+		return 0;
+	/* before the count is read, so that a later revocation sets the flag again */
+	atomic_store(&control_slot(slot)->has_revocations, false);
+	now = atomic_load(&notes[slot].revocations);
 	/* the count goes on from the slot's last owner, whose proofs are void */
 	for (uint32_t i = 0; i < proof_count(slot) && (!has_seen || now != seen); i++)
 	{

@@ -79,6 +79,9 @@ typedef struct ProcSlot
 	/* atomic: the owner wrote a wakeup request; see ring.h */
 	_Atomic uint32_t completions_armed;
 
+	/* atomic: the authenticator sets it, the owner clears it; see auth/proof.c */
+	_Atomic bool has_revocations;
+
 	/*
 	 * atomic: the raft worker notifies the owner's watches, and the owner says
 	 * how far they have read; see watch/registry.h
