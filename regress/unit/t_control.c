@@ -20,6 +20,7 @@
 /* this layer and below */
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/ring.h"
 #include "subsystem_doubles.h"
 
 #define NSLOTS 5
@@ -32,12 +33,13 @@ static const ControlSizes sizes = {
 static int
 setup(void **state)
 {
-	return control_create(&sizes, double_subsystems) ? 0 : -1;
+	return control_create(&sizes, double_subsystems) && ring_create_fds() ? 0 : -1;
 }
 
 static int
 teardown(void **state)
 {
+	ring_close_fds();
 	control_destroy();
 	return 0;
 }

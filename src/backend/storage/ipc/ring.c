@@ -156,6 +156,8 @@ ring_reap(int slot)
 
 	Assert(control_generation(slot) % 2 == 0);
 	atomic_store(&control->head, 0);
+	/* with a full counter, no process could wake the next owner */
+	wakeup_clear(slot);
 	/* the dead owner may have taken the worker's flag without waking it */
 	(void) eventfd_write(ring_places.worker_eventfd, 1);
 	/* a wrong head does no harm: it only decides whether the pages stay */

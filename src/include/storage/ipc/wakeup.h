@@ -33,10 +33,21 @@ extern void wakeup_forget_others(int own_slot);
 
 extern int	wakeup_fd(int slot);
 
-/* In the owner of the slot: set the counter of its eventfd to 0. */
+/* In the owner of the slot, or after its end: set the eventfd's counter to 0. */
 extern void wakeup_clear(int slot);
 
 /* Any process and thread; never waits. */
 extern void wakeup_send(int slot);
+
+#define WAKEUP_BATCH 256
+
+/*
+ * Let wakeup_send_many() of this process wake all slots with one system call.
+ * Returns false with errno set if the kernel refuses; each slot then costs a call.
+ */
+extern bool wakeup_prepare_batches(void);
+
+/* wakeup_send() for at most WAKEUP_BATCH slots.  Any thread. */
+extern void wakeup_send_many(const int *slots, uint32_t n);
 
 #endif							/* STORAGE_IPC_WAKEUP_H */
