@@ -50,13 +50,22 @@ objects_of = $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard $(1:%=src/%/*.c) $(1:%=sr
 
 $(SERVER) $(SMALL_TOOLS) $(DATA_TOOLS):
 	@mkdir -p $(@D)
-	$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LINK_WITH)
+	$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(addprefix -T ,$(filter %.ld,$^)) $(LINK_WITH)
 
 $(foreach t,$(SMALL_TOOLS) $(DATA_TOOLS),$(eval \
 	$(t): $(call objects_of,frontend/$(patsubst clav_%,%,$(notdir $(t))))))
 
-$(SERVER): $(BACKEND_OBJ) $(COMMON_OBJ) $(PROTO_OBJ)
+$(SERVER): $(BACKEND_OBJ) $(COMMON_OBJ) $(PROTO_OBJ) $(if $(LAYOUT),$(BUILDDIR)/gen/hot.ld)
 $(SERVER) $(DATA_TOOLS): LINK_WITH = $(LIBS_SERVER)
+
+# A linker script that puts the listed symbols at the front of their sections.
+$(BUILDDIR)/gen/hot.ld: src/backend/main/hot.list
+	@mkdir -p $(@D)
+	for s in .text .rodata .bss; do \
+		echo "SECTIONS { $$s.hot : {"; \
+		sed -n "s/^\w\+$$/*($$s.& $$s.&.*)/p" $<; \
+		echo "} } INSERT BEFORE $$s;"; \
+	done >$@
 
 # Data tools read and write records and tables with the server's own code.
 $(DATA_TOOLS): $(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ) \
@@ -114,7 +123,7 @@ $(BUILDDIR)/gen/proto/%.pb-c.c $(BUILDDIR)/gen/proto/%.pb-c.h &: src/common/prot
 
 # generated code is not held to our warnings
 $(BUILDDIR)/gen/%.o: $(BUILDDIR)/gen/%.c $(PROTO_H)
-	$(CC) $(CPPFLAGS_ALL) -I$(BUILDDIR)/gen/proto -std=gnu11 $(OPTIMIZE) $(HARDENING) $(SANITIZE) -w -c -o $@ $<
+	$(CC) $(CPPFLAGS_ALL) -I$(BUILDDIR)/gen/proto -std=gnu11 $(OPTIMIZE) $(LAYOUT) $(HARDENING) $(SANITIZE) -w -c -o $@ $<
 
 $(GRAMMAR_C) $(GRAMMAR_H) &: src/backend/console/sql/grammar.y
 	@mkdir -p $(@D)

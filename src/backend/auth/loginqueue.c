@@ -64,7 +64,7 @@ static TAILQ_HEAD(, LoginTicket) by_age = TAILQ_HEAD_INITIALIZER(by_age);
 static uint64_t nturns;
 
 /* keys of successful logins; a new key replaces the one in its place */
-static uint64_t known[KNOWN_PLACES];
+static uint64_t known_pairs[KNOWN_PLACES];
 
 /* by slot: the generation of a connection on which a login has failed, or 0 */
 static uint64_t *failed;
@@ -179,9 +179,9 @@ loginqueue_note(const LoginTicket *ticket, bool has_succeeded)
 		return;
 	}
 	keys = keys_of(ticket);
-	known[keys.address % KNOWN_PLACES] = keys.address;
-	known[keys.user % KNOWN_PLACES] = keys.user;
-	known[keys.pair % KNOWN_PLACES] = keys.pair;
+	known_pairs[keys.address % KNOWN_PLACES] = keys.address;
+	known_pairs[keys.user % KNOWN_PLACES] = keys.user;
+	known_pairs[keys.pair % KNOWN_PLACES] = keys.pair;
 }
 
 /* Count a ticket in the child with this key.  A new child has the last turn. */
@@ -227,11 +227,11 @@ standing_of(const LoginTicket *ticket, const TicketKeys *keys)
 {
 	bool		is_root = bytes_equal_cstr(ticket->user, AUTH_ROOT_USER);
 
-	if (known[keys->pair % KNOWN_PLACES] == keys->pair)
+	if (known_pairs[keys->pair % KNOWN_PLACES] == keys->pair)
 		return STANDING_PAIR;
-	if (ticket->origin->is_local || known[keys->address % KNOWN_PLACES] == keys->address)
+	if (ticket->origin->is_local || known_pairs[keys->address % KNOWN_PLACES] == keys->address)
 		return is_root ? STANDING_PAIR : STANDING_ADDRESS;
-	if (is_root || known[keys->user % KNOWN_PLACES] == keys->user)
+	if (is_root || known_pairs[keys->user % KNOWN_PLACES] == keys->user)
 		return STANDING_USER;
 	return STANDING_NONE;
 }

@@ -127,7 +127,7 @@ extern int	elog_message_errno(const char *message);
 extern void elog_write_at(const char *caller, LogLevel level,
 						  const char *detail, const char *hint,
 						  const char *fmt,...)
-			__attribute__((format(printf, 5, 6)));
+			__attribute__((format(printf, 5, 6), cold));
 extern void elog_fatal_at(const char *caller, const char *detail,
 						  const char *hint, const char *fmt,...)
 			__attribute__((format(printf, 4, 5), noreturn));
