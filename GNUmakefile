@@ -58,13 +58,15 @@ $(foreach t,$(SMALL_TOOLS) $(DATA_TOOLS),$(eval \
 $(SERVER): $(BACKEND_OBJ) $(COMMON_OBJ) $(PROTO_OBJ) $(if $(LAYOUT),$(BUILDDIR)/gen/hot.ld)
 $(SERVER) $(DATA_TOOLS): LINK_WITH = $(LIBS_SERVER)
 
-# A linker script that puts the listed symbols at the front of their sections.
-$(BUILDDIR)/gen/hot.ld: src/backend/main/hot.list
+# A linker script that puts the listed symbols side by side.  Constants go
+# after .rodata, because before it they would lie in the executable segment.
+$(BUILDDIR)/gen/hot.ld: src/backend/main/hot.list GNUmakefile
 	@mkdir -p $(@D)
-	for s in .text .rodata .bss; do \
+	for place in 'BEFORE .text' 'AFTER .rodata' 'BEFORE .bss'; do \
+		s=$${place#* }; \
 		echo "SECTIONS { $$s.hot : {"; \
 		sed -n "s/^\w\+$$/*($$s.& $$s.&.*)/p" $<; \
-		echo "} } INSERT BEFORE $$s;"; \
+		echo "} } INSERT $$place;"; \
 	done >$@
 
 # Data tools read and write records and tables with the server's own code.

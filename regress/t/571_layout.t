@@ -52,4 +52,6 @@ if os.path.basename(claviger.BUILDDIR) == 'build-release':
     listed = set(re.findall(r'^\w+$', open(claviger.TOP + '/src/backend/main/hot.list').read(), re.M))
     TAP.ok(len(listed & placed) > len(listed) * 3 / 4, 'the linker has placed most names of hot.list',
            'run src/tools/hotlist; missing: %s' % sorted(listed - placed))
+    headers = subprocess.check_output(['readelf', '-lW', claviger.BINDIR + '/claviger'], text=True)
+    TAP.equal(re.findall(r'\S*(?:data|bss)\S*', re.search(r'.* \.text .*', headers)[0]), [], 'no data is executable')
 TAP.done()
