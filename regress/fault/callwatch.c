@@ -53,7 +53,7 @@ static const uint32_t needed[] = {
 #ifdef __NR_epoll_wait
 	__NR_epoll_wait,
 #endif
-	__NR_epoll_pwait, __NR_epoll_ctl,
+	__NR_epoll_pwait, __NR_epoll_ctl, __NR_timerfd_settime,
 	/* locks in shared memory */
 	__NR_futex,
 	/* memory; mremap() is refused below, and realloc() then copies */
