@@ -481,20 +481,17 @@ read_nice(const char *tid)
 	return nice_value;
 }
 
-/* signals are the event loop's, and so is the processor */
+/* Signals go to the event loop.  With a lower priority, logins would starve. */
 static void
-test_threads_are_polite(void **state)
+test_threads_block_signals_and_keep_the_priority(void **state)
 {
 	DIR		   *tasks;
 	struct dirent *entry;
 	char		own[32];
-	int			polite;
-	int			npolite = 0;
+	int			nfound = 0;
 
 	assert_false(verify_in_pool("x", ""));
 	snprintf(own, sizeof(own), "%d", (int) getpid());
-	/* there is nothing beyond 19, which this process may be near already */
-	polite = read_nice(own) + 10 < 19 ? read_nice(own) + 10 : 19;
 	tasks = opendir("/proc/self/task");
 	assert_non_null(tasks);
 	while ((entry = readdir(tasks)) != NULL)
@@ -503,16 +500,16 @@ test_threads_are_polite(void **state)
 
 		if (entry->d_name[0] == '.' || strcmp(entry->d_name, own) == 0)
 			continue;
-		/* sanitizers have threads of their own */
+		/* sanitizers have threads of their own, which may block signals too */
 		if (!read_status_mask(entry->d_name, "SigBlk:", &blocked) ||
 			(blocked & (UINT64_C(1) << (SIGTERM - 1))) == 0 ||
 			(blocked & (UINT64_C(1) << (SIGHUP - 1))) == 0)
 			continue;
-		if (read_nice(entry->d_name) == polite)
-			npolite++;
+		assert_int_equal(read_nice(entry->d_name), read_nice(own));
+		nfound++;
 	}
 	closedir(tasks);
-	assert_int_equal(npolite, NTHREADS);
+	assert_true(nfound >= NTHREADS);
 }
 
 int
@@ -530,7 +527,7 @@ main(void)
 		cmocka_unit_test(test_pool_makes_and_verifies),
 		cmocka_unit_test(test_no_hash_costs_as_much_as_a_wrong_password),
 		cmocka_unit_test(test_many_jobs),
-		cmocka_unit_test(test_threads_are_polite),
+		cmocka_unit_test(test_threads_block_signals_and_keep_the_priority),
 	};
 
 	return cmocka_run_group_tests(tests, open_pool, NULL);

@@ -6,8 +6,8 @@
  *	hashpool_submit() --> waiting --> argon2 --> done
  *	hashpool_collect() <------ eventfd <----------'
  *
- * The threads run at a lower priority than the backends, so that logins do not
- * slow down clients that are logged in.
+ * The threads have the priority of the backends.  With a lower one, a few dozen
+ * busy connections keep every client from logging in (doc/design/speed.md).
  *
  * A VERIFY for an unknown user, or for one without a password, has no hash to
  * compare with.  The thread then compares with a hash of the same cost that no
@@ -18,7 +18,6 @@
 /* system */
 #include <pthread.h>
 #include <signal.h>
-#include <sys/resource.h>
 
 /* lib and utils */
 #include "lib/thread.h"
@@ -31,8 +30,6 @@
 #include "auth/hashpool.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/wakeup.h"
-
-#define NICE_STEP 10
 
 typedef STAILQ_HEAD(JobQueue, HashJob) JobQueue;
 
@@ -50,7 +47,6 @@ static int64_t count;
 static PasswordCost cost;
 
 static void *run_jobs(void *unused);
-static void lower_priority(void);
 static HashJob *take_waiting(void);
 static void put_done(HashJob *job);
 static void run_job(HashJob *job);
@@ -122,7 +118,6 @@ static void *
 run_jobs(void *unused)
 {
 	(void) pthread_setname_np(pthread_self(), "clav hash");
-	lower_priority();
 	for (;;)
 	{
 		HashJob    *job = take_waiting();
@@ -132,18 +127,6 @@ run_jobs(void *unused)
 		put_done(job);
 	}
 	return NULL;
-}
-
-/*
- * Linux keeps a priority for each thread.  If this fails, logins slow down
- * other work.
- */
-static void
-lower_priority(void)
-{
-	int			nice_now = getpriority(PRIO_PROCESS, 0);
-
-	(void) setpriority(PRIO_PROCESS, 0, nice_now + NICE_STEP);
 }
 
 /* Thread: hashing.  Sleep until there is a job, and take the oldest. */

@@ -660,6 +660,8 @@ log_in(Bench *bench)
 	while (client_outstanding(client) > 0 && clock_monotonic_us() < end_us &&
 		   client_on_ready(client))
 		usleep(1000);
+	if (client_outstanding(client) > 0)
+		fprintf(stderr, "clav_bench: the login got no answer\n");
 	client_close(client);
 	return bench->token[0] != '\0';
 }
