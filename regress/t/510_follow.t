@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """The move of a running etcd, by the commands in doc/migration.md, with TLS and authentication."""
+import concurrent.futures
 import os
 import re
 import shutil
@@ -10,6 +11,7 @@ import threading
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', 'lib'))
 import claviger
 import etcd
+import grpc
 from claviger import wait_until
 from watching import E, P, Stream
 
@@ -101,22 +103,30 @@ class Writer:
 
     def __enter__(self):
         self.is_over = threading.Event()
-        self.thread = threading.Thread(target=self.write)
-        self.thread.start()
+        self.root = Root(old)
+        self.writing = concurrent.futures.ThreadPoolExecutor().submit(self.write)
 
     def write(self):
-        root = Root(old)
         while not self.is_over.wait(0.05):
-            lease = root('Lease/LeaseGrant', TTL=600).ID
-            root('KV/Put', key=b'/app/%d' % (lease % 7), value=os.urandom(20))
-            root('KV/Txn', success=[dict(request_put=dict(key=b'/z', lease=lease)),
-                                    dict(request_delete_range=dict(key=b'/app/2', range_end=b'/app/5')),
-                                    dict(request_put=dict(key=b'\0', lease=lease))])
-            root('Lease/LeaseRevoke', ID=lease)
+            lease = self.call('Lease/LeaseGrant', TTL=600).ID
+            self.call('KV/Put', key=b'/app/%d' % (lease % 7), value=os.urandom(20))
+            self.call('KV/Txn', success=[dict(request_put=dict(key=b'/z', lease=lease)),
+                                         dict(request_delete_range=dict(key=b'/app/2', range_end=b'/app/5')),
+                                         dict(request_put=dict(key=b'\0', lease=lease))])
+            self.call('Lease/LeaseRevoke', ID=lease)
+
+    def call(self, method, **fields):
+        """etcd refuses a write that a change of any user overtakes; its clients send it again."""
+        while True:
+            try:
+                return self.root(method, **fields)
+            except grpc.RpcError as error:
+                if 'revision of auth store is old' not in error.details():
+                    raise
 
     def __exit__(self, *error):
         self.is_over.set()
-        self.thread.join()
+        self.writing.result()
 
 
 def make_server(commands, directory):

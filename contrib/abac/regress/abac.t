@@ -84,7 +84,7 @@ def test_size():
 
 
 def test_windows():
-    """The clock of clav_module is set with faketime, in UTC."""
+    """The clock of clav_module is set with faketime, in UTC.  With -f it stands still."""
     rules('deny read key office for all during Mon-Fri 08:00-18:00 Europe/Berlin',
           'deny read key night for all during Sat,Sun 22:00-06:00 UTC',
           'deny read key spring for all during Sun 02:30-03:30 Europe/Berlin',
@@ -106,7 +106,7 @@ def test_windows():
             ('2026-10-25 02:30:00', 'night weekend'),
             ('2026-10-26 06:59:59', ''),
             ('2026-10-26 07:00:00', 'office')):
-        run = subprocess.run(['faketime', at, os.path.join(claviger.BINDIR, 'clav_module'), 'abac',
+        run = subprocess.run(['faketime', '-f', at, os.path.join(claviger.BINDIR, 'clav_module'), 'abac',
                               'file=' + path('rules'), 'limits', 'ann'], env=dict(os.environ, TZ='UTC'),
                              stdout=subprocess.PIPE, text=True, timeout=10 * claviger.SLOW)
         TAP.equal(run.stdout.split()[3::4], ['[%s,' % key for key in want.split()], 'windows at %s UTC' % at)
