@@ -73,6 +73,8 @@ $(BUILDDIR)/gen/hot.ld: src/backend/main/hot.list GNUmakefile
 $(DATA_TOOLS): $(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ) \
 	$(call objects_of,frontend/etcdfile frontend/remote frontend/snapinput)
 
+$(DATA_TOOLS) $(BIN)/clav_ctl $(BIN)/clavsql: $(call objects_of,frontend/secretline)
+
 # Small tools use only code that does not depend on a server.
 $(SMALL_TOOLS): $(call objects_of,backend/lib backend/postmaster/pidfile \
 	$(addprefix backend/utils/,error guc injection mmgr))

@@ -37,6 +37,8 @@ def main():
     server.stop()
 
     TAP.equal(rescue(server.data, '')[0], 1, 'an empty password is refused')
+    status, text = rescue(server.data, 'new\r')
+    TAP.ok(status == 1 and 'carriage return' in text, 'so is a line from Windows, which root could not type', text)
     TAP.equal(rescue(server.dir, 'new')[0], 1, 'and a directory without a server')
     status, text = rescue(server.data, 'new')
     TAP.ok(status == 0 and 'next time' in text, 'clav_ctl rescue says when it works', text)

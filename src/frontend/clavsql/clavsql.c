@@ -20,9 +20,9 @@
 #include "utils/mmgr.h"
 
 /* this program */
+#include "../secretline/secretline.h"
 #include "clavsql.h"
 #include "interrupt.h"
-#include "password.h"
 #include "safetext.h"
 
 /* -c and -f, in their order */
@@ -147,9 +147,15 @@ read_options(int argc, char **argv, Options *options, Session *session)
 	if (options->password_file != NULL)
 	{
 		secret_free(target->password);
-		target->password = password_read_file(options->password_file);
+		const char *why;
+
+		target->password = secretline_read_file(options->password_file, &why);
 		if (target->password == NULL)
+		{
+			fprintf(stderr, "clavsql: could not take a password from \"%s\": %s\n",
+					options->password_file, why);
 			exit(EXIT_WRONG_USAGE);
+		}
 	}
 	if (options->output != NULL)
 	{

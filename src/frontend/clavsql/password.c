@@ -1,6 +1,6 @@
 /*
  * password.c
- *	  Passwords from a person or a file.
+ *	  Asks a person for a password.
  */
 #include "server.h"
 
@@ -18,7 +18,7 @@
 
 #define MAX_PASSWORD_BYTES 1024
 
-static bool read_line(int fd, char *line, bool is_terminal);
+static bool read_line(int fd, char *line);
 
 /*
  * Read a password from the terminal without echo.  The caller wipes and frees
@@ -44,7 +44,7 @@ password_ask(const char *prompt)
 	silent.c_lflag |= ICANON | ISIG;
 	tcsetattr(fd, TCSAFLUSH, &silent);
 	dprintf(fd, "%s", prompt);
-	if (read_line(fd, line, true))
+	if (read_line(fd, line))
 		password = strdup(line);
 	tcsetattr(fd, TCSAFLUSH, &before);
 	dprintf(fd, "\n");
@@ -54,42 +54,15 @@ close_terminal:
 	return password;
 }
 
-/*
- * The first line of a file; the caller wipes and frees it.  On failure, prints
- * the reason and returns NULL.
- */
-char *
-password_read_file(const char *path)
-{
-	char		line[MAX_PASSWORD_BYTES];
-	char	   *password = NULL;
-	int			fd = open(path, O_RDONLY | O_CLOEXEC);
-
-	if (fd < 0)
-	{
-		fprintf(stderr, "clavsql: could not open \"%s\": %s\n", path,
-				strerror(errno));
-		return NULL;
-	}
-	if (read_line(fd, line, false))
-		password = strdup(line);
-	else
-		fprintf(stderr, "clavsql: \"%s\" has no password in its first line\n",
-				path);
-	secret_wipe(line, sizeof(line));
-	close(fd);
-	return password;
-}
-
 /* Unbuffered, so that no copy stays in a buffer of the C library. */
 static bool
-read_line(int fd, char *line, bool is_terminal)
+read_line(int fd, char *line)
 {
 	size_t		len = 0;
 
 	while (len < MAX_PASSWORD_BYTES - 1)
 	{
-		if (is_terminal && !interrupt_wait(fd, -1))
+		if (!interrupt_wait(fd, -1))
 			return false;
 		if (read(fd, line + len, 1) != 1)
 			break;

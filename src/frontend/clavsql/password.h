@@ -1,6 +1,6 @@
 /*
  * password.h
- *	  Passwords from a person or a file.
+ *	  Asks a person for a password.
  */
 #ifndef CLAVSQL_PASSWORD_H
 #define CLAVSQL_PASSWORD_H
@@ -11,8 +11,5 @@
  * ends the result with secret_free().
  */
 extern char *password_ask(const char *prompt);
-
-/* The first line of a file.  NULL after a message.  The same for the result. */
-extern char *password_read_file(const char *path);
 
 #endif							/* CLAVSQL_PASSWORD_H */

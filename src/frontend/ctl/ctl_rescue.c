@@ -24,9 +24,11 @@
 #include "auxiliary/rescue.h"
 
 /* this program */
+#include "../secretline/secretline.h"
 #include "ctl.h"
 
-static bool read_password(char *password, size_t size);
+static char *read_password(void);
+static char *ask_twice(const char **why);
 static bool write_request(const char *data_dir, const char *phc);
 
 /*
@@ -41,14 +43,14 @@ ctl_rescue(const CtlOptions *options)
 		.iterations = (uint32_t) guc_argon2_iterations,
 		.parallelism = (uint32_t) guc_argon2_parallelism,
 	};
-	char		password[AUTH_MAX_PASSWORD_BYTES + 2];
+	char	   *password = read_password();
 	char		phc[PASSWORD_PHC_BYTES];
 	bool		is_hashed;
 
-	if (!read_password(password, sizeof(password)))
+	if (password == NULL)
 		return CTL_FAILED;
 	is_hashed = password_hash(bytes_from_cstr(password), &cost, phc);
-	secret_wipe(password, sizeof(password));
+	secret_free(password);
 	if (!is_hashed)
 	{
 		fprintf(stderr, "clav_ctl: could not hash the password\n");
@@ -61,37 +63,41 @@ ctl_rescue(const CtlOptions *options)
 	return CTL_OK;
 }
 
-/* From the terminal, typed twice; or a line from a pipe. */
-static bool
-read_password(char *password, size_t size)
+/* From the terminal or a pipe, for secret_free().  NULL after a message. */
+static char *
+read_password(void)
 {
-	char	   *typed;
+	const char *why;
+	char	   *password = isatty(STDIN_FILENO) ? ask_twice(&why) :
+		secretline_read(STDIN_FILENO, &why);
+
+	if (password == NULL)
+		fprintf(stderr, "clav_ctl: could not take the password: %s\n", why);
+	else if (password[0] == '\0' || strlen(password) > AUTH_MAX_PASSWORD_BYTES)
+		fprintf(stderr, "clav_ctl: a password has 1 to %d bytes\n", AUTH_MAX_PASSWORD_BYTES);
+	else
+		return password;
+	secret_free(password);
+	return NULL;
+}
+
+/* getpass() returns its own buffer, which the second call overwrites. */
+static char *
+ask_twice(const char **why)
+{
+	char	   *typed = getpass("New password of root: ");
+	char	   *password = typed == NULL ? NULL : strdup(typed);
 	bool		is_same;
 
-	if (!isatty(STDIN_FILENO))
-	{
-		if (fgets(password, (int) size, stdin) == NULL)
-			password[0] = '\0';
-		password[strcspn(password, "\n")] = '\0';
-	}
-	else
-	{
-		typed = getpass("New password of root: ");
-		snprintf(password, size, "%s", typed == NULL ? "" : typed);
-		typed = getpass("Again: ");
-		is_same = typed != NULL && strcmp(password, typed) == 0;
-		if (typed != NULL)
-			secret_wipe(typed, strlen(typed));
-		if (!is_same)
-		{
-			fprintf(stderr, "clav_ctl: the passwords differ\n");
-			return false;
-		}
-	}
-	if (password[0] != '\0' && strlen(password) <= AUTH_MAX_PASSWORD_BYTES)
-		return true;
-	fprintf(stderr, "clav_ctl: a password has 1 to %d bytes\n", AUTH_MAX_PASSWORD_BYTES);
-	return false;
+	typed = getpass("Again: ");
+	is_same = password != NULL && typed != NULL && strcmp(password, typed) == 0;
+	if (typed != NULL)
+		secret_wipe(typed, strlen(typed));
+	if (is_same)
+		return password;
+	secret_free(password);
+	*why = "the passwords differ";
+	return NULL;
 }
 
 /* The file belongs to the owner of the directory, who runs the server. */

@@ -11,6 +11,9 @@
  */
 #include "server.h"
 
+/* system */
+#include <unistd.h>
+
 /* lib and utils */
 #include "lib/pbwire.h"
 #include "lib/utf8.h"
@@ -23,6 +26,7 @@
 #include "storage/bdb/tables.h"
 
 /* this program */
+#include "../secretline/secretline.h"
 #include "etcdrecord.h"
 #include "exportauth.h"
 
@@ -66,31 +70,19 @@ exportauth_check_limits(bool may_drop, MemContext *mcx)
 Bytes
 exportauth_hash_root(const char *path, MemContext *mcx)
 {
-	FILE	   *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
 	char	   *hash = mcx_alloc(mcx, PASSWORD_PHC_BYTES);
-	uint8_t		line[AUTH_MAX_PASSWORD_BYTES];
-	size_t		len = 0;
-	int			c;
-	bool		is_hashed;
+	const char *why;
+	char	   *password;
 
-	if (file == NULL)
-		elog_fatal("could not open \"%s\": %s", path, strerror(errno));
 	if (auth_user(store_draft(), BYTES_LITERAL(AUTH_ROOT_USER)) == NULL)
 		elog_fatal("the snapshot has no user root whose password could be set");
-	/* no copy shall stay in a buffer of the C library */
-	setbuf(file, NULL);
-	while (len < sizeof(line) && (c = getc(file)) != EOF && c != '\n')
-		line[len++] = (uint8_t) c;
-	/* a line from Windows would set a password that root cannot type */
-	is_hashed = len > 0 && line[len - 1] != '\r' && !ferror(file) &&
-		utf8_is_text(bytes_make(line, len)) &&
-		password_hash_bcrypt(bytes_make(line, len), hash);
-	secret_wipe(line, sizeof(line));
-	fclose(file);
-	if (!is_hashed)
-		elog_fatal_hint(NULL, "Its first line must have 1 to 72 bytes of UTF-8, "
-						"without a carriage return at the end.",
-						"could not take root's password from \"%s\"", path);
+	password = strcmp(path, "-") == 0 ? secretline_read(STDIN_FILENO, &why) :
+		secretline_read_file(path, &why);
+	if (password != NULL && !password_hash_bcrypt(bytes_from_cstr(password), hash))
+		why = "etcd's passwords have at most 72 bytes";
+	secret_free(password);
+	if (why != NULL)
+		elog_fatal("could not take root's password from \"%s\": %s", path, why);
 	return bytes_from_cstr(hash);
 }
 

@@ -11,6 +11,7 @@
 #include "utils/elog.h"
 
 /* this program */
+#include "../secretline/secretline.h"
 #include "follow.h"
 
 #define EXIT_USAGE 2
@@ -122,16 +123,13 @@ is_complete(const RemoteOptions *options)
 static char *
 read_login(const char *path)
 {
-	FILE	   *file = fopen(path, "re");
-	char	   *line = NULL;
-	size_t		size = 0;
+	const char *why;
+	char	   *line = secretline_read_file(path, &why);
 
-	if (file == NULL)
-		elog_fatal("could not open a login file: %s", strerror(errno));
-	if (getline(&line, &size, file) < 0 || strchr(line, ':') == NULL)
+	if (line == NULL)
+		elog_fatal("could not read a login file: %s", why);
+	if (strchr(line, ':') == NULL)
 		elog_fatal("a login file must have the line NAME:PASSWORD");
-	fclose(file);
-	line[strcspn(line, "\n")] = '\0';
 	return line;
 }
 

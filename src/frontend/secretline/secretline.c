@@ -1,0 +1,75 @@
+/*
+ * secretline.c
+ *	  Reads a password from the first line of a file or a pipe.
+ *
+ * The bytes are read one by one, so that no copy stays in a buffer of the C
+ * library.  A line is refused if its owner could not log in with it: etcd's API
+ * carries passwords as UTF-8, and nobody types the carriage return that an editor
+ * on Windows adds.
+ */
+#include "server.h"
+
+/* system */
+#include <fcntl.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/utf8.h"
+#include "utils/mmgr.h"
+
+/* this directory */
+#include "secretline.h"
+
+static const char *find_fault(Bytes line);
+
+char *
+secretline_read(int fd, const char **why)
+{
+	char	   *line = xmalloc(SECRETLINE_MAX_BYTES + 1);
+	size_t		len = 0;
+	ssize_t		n = 0;
+
+	while (len <= SECRETLINE_MAX_BYTES && (n = read(fd, line + len, 1)) == 1 &&
+		   line[len] != '\n')
+		len++;
+	*why = n < 0 ? strerror(errno) : find_fault(bytes_make(line, len));
+	if (*why != NULL)
+	{
+		secret_wipe(line, len);
+		free(line);
+		return NULL;
+	}
+	line[len] = '\0';
+	return line;
+}
+
+char *
+secretline_read_file(const char *path, const char **why)
+{
+	int			fd = open(path, O_RDONLY | O_CLOEXEC);
+	char	   *line;
+
+	if (fd < 0)
+	{
+		*why = strerror(errno);
+		return NULL;
+	}
+	line = secretline_read(fd, why);
+	close(fd);
+	return line;
+}
+
+/* NULL if the line can be a password. */
+static const char *
+find_fault(Bytes line)
+{
+	if (line.len == 0)
+		return "the first line is empty";
+	if (line.len > SECRETLINE_MAX_BYTES)
+		return "the first line is too long";
+	if (!utf8_is_text(line))
+		return "the first line is not text in UTF-8";
+	if (line.data[line.len - 1] == '\r')
+		return "the first line ends with a carriage return";
+	return NULL;
+}
