@@ -51,6 +51,7 @@
 #include "visitors.h"
 
 #define METRICS_CONNECTIONS 32
+#define CONSOLE_CONNECTIONS 64
 #define LOCAL_CONSOLE_CONNECTIONS 16
 /* connections that are only told that there is no room, at one time */
 #define REFUSED_CONNECTIONS 16
@@ -61,6 +62,8 @@
 #define MIN_LOBBY 2
 /* descriptors of the postmaster that belong to no client and no listener */
 #define OWN_FILES 32
+/* descriptors of the raft worker besides one for each connection's slot */
+#define WORKER_FILES 60
 /* far more accepts than forks, so that a flood does not fill the backlog */
 #define ACCEPTS_PER_TURN 256
 #define ADMISSIONS_PER_TURN 8
@@ -97,7 +100,7 @@ typedef struct Gate
 static Gate gates[] = {
 	{.kind = CHILD_BACKEND},
 	{.kind = CHILD_METRICS,.nplaces = METRICS_CONNECTIONS},
-	{.kind = CHILD_CONSOLE,.nplaces = DOOR_CONSOLE_CONNECTIONS},
+	{.kind = CHILD_CONSOLE,.nplaces = CONSOLE_CONNECTIONS},
 	{.kind = CHILD_LOCAL_CONSOLE,.nplaces = LOCAL_CONSOLE_CONNECTIONS},
 };
 static Gate *const client_gate = &gates[0];
@@ -116,6 +119,7 @@ static struct
 } door;
 
 static Gate *gate_of(const Listener *listener);
+static int64_t files_for_clients(void);
 static uint32_t spare_files(uint32_t nslots);
 static void look_again(int64_t ms);
 static void open_gate(Gate *gate, bool open);
@@ -150,10 +154,37 @@ static pid_t fork_backend(const Listener *listener, int fd, const Child *child);
 static void warn_of_lack(void);
 
 uint32_t
+door_max_connections(void)
+{
+	int64_t		files = files_for_clients();
+
+	return (uint32_t) (files >= guc_max_connections ? guc_max_connections :
+					   files > 0 ? files : 1);
+}
+
+void
+door_check_files(void)
+{
+	if (door_max_connections() < guc_max_connections)
+		elog_write(LOG_LEVEL_WARNING, "Each connection needs an open file in the "
+				   "raft worker.", "Raise the hard limit on open files (ulimit "
+				   "-Hn, or LimitNOFILE in a unit of systemd), or lower "
+				   "max_connections.", "the limit on open files allows %u "
+				   "connections instead of %lld", door_max_connections(),
+				   (long long) guc_max_connections);
+}
+
+bool
+door_has_files_for_console(void)
+{
+	return files_for_clients() >= guc_max_connections + CONSOLE_CONNECTIONS;
+}
+
+uint32_t
 door_count_slots(const Listener *listeners, int n)
 {
-	uint32_t	nslots = REFUSED_CONNECTIONS +
-		(uint32_t) (guc_effective_max_connections() + guc_reserved_connections);
+	uint32_t	nslots = REFUSED_CONNECTIONS + door_max_connections() +
+		(uint32_t) guc_reserved_connections;
 	bool		is_counted[lengthof(gates)] = {true};
 
 	for (int i = 0; i < n; i++)
@@ -179,7 +210,7 @@ door_init(const Listener *listeners, int n, void (*on_new_certificates) (void))
 	if (door.bell_fd < 0)
 		elog_fatal("could not create an event descriptor: %s", strerror(errno));
 	waitset_watch(door.waitset, door.bell_fd, EPOLLIN);
-	client_gate->nplaces = (uint32_t) guc_effective_max_connections();
+	client_gate->nplaces = door_max_connections();
 	for (Gate *gate = gates; gate < gates + lengthof(gates); gate++)
 	{
 		size_t		size = gate == client_gate ? CLIENT_LOBBY : SIDE_LOBBY;
@@ -258,6 +289,28 @@ gate_of(const Listener *listener)
 	return &gates[listener->use == LISTENER_FOR_METRICS ? 1 :
 				  listener->use != LISTENER_FOR_CONSOLE ? 0 :
 				  listener->unix_path[0] == '\0' ? 2 : 3];
+}
+
+/*
+ * What the hard limit on open files leaves for max_connections; may be negative.
+ * The port of listen_console = auto is not counted, because the server does
+ * without it if files are short.
+ */
+static int64_t
+files_for_clients(void)
+{
+	int64_t		taken = WORKER_FILES + REFUSED_CONNECTIONS + guc_reserved_connections;
+	struct rlimit limit;
+
+	if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_max > INT64_MAX)
+		return INT64_MAX;
+	if (guc_listen_metrics_urls[0] != '\0')
+		taken += METRICS_CONNECTIONS;
+	if (strcmp(guc_listen_console, "auto") == 0)
+		taken += LOCAL_CONSOLE_CONNECTIONS;
+	else if (guc_listen_console[0] != '\0')
+		taken += LOCAL_CONSOLE_CONNECTIONS + CONSOLE_CONNECTIONS;
+	return (int64_t) limit.rlim_max - taken;
 }
 
 /* Descriptors for the lobbies, at most ALL_LOBBIES.  Each slot takes one. */

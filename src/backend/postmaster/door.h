@@ -5,12 +5,22 @@
 #ifndef POSTMASTER_DOOR_H
 #define POSTMASTER_DOOR_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "comm/listen.h"
 
-/* places for the ports of listen_console */
-#define DOOR_CONSOLE_CONNECTIONS 64
+/*
+ * max_connections, or fewer if the hard limit on open files is too low; at least
+ * 1.  It depends only on settings, so it is known before any listener is open.
+ */
+extern uint32_t door_max_connections(void);
+
+/* Log a warning if that is less than max_connections. */
+extern void door_check_files(void);
+
+/* With listen_console = auto: are there open files enough for its port? */
+extern bool door_has_files_for_console(void);
 
 /* process slots that the connections of these listeners can take */
 extern uint32_t door_count_slots(const Listener *listeners, int n);

@@ -71,20 +71,6 @@ memlimit_check_quota(void)
 			   "the server more memory.", "the quota does not fit into memory");
 }
 
-void
-memlimit_check_connections(void)
-{
-	long long	connections = guc_effective_max_connections();
-
-	if (connections < guc_max_connections)
-		elog_write(LOG_LEVEL_WARNING, "Each connection needs an open file in the "
-				   "raft worker.", "Raise the hard limit on open files (ulimit "
-				   "-Hn, or LimitNOFILE in a unit of systemd), or lower "
-				   "max_connections.", "the limit on open files allows %lld "
-				   "connections instead of %lld", connections,
-				   (long long) guc_max_connections);
-}
-
 /*
  * The limit of the cgroup in a line of /proc/self/cgroup, "0::/a/b" (version 2)
  * or "5:memory:/a/b" (version 1).  INT64_MAX: none.

@@ -1,6 +1,6 @@
 /*
  * memlimit.h
- *	  Compares settings with the limits of the machine: memory and open files.
+ *	  Compares settings with the memory of the machine.
  */
 #ifndef POSTMASTER_MEMLIMIT_H
 #define POSTMASTER_MEMLIMIT_H
@@ -16,8 +16,5 @@ extern int64_t memlimit_bytes(const char *root);
 
 /* warn if the quota on stored bytes does not fit into it */
 extern void memlimit_check_quota(void);
-
-/* warn if the limit on open files allows fewer than max_connections */
-extern void memlimit_check_connections(void);
 
 #endif							/* POSTMASTER_MEMLIMIT_H */

@@ -212,7 +212,7 @@ PostmasterMain(void)
 	prepare_data_dir();
 	exposure_check_user();
 	memlimit_check_quota();
-	memlimit_check_connections();
+	door_check_files();
 	open_listeners();
 	if (any_listener_needs_tls() &&
 		(!selfcert_prepare(listeners, nlisteners, error, sizeof(error)) ||
@@ -446,7 +446,7 @@ open_usual_console(void)
 {
 	char		socket_url[PATH_MAX + 32];
 	const char *urls[] = {socket_url, "postgresql://localhost:2378"};
-	bool		has_files = guc_has_files_for(DOOR_CONSOLE_CONNECTIONS);
+	bool		has_files = door_has_files_for_console();
 	size_t		nurls = has_client_port() && has_files ? 2 : 1;
 	char		error[1024];
 
@@ -509,7 +509,7 @@ create_shared_memory(void)
 	ControlSizes sizes = {
 		.nslots = count_slots(),
 		.auxiliary_slots = AUXILIARY_SLOTS,
-		.max_connections = (uint32_t) guc_effective_max_connections(),
+		.max_connections = door_max_connections(),
 		.max_request_bytes = (uint32_t) guc_max_request_bytes,
 	};
 

@@ -23,6 +23,7 @@
 #include "certwatch.h"
 #include "comm/listen.h"
 #include "comm/validity.h"
+#include "door.h"
 #include "memlimit.h"
 #include "peer/peer.h"
 #include "postmaster/postmaster.h"
@@ -59,7 +60,7 @@ PostmasterCheck(void)
 	has_tokens = check_tokens();
 	check_archive();
 	memlimit_check_quota();
-	memlimit_check_connections();
+	door_check_files();
 	/*
 	 * the rules last: a module may create its file, which must belong to the
 	 * owner of the data directory

@@ -140,10 +140,6 @@ extern void guc_print_manual(FILE *out);
 /* derived */
 extern int64_t guc_effective_quota(void);	/* 0 = 2 GiB, <0 = INT64_MAX */
 extern int64_t guc_effective_hash_slots(void);
-/* fewer than max_connections if the hard limit on open files is too low */
-extern int64_t guc_effective_max_connections(void);
-/* Does the hard limit on open files leave room for so many connections more? */
-extern bool guc_has_files_for(int64_t more_connections);
 /* ms, or revisions if that is the mode; 0: off */
 extern int64_t guc_effective_auto_compaction_retention(void);
 extern bool guc_metrics_are_extensive(void);

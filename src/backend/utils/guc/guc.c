@@ -21,7 +21,6 @@
 
 /* system */
 #include <stdarg.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 /* lib and utils */
@@ -35,11 +34,6 @@
 #include "guc_internal.h"
 
 #define DEFAULT_QUOTA_BYTES (INT64_C(2) << 30)
-/*
- * files that the raft worker needs besides one for each connection: about 30
- * of its own, and 35 for internal connections
- */
-#define OTHER_FILES 100
 #define SHARED_MEMORY_EXTRA (INT64_C(8) << 30)
 /* an eighth of what a process can address */
 #define SHARED_MEMORY_MOST (INT64_C(1) << 44)
@@ -279,28 +273,6 @@ guc_effective_hash_slots(void)
 		return guc_auth_hash_slots;
 	cores = sysconf(_SC_NPROCESSORS_ONLN);
 	return cores > 0 ? cores : 1;
-}
-
-int64_t
-guc_effective_max_connections(void)
-{
-	struct rlimit limit;
-	int64_t		room;
-
-	if (getrlimit(RLIMIT_NOFILE, &limit) != 0 ||
-		limit.rlim_max >= (rlim_t) guc_max_connections + OTHER_FILES)
-		return guc_max_connections;
-	room = (int64_t) limit.rlim_max - OTHER_FILES;
-	return room > 0 ? room : 1;
-}
-
-bool
-guc_has_files_for(int64_t more_connections)
-{
-	struct rlimit limit;
-
-	return getrlimit(RLIMIT_NOFILE, &limit) != 0 ||
-		limit.rlim_max >= (rlim_t) (guc_max_connections + more_connections + OTHER_FILES);
 }
 
 /*
