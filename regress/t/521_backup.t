@@ -36,7 +36,7 @@ def refused(name, message, *options, **variables):
 def path_with(program, script):
     """A PATH in which a script stands in for a program."""
     file = pathlib.Path(server.dir, program, program)
-    file.parent.mkdir()
+    file.parent.mkdir(exist_ok=True)
     file.write_text('#!/bin/sh\n' + script)
     file.chmod(0o755)
     return '%s:%s' % (file.parent, os.environ['PATH'])
@@ -62,6 +62,10 @@ tap.equal(names() & set(old), set(old[2:]), 'the oldest snapshots are removed')
 tap.ok(lasting <= names(), 'other files and later revisions stay', names())
 tap.equal(len(names() - lasting), 3, 'the remains of a killed run are removed')
 
+show = path_with('etcdctl', 'echo "waits $ETCDCTL_DIAL_TIMEOUT $ETCDCTL_COMMAND_TIMEOUT."; exit 1')
+refused('a busy server gets time for the login', 'waits 30s 30s.', PATH=show,
+        ETCDCTL_DIAL_TIMEOUT='', ETCDCTL_COMMAND_TIMEOUT='')
+refused("the operator's time limit", 'waits 1s 2s.', PATH=show, ETCDCTL_DIAL_TIMEOUT='1s', ETCDCTL_COMMAND_TIMEOUT='2s')
 refused('--keep=0', '1 or more', '--keep=0')
 refused('wrong password', 'authentication failed', ETCDCTL_PASSWORD='sesame2')
 refused('user without the role', 'permission denied', ETCDCTL_USER='idle')

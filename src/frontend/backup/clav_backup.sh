@@ -8,6 +8,8 @@
 set -euo pipefail
 shopt -s nullglob
 export LC_ALL=C ETCDCTL_API=3
+# etcdctl's own 2 s include the login, which takes longer on a busy server.
+export ETCDCTL_DIAL_TIMEOUT=${ETCDCTL_DIAL_TIMEOUT:-30s}
 umask 077
 
 bindir=$(dirname "$(realpath "$0")")
@@ -30,7 +32,7 @@ Options:
 
 The server and the user are named as for etcdctl, in ETCDCTL_ENDPOINTS,
 ETCDCTL_USER, ETCDCTL_PASSWORD, ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY.
-The user needs the role clav_snapshot.
+The user needs the role clav_snapshot.  ETCDCTL_DIAL_TIMEOUT is 30s unless set.
 
 Exit status: 0 done, 1 failed, 2 wrong use.
 END
@@ -84,7 +86,8 @@ fetch() {
 	room_kib=$(($(df -k --output=avail "$dir" | tail -n 1) - reserve_mib * 1024))
 	((room_kib > 0)) || fail "no space in $dir beyond the reserve of $reserve_mib MiB"
 	# "snapshot save" alone would wait for a dead server forever.
-	output=$(etcdctl endpoint status 2>&1) || fail "could not ask the server: $output"
+	output=$(ETCDCTL_COMMAND_TIMEOUT=${ETCDCTL_COMMAND_TIMEOUT:-30s} etcdctl endpoint status 2>&1) ||
+		fail "could not ask the server: $output"
 	output=$(ulimit -f "$room_kib" && etcdctl snapshot save "$1" 2>&1) ||
 		fail "could not save a snapshot (with space for $room_kib KiB): ${output##*$'\n'}"
 }
