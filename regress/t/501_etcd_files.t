@@ -138,6 +138,7 @@ def test_failures():
     good, output, taken = new_path(GOOD), new_path() + '.db', new_path(b'mine')
     export = ['clav_dump', good, '--format=etcd', '-o', output]
     for (status, text), reason in (
+            (tool('clav_restore', new_path(GOOD), '-D', new_path(), '--archive', '.'), 'a snapshot of etcd'),
             (tool(*export, '--root-password-file', new_path(b'\n')), "root's password"),
             (tool(*export, '--root-password-file', new_path(b'x' * 73)), '72 bytes'),
             (tool(*export, '--root-password-file', new_path(b'pw\r\n')), 'carriage return'),

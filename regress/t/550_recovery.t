@@ -29,6 +29,12 @@ def copy_of_archive():
     return shutil.copytree(ARCHIVE, os.path.join(directory(one), 'copy'))
 
 
+def messages_of_recovery(snapshot):
+    status, text = tool('clav_restore', snapshot, '--archive', ARCHIVE, '--output', os.path.join(directory(one), 'out'))
+    assert status == 0, text
+    return text
+
+
 def recovered_server(snapshot, *args):
     """It has the ids of the old server, and uses the same archive."""
     new = Cluster(1, ['--archive-directory=' + ARCHIVE, *args])[0]
@@ -120,10 +126,14 @@ def test_server():
             new.put('other', 'history')
     TAP.equal([outcome(lambda: new.get('a', token=token)) for token in (revoked, kept)], [BAD_TOKEN] * 2,
               'old simple tokens are invalid')
-    other = summary(save(new))
+    newer = save(new)
+    other = summary(newer)
     new.stop()
     TAP.equal(other['cluster_id'], summary(base)['cluster_id'], 'the new history has the same cluster id')
     TAP.equal(recover(base, ARCHIVE), contents(last), 'but its files do not disturb the old one')
+    TAP.says(messages_of_recovery(base), 'has a later timeline of this member, ' + other['timeline'],
+             'a recovery of the abandoned history warns of the new one')
+    TAP.ok('later timeline' not in messages_of_recovery(newer), 'but not the other way round')
     TAP.says(recover(base, ARCHIVE, '--timeline', other['timeline']), 'different histories', 'the two do not mix')
     copy = copy_of_archive()
     for path in files(copy):

@@ -47,6 +47,8 @@ static void check_end(const Progress *p, uint64_t known_index);
 static void refuse_gap(const Progress *p, uint64_t last_missing) __attribute__((noreturn));
 static const char *continuation_hint(const Progress *p);
 static bool continues(const Progress *p, uint64_t timeline);
+static void warn_of_successors(const Progress *p);
+static bool is_successor(const Progress *p, const ArchiveFile *file);
 static int64_t position(const Progress *p);
 static bool is_at_target(const Progress *p);
 static const char *describe(const Progress *p);
@@ -124,6 +126,8 @@ recover_run(Recovery *recovery, const char *path, Bytes file, bool skip_hash_che
 						"the target lies before the snapshot, which has %s", describe(&p));
 	choose_timelines(recovery, &p.base);
 	replay_to_target(&p);
+	if (recovery->target_kind == TARGET_END)
+		warn_of_successors(&p);
 	archive_list_free(&recovery->files);
 
 	p.base.created_ms = p.time_ms;
@@ -145,6 +149,9 @@ choose_timelines(Recovery *recovery, const SnapMeta *base)
 {
 	ArchiveChoice *choice = &recovery->choice;
 
+	if (base->cluster_id == 0)
+		elog_fatal_hint(NULL, "Begin with a snapshot that Claviger has made after the move.",
+						"no archive continues a snapshot of etcd");
 	/* the snapshot's last entry is read too, to compare it */
 	choice->first_index = base->applied_index;
 	if (base->timeline != 0 && !archive_choice_add(choice, base->timeline))
@@ -268,6 +275,47 @@ continues(const Progress *p, uint64_t timeline)
 
 	(void) archive_scan_end(scan);
 	return goes_on;
+}
+
+/*
+ * The operator wants the newest state, but the member seems to have been restored
+ * after the snapshot.  Then the replayed history was abandoned, perhaps because of
+ * an accident in it.  Only the first file of each timeline is read.
+ */
+static void
+warn_of_successors(const Progress *p)
+{
+	const ArchiveList *list = &p->recovery->files;
+	ArchiveChoice seen = p->recovery->choice;
+
+	for (uint32_t i = 0; i < list->n; i++)
+	{
+		uint64_t	timeline = list->files[i].name.timeline;
+
+		if (!archive_choice_has(&seen, timeline) && archive_choice_add(&seen, timeline) &&
+			is_successor(p, &list->files[i]))
+			elog_write(LOG_LEVEL_WARNING, NULL, "If the server was restored since this snapshot, "
+					   "begin with a snapshot that was taken after that.",
+					   "the archive has a later timeline of this member, " ARCHIVE_TIMELINE
+					   ", which was not replayed", timeline);
+	}
+}
+
+/* Did a member with the snapshot's ids write this file after the snapshot? */
+static bool
+is_successor(const Progress *p, const ArchiveFile *file)
+{
+	Buf			contents = {0};
+	ArchiveReader reader;
+	ArchiveRecord first;
+	bool		is_later = archive_read_file(file->path, &contents) == 0 &&
+		archive_reader_open(&reader, buf_bytes(&contents)) &&
+		reader.header.cluster_id == p->base.cluster_id &&
+		reader.header.member_id == p->base.member_id &&
+		archive_reader_next(&reader, &first) && first.time_ms > p->base.created_ms;
+
+	buf_free(&contents);
+	return is_later;
 }
 
 /* In the unit of the target. */
