@@ -7,6 +7,7 @@ be stopped, and a client's connection waits.
 take seconds from one death to the next.  (That pauses grow no further: t_restartpause.)"""
 import os
 import re
+import resource
 import signal
 import sys
 import time
@@ -59,6 +60,16 @@ def end_soon():
     TAP.equal(server.stop(), 0, 'stops in order')
 
 
+def no_memory_to_start_over():
+    """The postmaster writes this message while it has no shared memory."""
+    server = claviger.Server().start()
+    resource.prlimit(server.process.pid, resource.RLIMIT_AS, (1 << 30, 1 << 30))
+    os.kill(raft_worker(server), signal.SIGKILL)
+    status, log = server.process.wait(60 * claviger.SLOW), faults.log_since(server, 0)
+    TAP.ok(status == 1 and 'could not reserve' in log, 'without room for new shared memory the server ends with an error',
+           (status, log))
+
+
 def main():
     server = claviger.Server()
     os.mkdir(server.data, 0o700)
@@ -97,6 +108,8 @@ def main():
     client.close()
     TAP.equal(server.stop(), 0, 'stops in order')
     end_soon()
+    if not claviger.SANITIZER:          # they need much address space
+        no_memory_to_start_over()
     TAP.done()
 
 

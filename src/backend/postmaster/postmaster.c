@@ -956,6 +956,7 @@ restart_if_due(void)
 	if (clock_monotonic_ms() < restart_due_ms)
 		return;
 	ring_close_fds();
+	logboard_end();
 	control_destroy();
 	store_destroy();
 	(void) INJECTION_POINT("postmaster-before-restart");

@@ -25,6 +25,12 @@ logboard_begin(void)
 	elog_set_observer(keep);
 }
 
+void
+logboard_end(void)
+{
+	elog_set_observer(NULL);
+}
+
 bool
 logboard_next(uint32_t *position, LogboardLine *line)
 {

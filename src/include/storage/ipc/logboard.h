@@ -20,10 +20,11 @@ typedef struct LogboardLine
 } LogboardLine;
 
 /*
- * Postmaster, once: from now on, the lines of this process and its children are
- * kept, too.
+ * Postmaster, after control_create(): from now on, the lines of this process and
+ * its children are kept, too.  Call logboard_end() before control_destroy().
  */
 extern void logboard_begin(void);
+extern void logboard_end(void);
 
 /* The next line after *position, which begins at 0.  False at the end. */
 extern bool logboard_next(uint32_t *position, LogboardLine *line);
