@@ -35,7 +35,7 @@ typedef struct Child
 
 /*
  * close_in_child runs first in each child and closes the descriptors that only
- * the postmaster uses.
+ * the postmaster uses.  This also raises the caller's priority, if that is allowed.
  */
 extern void children_init(uint32_t nslots, void (*close_in_child) (void));
 extern void children_fini(void);
