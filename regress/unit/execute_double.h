@@ -302,7 +302,9 @@ execute_forget(Prepared *prepared)
 uint32_t
 execute_cursor(const ConsoleSession *session, const char *name, const ConsoleColumn **columns)
 {
-	return strcmp(session->cursor_name, name) == 0 ? execute_columns(session->cursor, columns) : 0;
+	if (session->cursor == NULL || strcmp(session->cursor_name, name) != 0)
+		return 0;
+	return execute_columns(session->cursor, columns);
 }
 
 Portal *
