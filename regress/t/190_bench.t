@@ -132,9 +132,12 @@ for wrong in (['-o', 'nothing'], ['-c', '0'], ['-o', 'login'], ['-u', 'nocolon']
     TAP.ok(status == 2 and 'Usage' in stderr, 'refused: ' + ' '.join(wrong), stderr)
 
 if os.environ.get('CLAVIGER_LONG'):
-    result = subprocess.run([os.path.join(claviger.TOP, 'src', 'tools', 'benchmark'), '--small'], capture_output=True,
-                            text=True, env=dict(os.environ, BUILDDIR=claviger.BUILDDIR))
-    TAP.ok(result.returncode == 0 and result.stdout.count('###') == 8, 'src/tools/benchmark --small',
+    program = os.path.join(claviger.TOP, 'src', 'tools', 'benchmark')
+    result = subprocess.run([program, '--small'], capture_output=True, text=True,
+                            env=dict(os.environ, BUILDDIR=claviger.BUILDDIR))
+    with open(program) as file:
+        sections = file.read().count('\ndef section_')
+    TAP.ok(result.returncode == 0 and result.stdout.count('###') == sections, 'src/tools/benchmark --small',
            result.stdout[-2000:] + result.stderr)
 
 own.stop()

@@ -164,7 +164,9 @@ def test_flood(server, c):
     TAP.ok(load.returncode == 0, 'a flood of keepalives is answered (%s)' % text)
     TAP.ok(putter.n > 20 and putter.slowest < max(1.5 * claviger.SLOW, took / 2),
            'puts go on meanwhile (%d, the slowest took %.3f s)' % (putter.n, putter.slowest))
-    TAP.ok(peak - before < 64 * 1024, 'memory does not grow (%d kB more, backends included)' % (peak - before))
+    # ASan keeps up to 64 MB of freed memory in each of the six backends
+    TAP.ok(peak - before < 64 * 1024 * (7 if claviger.SANITIZER else 1),
+           'memory does not grow (%d kB more, backends included)' % (peak - before))
 
     # one that sends and does not read
     lease = c.call(LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=100), E.LeaseGrantResponse).ID

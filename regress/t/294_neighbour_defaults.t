@@ -43,6 +43,8 @@ server.stop()
 if has_namespaces:
     TAP.ok(OPEN in log_of_public(server), 'a warning of a public address without authentication')
 server.args.append('--core-files')
+if claviger.SANITIZER == 'asan':        # which would lower the limit itself
+    server.env['ASAN_OPTIONS'] = claviger.SANITIZER_ENV['ASAN_OPTIONS'] + ':disable_coredump=0'
 TAP.equal(core_limit(server.start()), HARD, 'core_files leaves the limit alone')
 enable_auth(server)
 server.stop()

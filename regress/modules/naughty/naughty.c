@@ -52,7 +52,11 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 		return times++ == 0 ? CLAV_OK : CLAV_REFUSED;
 	}
 	if (strcmp(user, "crash") == 0)
+	{
+		/* a sanitizer would catch the signal, and report it */
+		signal(SIGSEGV, SIG_DFL);
 		raise(SIGSEGV);
+	}
 	if (strcmp(user, "end") == 0)
 		exit(0);
 	while (strcmp(user, "hang") == 0)

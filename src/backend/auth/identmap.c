@@ -16,6 +16,7 @@
 
 /* lib and utils */
 #include "lib/array.h"
+#include "lib/buf.h"
 
 /* this layer and below */
 #include "auth/hba.h"
@@ -123,11 +124,19 @@ identmap_compile(HbaReader *reader, const HbaLine *line, int column, Bytes patte
 bool
 identmap_matches(const regex_t *pattern, Bytes text, Bytes *part)
 {
-	/* the text need not end with a zero byte */
+	/* with REG_STARTEND a zero byte does not end the text */
 	regmatch_t	found[2] = {{.rm_so = 0,.rm_eo = (regoff_t) text.len}};
+	Buf			copy = {0};
+	int			rc;
 
-	if (text.len > INT_MAX ||
-		regexec(pattern, (const char *) text.data, 2, found, REG_STARTEND) != 0)
+	if (text.len > INT_MAX)
+		return false;
+	/* sanitizers look for a final zero byte all the same */
+	buf_append(&copy, text.data, text.len);
+	buf_put_u8(&copy, '\0');
+	rc = regexec(pattern, (const char *) copy.data, 2, found, REG_STARTEND);
+	buf_free(&copy);
+	if (rc != 0)
 		return false;
 	if (part != NULL && found[1].rm_so >= 0)
 		*part = bytes_make(text.data + found[1].rm_so,

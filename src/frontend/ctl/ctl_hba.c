@@ -19,6 +19,7 @@
 
 #define FILE_MAX_BYTES (1024 * 1024)
 
+static int	check(const CtlOptions *options, MemContext *mcx);
 static bool read_file(const char *data_dir, const char *setting, const char *name,
 					  bool *exists, Buf *text);
 static bool has_role(const HbaUser *user, Bytes role);
@@ -33,13 +34,22 @@ static void explain(const HbaRule *rule);
 int
 ctl_hba_check(const CtlOptions *options)
 {
+	MemContext *mcx = mcx_create(NULL, "rules");
+	int			status = check(options, mcx);
+
+	mcx_destroy(mcx);
+	return status;
+}
+
+static int
+check(const CtlOptions *options, MemContext *mcx)
+{
 	char		data_dir[PATH_MAX];
 	char	   *arguments[] = {(char *) options->program, data_dir, NULL};
 	GucCommand	command;
 	char		error[1024];
 	HbaOrigin	origin = {.is_local = false};
 	HbaUser		user = {.has_role = has_role,.arg = options};
-	MemContext *mcx = mcx_create(NULL, "rules");
 	bool		has_rules;
 	bool		has_maps;
 	Buf			rules;
