@@ -35,8 +35,9 @@ def build():
                GOFLAGS='-modcacherw -buildvcs=false', CGO_ENABLED='0')
     try:
         print('# ' + subprocess.run([go, 'version'], capture_output=True, text=True, env=env).stdout.strip())
-        done = subprocess.run([go, 'build', '-o', PROGRAM, '.'], capture_output=True, text=True, env=env, cwd=SOURCE,
-                              timeout=600)
+        # without optimization the compiler needs a fifth less time
+        done = subprocess.run([go, 'build', '-gcflags=all=-N -l -dwarf=false', '-o', PROGRAM, '.'], capture_output=True,
+                              text=True, env=env, cwd=SOURCE, timeout=600)
     except (OSError, subprocess.TimeoutExpired) as error:
         return str(error)
     with open(os.path.join(SOURCE, 'go.mod')) as file:
