@@ -96,7 +96,10 @@ def test_full_data_disk():
 def test_stop():
     one.kill9()
     one.args[0] = '--archive-timeout=1h'
+    hold = arm('archive-before-copy', 'hold')
     one.start()
+    TAP.ok(metric(one, 'pending_bytes') < 65536, 'entries that are applied again after a crash leave room for new ones')
+    os.remove(hold)
     TAP.ok(metric(one, 'last_gap_time_seconds') > 0, 'the time of the last gap survives a restart')
     base = save(one)
     one.put('at the stop', 'x')

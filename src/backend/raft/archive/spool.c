@@ -67,6 +67,8 @@ static struct
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t has_news = PTHREAD_COND_INITIALIZER;
 
+static bool is_dispensable(const LogEntry *entry);
+static void end_file(void);
 static bool has_room(void);
 static void lose_batch(const char *why);
 static int	write_batch(void);
@@ -128,6 +130,13 @@ spool_add(const LogEntry *entry, const ApplyResult *result)
 	if (likely(spool.dir == NULL))
 		return;
 	Assert(entry->index == store_draft()->applied_index);
+	if (unlikely(is_dispensable(entry)))
+	{
+		/* the entries of a file follow each other */
+		spool_end_batch();
+		end_file();
+		return;
+	}
 	if (spool.batch.len == 0)
 		spool.header.first_index = entry->index;
 	archive_put_record(spool.header.timeline, &(ArchiveRecord) {
@@ -236,6 +245,26 @@ spool_note_removal(uint64_t bytes)
 	pthread_mutex_unlock(&lock);
 }
 
+/*
+ * After a crash, entries are applied again that the archive has passed already.
+ * They may close a gap, but must not take the room that new entries need.
+ */
+static bool
+is_dispensable(const LogEntry *entry)
+{
+	return entry->index <= spool.status->archived_index &&
+		spool.status->pending_bytes + spool.batch.len + entry->data.len > spool.max_bytes / 2;
+}
+
+/* The next batch begins a new file. */
+static void
+end_file(void)
+{
+	pthread_mutex_lock(&lock);
+	close_file();
+	pthread_mutex_unlock(&lock);
+}
+
 /* A full spool takes entries again when it is half empty, so that gaps are few. */
 static bool
 has_room(void)
@@ -262,9 +291,7 @@ lose_batch(const char *why)
 	elog_write(LOG_LEVEL_ERROR, "The server goes on, and its own data is complete.", SPOOL_GAP_HINT,
 			   "entries from index %" PRIu64 " are not kept for the archive in \"%s\": %s",
 			   spool.header.first_index, spool.dir, why);
-	pthread_mutex_lock(&lock);
-	close_file();
-	pthread_mutex_unlock(&lock);
+	end_file();
 }
 
 /* Returns 0 or an errno. */
