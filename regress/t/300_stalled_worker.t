@@ -97,7 +97,10 @@ def stopped_at_the_end(results):
     """A stop of the server wakes a worker that is stopped."""
     server, client = start()
     client.close()
-    os.kill(raft_worker(server), signal.SIGSTOP)
+    worker = raft_worker(server)
+    os.kill(worker, signal.SIGSTOP)
+    # the postmaster sees a process as stopped when all its threads are
+    wait_for(lambda: all(faults.is_stopped(int(thread)) for thread in os.listdir('/proc/%d/task' % worker)))
     results['end: a stopped worker ends in order'] = server.stop() == 0
 
 
