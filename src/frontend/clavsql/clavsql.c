@@ -146,9 +146,9 @@ read_options(int argc, char **argv, Options *options, Session *session)
 		take_connection(target, argv[optind]);
 	if (options->password_file != NULL)
 	{
-		secret_free(target->password);
 		const char *why;
 
+		secret_free(target->password);
 		target->password = secretline_read_file(options->password_file, &why);
 		if (target->password == NULL)
 		{
