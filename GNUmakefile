@@ -146,12 +146,13 @@ $(BUILDDIR)/regress/%.o: CPPFLAGS_ALL += $(CPPFLAGS_REGRESS)
 -include $(shell find $(BUILDDIR) -name '*.d' -type f 2>/dev/null)
 
 # Which commit this is, for --version.  The file changes only with its content, so
-# that make compiles and links nothing for the same commit.
+# that make compiles and links nothing for the same commit.  Several makes may run at
+# one time, so each has a temporary file of its own.
 BUILDID := $(BUILDDIR)/gen/buildid.h
 $(BUILDID): FORCE
 	@mkdir -p $(@D)
-	@printf '#define CLAVIGER_COMMIT "%s"\n' "$$(src/tools/buildid)" >$@.new
-	@if cmp -s $@.new $@; then rm $@.new; else mv $@.new $@; fi
+	@new=$@.$$$$; printf '#define CLAVIGER_COMMIT "%s"\n' "$$(src/tools/buildid)" >$$new && \
+		if cmp -s $$new $@; then rm $$new; else mv $$new $@; fi
 $(MAIN_OBJ): $(BUILDID)
 
 # a server whose backends turn against it (regress/evil)
