@@ -35,6 +35,7 @@ static const Pair pairs[] = {
 	{PG_FLOAT8, "1.5", BYTES_LITERAL("\x3f\xf8\0\0\0\0\0\0")},
 	{PG_FLOAT8, "0.1", BYTES_LITERAL("\x3f\xb9\x99\x99\x99\x99\x99\x9a")},
 	{PG_FLOAT8, "-Infinity", BYTES_LITERAL("\xff\xf0\0\0\0\0\0\0")},
+	{PG_FLOAT8, "NaN", BYTES_LITERAL("\x7f\xf8\0\0\0\0\0\0")},
 	{PG_BYTEA, "\\x00ff0a", BYTES_LITERAL("\0\xff\n")},
 	{PG_BYTEA, "\\x", BYTES_LITERAL("")},
 	{PG_TEXT, "k\xc3\xa4se", BYTES_LITERAL("k\xc3\xa4se")},
@@ -50,6 +51,9 @@ static const Pair pairs[] = {
 	{PG_NUMERIC, "0", BYTES_LITERAL("\0\0\0\0\0\0\0\0")},
 	{PG_NUMERIC, "10000", BYTES_LITERAL("\0\1\0\1\0\0\0\0\0\1")},
 	{PG_NUMERIC, "0.00001", BYTES_LITERAL("\0\1\xff\xfe\0\0\0\5\3\xe8")},
+	/* the longest text: a sign, a zero, the point and 60 digits */
+	{PG_NUMERIC, "-0.000000000000000000000000000000000000000000000000000000000007",
+	BYTES_LITERAL("\0\1\xff\xf1\x40\0\0\x3c\0\7")},
 	{PG_NUMERIC, "NaN", BYTES_LITERAL("\0\0\0\0\xc0\0\0\0")},
 };
 
@@ -83,6 +87,8 @@ test_other_forms(void **state)
 		{PG_TIMESTAMPTZ, "2000-01-01 05:30:00+05:30", BYTES_LITERAL("\0\0\0\0\0\0\0\0")},
 		{PG_TIMESTAMPTZ, "1999-12-31 22:00:00-02", BYTES_LITERAL("\0\0\0\0\0\0\0\0")},
 		{PG_NUMERIC, "7", BYTES_LITERAL("\0\1\0\0\0\0\0\0\0\7")},
+		{PG_FLOAT8, "-NaN", BYTES_LITERAL("\x7f\xf8\0\0\0\0\0\0")},
+		{PG_FLOAT8, "nan(7)", BYTES_LITERAL("\x7f\xf8\0\0\0\0\0\0")},
 	};
 
 	for (size_t i = 0; i < lengthof(others); i++)
@@ -138,6 +144,7 @@ test_refused(void **state)
 		{PG_TEXT_ARRAY, "{a}b", BYTES_LITERAL("\0\0\0\1\0\0\0\0\0\0\0\x19\xff\xff\xff\xff\0\0\0\1")},
 		{PG_NUMERIC, "1e5", BYTES_LITERAL("\0\1\0\0\0\0\0\0")},
 		{PG_NUMERIC, ".", BYTES_LITERAL("\0\1\x7f\xff\0\0\0\0\0\1")},
+		{PG_NUMERIC, "1.2.3", BYTES_LITERAL("\0\1\0\0\0\0\0\0\x27\x10")},
 		{(PgType) 1082, "2024-01-01", BYTES_LITERAL("\0\0\0\0")},
 	};
 

@@ -28,11 +28,14 @@
 /* 2000-01-01 in seconds since 1970 */
 #define EPOCH_SEC INT64_C(946684800)
 
-/* the longest text of a number that is converted */
-#define NUMBER_MAX_CHARS 60
+/* the most decimal digits of a binary numeric that is converted */
+#define NUMERIC_MAX_DIGITS 60
+/* the longest text of a number that is converted: "-0." and those digits */
+#define NUMBER_MAX_CHARS (NUMERIC_MAX_DIGITS + 3)
 #define NUMERIC_POSITIVE 0x0000
 #define NUMERIC_NEGATIVE 0x4000
 #define NUMERIC_NAN 0xc000
+#define NUMERIC_BASE 10000
 #define NUMERIC_BASE_DIGITS 4
 
 typedef struct TypeForm
@@ -89,6 +92,7 @@ static bool parse_int(Bytes text, int64_t min, int64_t max, int64_t *value);
 static bool parse_time(const char *text, int64_t *usec);
 static bool next_element(Cursor *text, Buf *element, bool *is_null);
 static bool is_zero(const char *group);
+static bool are_groups(Cursor cur);
 static int	next_group(Cursor *cur);
 
 int
@@ -241,6 +245,9 @@ float8_to_binary(Bytes text, Buf *out)
 	if (!number_text(text, copy))
 		return false;
 	value = strtod(copy, &end);
+	/* strtod() keeps the sign and the payload of a NaN; SQL has only one NaN */
+	if (isnan(value))
+		value = NAN;
 	memcpy(&bits, &value, sizeof(bits));
 	buf_put_u64be(out, bits);
 	return *end == '\0';
@@ -603,8 +610,8 @@ numeric_to_text(Bytes binary, Buf *out)
 		return same(BYTES_LITERAL("NaN"), out);
 	weight = (int16_t) first;
 	if ((sign != NUMERIC_POSITIVE && sign != NUMERIC_NEGATIVE) || cursor_left(&cur) != n * 2u ||
-		weight < -NUMBER_MAX_CHARS || behind > NUMBER_MAX_CHARS ||
-		(weight + 1) * NUMERIC_BASE_DIGITS + behind > NUMBER_MAX_CHARS)
+		weight < -NUMERIC_MAX_DIGITS || behind > NUMERIC_MAX_DIGITS ||
+		(weight + 1) * NUMERIC_BASE_DIGITS + behind > NUMERIC_MAX_DIGITS || !are_groups(cur))
 		return false;
 	if (sign == NUMERIC_NEGATIVE)
 		buf_put_u8(out, '-');
@@ -627,11 +634,21 @@ numeric_to_text(Bytes binary, Buf *out)
 	return true;
 }
 
+/* Does each of the remaining groups have at most four decimal digits? */
+static bool
+are_groups(Cursor cur)
+{
+	while (cursor_left(&cur) > 0)
+		if (next_group(&cur) >= NUMERIC_BASE)
+			return false;
+	return true;
+}
+
 /* Groups of zeros at the end are not sent. */
 static int
 next_group(Cursor *cur)
 {
 	uint16_t	value;
 
-	return cursor_get_u16be(cur, &value) ? value % 10000 : 0;
+	return cursor_get_u16be(cur, &value) ? value : 0;
 }
