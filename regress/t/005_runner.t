@@ -21,6 +21,7 @@ FAILS = '#!/bin/sh\necho "ok 1"; echo "not ok 2 - the sum"; echo 1..2; exit 1\n'
 # fails when it runs for the first time
 UNSTABLE = '#!/bin/sh\nmkdir %s/seen 2>/dev/null && { echo "not ok 1 - too late"; echo 1..1; exit 1; }\necho "ok 1"; echo 1..1\n'
 REPORTS = UNSTABLE.replace('/seen', '/seen2').replace('too late', 'x\\nWARNING: ThreadSanitizer: data race')
+FUZZ_FINDS = '#!/bin/sh\nprintf "#512\\tNEW    cov: 9\\nERROR: libFuzzer: deadly signal\\n"; exit 77\n'
 
 PYTHON_SERVER = '''#!/usr/bin/python3
 import sys, time
@@ -72,6 +73,11 @@ def test_second_chance():
     TAP.equal((status, output.splitlines()[-1]), (1, '1 passed, 3 failed'), 'programs without a count count as one check')
 
 
+def test_report_of_fuzz_target():
+    _, output = run_tests(write_program('fuzz', FUZZ_FINDS))
+    TAP.ok('deadly signal' in output and 'cov:' not in output, "a fuzz target's report leaves out its progress", output)
+
+
 def start_test(command):
     """A test, and the process id of its server."""
     test = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
@@ -95,5 +101,6 @@ def test_nothing_left_behind():
 
 
 test_second_chance()
+test_report_of_fuzz_target()
 test_nothing_left_behind()
 TAP.done()
