@@ -337,6 +337,27 @@ test_answers_are_for_who_asked(void **state)
 	assert_ends_well(all, slot);
 }
 
+static void
+run_ask_too_much(void)
+{
+	static const uint8_t question[MAILBOX_MAX_BYTES + 1];
+
+	mailbox_ask(LANE, bytes_make(question, sizeof(question)));
+}
+
+/* An exit, and not a failed assertion: the release build has none. */
+static void
+test_question_that_does_not_fit(void **state)
+{
+	int			slot;
+	pid_t		asker = start(&slot, run_ask_too_much);
+	int			status;
+
+	assert_int_equal(waitpid(asker, &status, 0), asker);
+	assert_true(WIFEXITED(status) && WEXITSTATUS(status) != 0);
+	control_reap_slot(slot);
+}
+
 int
 main(void)
 {
@@ -347,6 +368,7 @@ main(void)
 		WITH_AREA(test_question_waits_for_a_service),
 		WITH_AREA(test_death_of_an_asker),
 		WITH_AREA(test_answers_are_for_who_asked),
+		WITH_AREA(test_question_that_does_not_fit),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -65,15 +65,13 @@ static ReqResult
 ask(Request *req)
 {
 	Login	   *login = req->handler_state;
-	Inquiry		inquiry = {
-		.kind = INQUIRY_LOGIN,
-		.user = login->name,
-		.secret = login->password,
-	};
 	ErrCode		error = check_login(req, store_pin());
+	Inquiry		inquiry = {.kind = INQUIRY_LOGIN,.secret = login->password};
 	ReqResult	result;
 
 	store_unpin();
+	/* only now, because check_login() may have dropped the name */
+	inquiry.user = login->name;
 	result = error == ERR_NONE ? request_consult(req, &inquiry, on_verdict) :
 		request_fail(req, error);
 	secret_forget(login->password);
@@ -82,7 +80,8 @@ ask(Request *req)
 
 /*
  * The checks of a login that need no authenticator: is authentication on, and
- * do name and password fit into an inquiry?
+ * do name and password fit into an inquiry?  A name that is too long becomes
+ * empty, so that the login fails like that of any unknown user.
  */
 static ErrCode
 check_login(Request *req, const StoreVersion *v)
@@ -104,7 +103,6 @@ check_login(Request *req, const StoreVersion *v)
 			ERR_PASSWORD_TOO_LONG;
 	if (login->password.len > AUTH_MAX_PASSWORD_BYTES)
 		return ERR_PASSWORD_TOO_LONG;
-	/* no user has such a name, and it does not fit into an inquiry */
 	if (login->name.len > AUTH_MAX_NAME_BYTES)
 		login->name.len = 0;
 	return ERR_NONE;

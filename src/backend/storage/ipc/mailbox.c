@@ -74,6 +74,7 @@ static size_t pending_bytes(const ControlSizes *sizes);
 static Mailbox *mailbox(int slot, MailboxLane lane);
 static uint8_t *question_text(int slot, MailboxLane lane);
 static uint8_t *answer_text(int slot, MailboxLane lane);
+static void check_length(Bytes text);
 static bool is_of(uint64_t id, uint64_t generation);
 static void wipe(int slot, MailboxLane lane);
 static void set_pending(MailboxLane lane, int slot);
@@ -136,7 +137,7 @@ mailbox_ask(MailboxLane lane, Bytes question)
 	int			slot = control_own_slot();
 	Mailbox    *own = mailbox(slot, lane);
 
-	Assert(question.len <= MAILBOX_MAX_BYTES);
+	check_length(question);
 	counter = (counter + 1) & ((UINT64_C(1) << COUNTER_BITS) - 1);
 	awaited[lane] = control_generation(control_own_slot()) << COUNTER_BITS |
 		counter;
@@ -247,8 +248,8 @@ mailbox_answer(MailboxLane lane, int slot, uint64_t id, Bytes answer)
 {
 	Mailbox    *box = mailbox(slot, lane);
 
-	Assert(answer.len <= MAILBOX_MAX_BYTES);
 	Assert(taken[lane][slot] == id);
+	check_length(answer);
 	taken[lane][slot] = 0;
 	if (atomic_load(&box->asked) != id || !is_of(id, control_generation(slot)))
 	{
@@ -267,6 +268,17 @@ mailbox_answer(MailboxLane lane, int slot, uint64_t id, Bytes answer)
 }
 
 /* ---- static ---- */
+
+/*
+ * Clients choose most of a text, and other mailboxes lie behind this one.  So
+ * the release build checks it too.
+ */
+static void
+check_length(Bytes text)
+{
+	if (text.len > MAILBOX_MAX_BYTES)
+		elog_fatal("%zu bytes do not fit into a mailbox", text.len);
+}
 
 /*
  * Is it the id of a question by this owner of a slot?  A backend that was taken

@@ -34,7 +34,7 @@ typedef enum MailboxLane
 	MAILBOX_LANES
 } MailboxLane;
 
-/* of a question, and of an answer */
+/* of a question, and of an answer; a process that sends more ends (FATAL) */
 #define MAILBOX_MAX_BYTES (20 * 1024)
 
 /* subsystemlist.h */
