@@ -7,6 +7,7 @@
  */
 /* system */
 #include <arpa/inet.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,6 +33,7 @@ condition_set_pattern(Condition *condition, const char *word)
 	static char fault[128];
 	char		expression[MAX_PATTERN_BYTES + 1];
 	size_t		bytes = strlen(word);
+	const char *problem;
 	int			error;
 
 	if (bytes < 3 || word[bytes - 1] != '/')
@@ -47,8 +49,12 @@ condition_set_pattern(Condition *condition, const char *word)
 		regerror(error, &condition->pattern, fault, sizeof(fault));
 		return fault;
 	}
-	condition->kind = CONDITION_USER_PATTERN;
-	return NULL;
+	problem = clav_regex_check(expression);
+	if (problem == NULL)
+		condition->kind = CONDITION_USER_PATTERN;
+	else
+		regfree(&condition->pattern);
+	return problem;
 }
 
 /* The word is "local", an address, or a network such as 10.0.0.0/8. */
@@ -178,9 +184,12 @@ has_prefix(const struct in6_addr *address, const struct in6_addr *network, unsig
 static bool
 matches(const regex_t *pattern, Client *client)
 {
-	int			error = regexec(pattern, clav_subject_user(client->subject), 0, NULL, 0);
+	int			error;
 
-	if (error != 0 && error != REG_NOMATCH)
+	errno = 0;
+	error = regexec(pattern, clav_subject_user(client->subject), 0, NULL, 0);
+	/* glibc reports a lack of memory as REG_NOMATCH */
+	if (error != 0 && (error != REG_NOMATCH || errno == ENOMEM))
 		client->fault = "there is not enough memory for a regular expression";
 	return error == 0;
 }

@@ -203,6 +203,8 @@ test_mistakes(void **state)
 		{"host all all cert", "", "claviger_hba.conf line 1 column 1: the method cert"},
 		{"hostssl all all cert map=x", "", "claviger_hba.conf line 1 column 22: there is no map"},
 		{"host /( all trust", "", "claviger_hba.conf line 1 column 6: \"(\" is no regular"},
+		{"host /(^ci-)+ all reject", "", "claviger_hba.conf line 1 column 6: in \"(^ci-)+\", an anchor"},
+		{"", "m /(a*)* x", "claviger_ident.conf line 1 column 3: in \"(a*)*\", a part that may be empty"},
 		{"host \"all all trust", "", "claviger_hba.conf line 1 column 6: a quote"},
 		{"host a,,b all trust", "", "claviger_hba.conf line 1 column 8: a word"},
 		{"host a, all trust", "", "claviger_hba.conf line 1 column 13: \"trust\" is no IP"},

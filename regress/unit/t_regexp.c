@@ -71,6 +71,7 @@ test_matches(void **state)
 		{"^.$", {"a", "\xc3\xa9"}, {"", "ab"}},
 		{"^\xc3\xa9+$", {"\xc3\xa9\xc3\xa9"}, {"\xc3"}},
 		{"(?:a)\\(", {"a("}, {"a"}},
+		{"^(a|$b*)+c$", {"aac"}, {"abbac"}},
 		{"a$b", {NULL}, {"a$b", "ab"}},
 	};
 

@@ -17,6 +17,8 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/buf.h"
+#include "lib/regexcheck.h"
+#include "utils/elog.h"
 
 /* this layer and below */
 #include "auth/hba.h"
@@ -108,16 +110,22 @@ identmap_compile(HbaReader *reader, const HbaLine *line, int column, Bytes patte
 	char	   *text = mcx_strndup(reader->mcx, pattern.data, pattern.len);
 	regex_t    *compiled = mcx_alloc0(reader->mcx, sizeof(*compiled));
 	int			fault = regcomp(compiled, text, REG_EXTENDED);
-	char		why[128];
+	const char *problem;
 
-	if (fault == 0)
+	if (fault != 0)
 	{
-		mcx_on_reset(reader->mcx, free_pattern, compiled);
-		return compiled;
+		char		why[128];
+
+		regerror(fault, compiled, why, sizeof(why));
+		(void) hbaline_complain(reader, line, column, "\"%s\" is no regular expression: %s",
+								text, why);
+		return NULL;
 	}
-	regerror(fault, compiled, why, sizeof(why));
-	(void) hbaline_complain(reader, line, column, "\"%s\" is no regular expression: %s",
-							text, why);
+	mcx_on_reset(reader->mcx, free_pattern, compiled);
+	problem = regexcheck(text);
+	if (problem == NULL)
+		return compiled;
+	(void) hbaline_complain(reader, line, column, "in \"%s\", %s", text, problem);
 	return NULL;
 }
 
@@ -134,7 +142,11 @@ identmap_matches(const regex_t *pattern, Bytes text, Bytes *part)
 	/* sanitizers look for a final zero byte all the same */
 	buf_append(&copy, text.data, text.len);
 	buf_put_u8(&copy, '\0');
+	errno = 0;
 	rc = regexec(pattern, (const char *) copy.data, 2, found, REG_STARTEND);
+	/* glibc reports this as "no match", which would skip a rule that rejects */
+	if (rc != 0 && errno == ENOMEM)
+		elog_fatal("out of memory in a regular expression");
 	buf_free(&copy);
 	if (rc != 0)
 		return false;

@@ -22,7 +22,10 @@ extern bool identmap_exists(const IdentMap *maps, const char *name);
 extern void identmap_apply(const IdentMap *maps, const char *name, Bytes system,
 						   Buf *users);
 
-/* A POSIX extended regular expression.  NULL with the reader's error set. */
+/*
+ * A POSIX extended regular expression, within the bounds of lib/regexcheck.h.
+ * NULL with the reader's error set.
+ */
 extern regex_t *identmap_compile(HbaReader *reader, const HbaLine *line, int column,
 								 Bytes pattern);
 /* part: what its first parentheses match, or NULL; empty if it has none. */

@@ -10,6 +10,7 @@
 #include <sys/queue.h>
 
 /* lib and utils */
+#include "lib/regexcheck.h"
 #include "utils/mmgr.h"
 
 /* this program */
@@ -489,4 +490,10 @@ host_functions(const ClavModule *module)
 		(module->outcome != NULL ? MODULE_HAS(MODULE_OUTCOME) : 0) |
 		(module->limit != NULL ? MODULE_HAS(MODULE_LIMIT) : 0) |
 		(module->audit != NULL ? MODULE_HAS(MODULE_AUDIT) : 0);
+}
+
+const char *
+clav_regex_check(const char *expression)
+{
+	return regexcheck(expression);
 }

@@ -93,6 +93,15 @@ typedef struct ClavMetric
  */
 extern void clav_count(const char *name, uint64_t n);
 
+/* ---- regular expressions ---- */
+
+/*
+ * The C library's regexec() gives wrong results, or none, for some expressions.
+ * Call this for one that regcomp() has accepted with REG_EXTENDED.  Returns NULL
+ * if it is safe; else a constant text for the operator, who must change it.
+ */
+extern const char *clav_regex_check(const char *expression);
+
 /* ---- logins ---- */
 
 /* The credentials that a client has shown. */
