@@ -226,12 +226,22 @@ def naughty_modules():
     TAP.ok(wait_for(lambda: not own & modules()), 'and leaves none of them')
 
 
+def long_token_as_name():
+    """A search can take the square of the length, and the client has not proved anything yet."""
+    server = start('host root all password\nhost /^naughty.*z all reject\nhost all all naughty\n')
+    log_in = lambda user: text_of(lambda: token_of(server, 'naughty-token-of-' + user, 'x'))
+    TAP.equal(log_in('a' * 1000 + 'z'), FAILED, 'rules see the beginning of a token in the place of the name')
+    TAP.equal(log_in('a' * 1010 + 'z'), None, 'but no more than a name can have')
+    server.stop()
+
+
 def main():
     transcript_t4()
     two_issuers()
     revocation_at_url()
     rules_change()
     naughty_modules()
+    long_token_as_name()
     TAP.done()
 
 

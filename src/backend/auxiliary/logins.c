@@ -103,6 +103,7 @@ static ErrCode check_possible(void);
 static void ask_next_hook(PasswordWork *work);
 static void on_hook(void *arg, const ModuleReport *answer);
 static void try_next_rule(PasswordWork *work);
+static Identity shown_user(const PasswordWork *work);
 static bool is_stored(Bytes name);
 static void on_method(void *arg, const ModuleReport *answer);
 static void return_token(PasswordWork *work, Bytes user, Bytes token);
@@ -357,7 +358,7 @@ on_hook(void *arg, const ModuleReport *answer_of_module)
 static void
 try_next_rule(PasswordWork *work)
 {
-	const Identity who = {.kind = IDENTITY_TOKEN,.user = buf_bytes(&work->name)};
+	const Identity who = shown_user(work);
 	const HbaRule *rule = NULL;
 	char		address[ADDRESS_TEXT_BYTES];
 
@@ -383,10 +384,23 @@ try_next_rule(PasswordWork *work)
 	}
 	modules_ask(modules_use(rule->module, rule->settings), &(ModuleQuestion) {
 		.call = MODULE_AUTHENTICATE,
-		.user = who.user,
+		.user = buf_bytes(&work->name),
 		.password = buf_bytes(&work->secret),
 		.address = address_text(&work->origin, address),
 	}, on_method, work);
+}
+
+/*
+ * The name of a login, as host rules see it.  A token for a module may stand in
+ * its place, and a regular expression can take the square of its length.  So it
+ * is cut, to one byte more than any user's name has.
+ */
+static Identity
+shown_user(const PasswordWork *work)
+{
+	size_t		len = size_min(work->name.len, AUTH_MAX_NAME_BYTES + 1);
+
+	return (Identity) {.kind = IDENTITY_TOKEN,.user = bytes_make(work->name.data, len)};
 }
 
 static bool
@@ -453,7 +467,7 @@ return_token(PasswordWork *work, Bytes user, Bytes token)
 static bool
 may_name(const PasswordWork *work, const Identity *identity)
 {
-	const Identity shown = {.kind = IDENTITY_TOKEN,.user = buf_bytes(&work->name)};
+	const Identity shown = shown_user(work);
 	bool		is_permitted = rules_permit_grant(store_pin(), &work->origin, identity, &shown,
 												  work->rule);
 
