@@ -115,6 +115,8 @@ REFUSED = [
      (S.FAILED_PRECONDITION, 'etcdserver: role name not found')),
     ('password too long', auth('UserAdd', name='long', password='x' * 2000),
      (S.INVALID_ARGUMENT, 'claviger: the password is longer than 1024 bytes')),
+    ('new password for a name larger than a mailbox', auth('UserChangePassword', name='n' * 30000, password='x'),
+     (S.INVALID_ARGUMENT, 'etcdserver: request is too large')),
     ('value over the limit', put(key=b'a', value=b'x' * LIMIT), (S.INVALID_ARGUMENT, 'etcdserver: request is too large')),
     ('message over the limit', put(key=b'a', value=b'x' * (LIMIT + 600000)),
      (S.RESOURCE_EXHAUSTED, 'grpc: received message larger than max (%d vs. %d)' % (LIMIT + 600000 + 8, LIMIT + 524288))),

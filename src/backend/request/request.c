@@ -163,6 +163,8 @@ request_consult(Request *req, const Inquiry *inquiry, ReqVerdictFn on_verdict)
 				   req->rpc->method);
 		return request_fail(req, ERR_INTERNAL);
 	}
+	if (inquiry->user.len + inquiry->secret.len > INQUIRY_MAX_BYTES)
+		return request_fail(req, ERR_REQUEST_TOO_LARGE);
 	Assert(on_verdict != NULL);
 	req->on_completion = NULL;
 	req->on_read = NULL;
