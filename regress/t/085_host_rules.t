@@ -100,7 +100,8 @@ def test_certificates():
     directory = os.path.join(claviger._tmp, 'certificates')
     os.mkdir(directory)
     claviger.make_certificates(directory, 'root', 'alice.smith', 'machine|san|URI:spiffe://prod/alice',
-                               r'liar|cn|URI:spiffe:\/\/prod\/alice')
+                               r'liar|cn|URI:spiffe:\/\/prod\/alice',
+                               *('long%d|san|URI:spiffe://prod/%s' % (n, 'a' * n) for n in (1024, 1025)))
     file = lambda name: os.path.join(directory, name)
     server = claviger.Server(tls=True, args=claviger.CHEAP_LOGINS + [
         '--cert-file', file('server.crt'), '--key-file', file('server.key'), '--trusted-ca-file', file('ca.crt')]).start()
@@ -119,6 +120,8 @@ def test_certificates():
     write = lambda name: text_of(lambda: put(client(name), b'a', b'x'))
     TAP.equal([write('alice.smith'), write('machine')], [None, None], 'cert: a CN, and a URI of the certificate, are mapped')
     TAP.equal(write('liar'), NO_USER, 'a CN that looks like a URI is none')
+    TAP.equal([write('long1024'), write('long1025')], ['etcdserver: permission denied', NO_USER],
+              'a name that no user can have is none')
     TAP.equal(write('root'), NO_USER, 'a certificate for root, whose rule demands a password')
     server.kill9()
 

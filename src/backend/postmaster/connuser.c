@@ -13,6 +13,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "auth/authstate.h"
 #include "auth/proof.h"
 #include "auth/rules.h"
 #include "connuser.h"
@@ -24,6 +25,8 @@ static char os_user[256];
 /* of the last connuser_find() with rules */
 static Buf	user;
 static uint64_t auth_stamp;
+
+static Bytes find_by_rules(const Conn *conn);
 
 void
 connuser_prepare(const Conn *conn)
@@ -49,12 +52,23 @@ connuser_prepare(const Conn *conn)
 Bytes
 connuser_find(const Conn *conn)
 {
+	Bytes		name = rules_current() == NULL ? conn_common_name(conn) : find_by_rules(conn);
+
+	/* a certificate may have any name, but audit events and proofs have no room for it */
+	if (name.len <= AUTH_MAX_NAME_BYTES)
+		return name;
+	elog_warning("the connection has no user: its certificate gives a name of %zu bytes",
+				 name.len);
+	return BYTES_EMPTY;
+}
+
+static Bytes
+find_by_rules(const Conn *conn)
+{
 	const StoreVersion *v;
 	HbaOrigin	origin;
 	Buf			names;
 
-	if (rules_current() == NULL)
-		return conn_common_name(conn);
 	origin = proof_origin(control_own_slot());
 	/* the postmaster cannot know it of a listener for both */
 	origin.is_tls = conn_is_tls(conn);

@@ -22,7 +22,8 @@ extern void connuser_prepare(const Conn *conn);
 
 /*
  * After the handshake, and again when the rules have changed.  Empty: the
- * connection has no user.  The text is valid until the next call.
+ * connection has no user.  At most AUTH_MAX_NAME_BYTES.  The text is valid
+ * until the next call.
  */
 extern Bytes connuser_find(const Conn *conn);
 
