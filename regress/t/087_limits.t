@@ -154,6 +154,22 @@ def check_many():
     server.kill9()
 
 
+def check_huge_question():
+    """The names of a user's roles do not fit into a packet for the module."""
+    server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules=naughty']).start()
+    faults.set_up_auth(server)
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    for role in ('%d%s' % (i, 'r' * 1000) for i in range(66)):
+        auth(root, 'RoleAdd', name=role)
+        auth(root, 'UserGrantRole', user='alice', role=role)
+    position = os.path.getsize(server.log)
+    TAP.equal(text_of(lambda: get(claviger.Client(server, token=token_of(server, 'alice', 'alice')), b'a')),
+              'claviger: the credentials could not be checked, try again', 'a user with 66 kB of role names has no access')
+    log = faults.log_since(server, position)
+    TAP.ok('too large' in log and 'killed' not in log, "the log says why, and the module's process goes on", log)
+    server.kill9()
+
+
 def main():
     server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
     faults.set_up_auth(server)
@@ -166,6 +182,7 @@ def main():
     check_certificates()
     check_everything()
     check_many()
+    check_huge_question()
     TAP.done()
 
 

@@ -175,7 +175,7 @@ modules_have(const ModuleUse *use, ModuleCall call)
 
 /* ---- questions ---- */
 
-/* Queue a question.  It fails at once if the queue is full. */
+/* Queue a question.  It fails at once if it is too large, or the queue is full. */
 void
 modules_ask(ModuleUse *use, const ModuleQuestion *question, ModuleAnswerFn done,
 			void *arg)
@@ -187,6 +187,13 @@ modules_ask(ModuleUse *use, const ModuleQuestion *question, ModuleAnswerFn done,
 	waiting->until_ms = clock_monotonic_ms() + guc_module_timeout;
 	waiting->done = done;
 	waiting->arg = arg;
+	if (waiting->text.len > MODULE_MAX_BYTES)
+	{
+		elog_error("module %s: the question about user \"%.*s\" is too large (%zu bytes)",
+				   use->module, (int) question->user.len, question->user.data, waiting->text.len);
+		finish(waiting, NULL);
+		return;
+	}
 	if (use->nqueued >= MAX_QUEUE)
 	{
 		elog_warning("module %s: too many questions wait for it", use->module);
