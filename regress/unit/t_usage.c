@@ -132,6 +132,25 @@ test_writer_dies(void **state)
 	alarm(0);
 }
 
+/* A client chooses the length, so the work must not grow with it.  The rest of this key cannot be read. */
+static void
+test_only_the_beginning_of_a_key_is_read(void **state)
+{
+	size_t		page = (size_t) getpagesize();
+	uint8_t    *key = mmap(NULL, 2 * page, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	KeyRange	range = {.kind = KEYRANGE_SPAN,.begin = bytes_make(key, 2 * page),.end = BYTES_LITERAL("b")};
+	UsageItem	item;
+
+	assert_true(key != MAP_FAILED);
+	memset(key, 0xff, page);
+	key[0] = 'a';
+	assert_int_equal(mprotect(key + page, page, PROT_NONE), 0);
+	item = usage_item(USAGE_READ, &range);
+	assert_true(item.is_prefix);
+	assert_int_equal(item.len, USAGE_TEXT_BYTES);
+	munmap(key, 2 * page);
+}
+
 int
 main(void)
 {
@@ -140,6 +159,7 @@ main(void)
 		cmocka_unit_test(test_many_keys_are_a_directory),
 		cmocka_unit_test(test_nothing_is_lost),
 		cmocka_unit_test(test_writer_dies),
+		cmocka_unit_test(test_only_the_beginning_of_a_key_is_read),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -63,6 +63,11 @@ usage_item(uint8_t access, const KeyRange *range)
 
 	if (range->kind == KEYRANGE_FROM)
 		text.len = 0;
+	if (text.len > USAGE_TEXT_BYTES)
+	{
+		item.is_prefix = true;
+		text.len = USAGE_TEXT_BYTES;
+	}
 	/* shorten the begin until its prefix reaches the end */
 	while (range->kind == KEYRANGE_SPAN && text.len > 0)
 	{
@@ -70,11 +75,6 @@ usage_item(uint8_t access, const KeyRange *range)
 		if (prefix.kind == KEYRANGE_FROM || bytes_compare(prefix.end, range->end) >= 0)
 			break;
 		text.len--;
-	}
-	if (text.len > USAGE_TEXT_BYTES)
-	{
-		item.is_prefix = true;
-		text.len = USAGE_TEXT_BYTES;
 	}
 	item.len = (uint8_t) text.len;
 	if (text.len > 0)
@@ -304,7 +304,7 @@ find_user(Bytes user)
 static KeyRange
 usage_prefix(Bytes text)
 {
-	static uint8_t end[1024 * 16];
+	static uint8_t end[USAGE_TEXT_BYTES];
 	size_t		len = size_min(text.len, sizeof(end));
 
 	if (len > 0)
