@@ -7,7 +7,6 @@
  */
 /* system */
 #include <arpa/inet.h>
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,44 +16,28 @@
 
 #define IPV4_PREFIX "::ffff:"
 #define IPV4_PREFIX_BITS 96
-#define MAX_PATTERN_BYTES 256
 
 static bool parse_address(const char *text, struct in6_addr *address);
 static bool parse_bits(const char *text, unsigned most, unsigned *bits);
 static bool has_prefix(const struct in6_addr *address, const struct in6_addr *network,
 					   unsigned bits);
-static bool matches(const regex_t *pattern, Client *client);
 static bool is_in_window(const Window *window, Client *client, int64_t time_s);
 
 /* The word is /EXPRESSION/. */
 const char *
 condition_set_pattern(Condition *condition, const char *word)
 {
-	static char fault[128];
-	char		expression[MAX_PATTERN_BYTES + 1];
 	size_t		bytes = strlen(word);
-	const char *problem;
-	int			error;
 
 	if (bytes < 3 || word[bytes - 1] != '/')
 		return "a regular expression stands between two / and has no spaces; a name that "
 			"begins with / needs quotation marks";
 	if (bytes - 2 > MAX_PATTERN_BYTES)
 		return "the regular expression is longer than 256 bytes";
-	memcpy(expression, word + 1, bytes - 2);
-	expression[bytes - 2] = '\0';
-	error = regcomp(&condition->pattern, expression, REG_EXTENDED | REG_NOSUB);
-	if (error != 0)
-	{
-		regerror(error, &condition->pattern, fault, sizeof(fault));
-		return fault;
-	}
-	problem = clav_regex_check(expression);
-	if (problem == NULL)
-		condition->kind = CONDITION_USER_PATTERN;
-	else
-		regfree(&condition->pattern);
-	return problem;
+	condition->kind = CONDITION_USER_PATTERN;
+	memcpy(condition->pattern, word + 1, bytes - 2);
+	condition->pattern[bytes - 2] = '\0';
+	return clav_regex_check(condition->pattern);
 }
 
 /* The word is "local", an address, or a network such as 10.0.0.0/8. */
@@ -90,13 +73,6 @@ condition_set_address(Condition *condition, const char *word)
 	return NULL;
 }
 
-void
-condition_free(Condition *condition)
-{
-	if (condition->kind == CONDITION_USER_PATTERN)
-		regfree(&condition->pattern);
-}
-
 Client
 client_make(const ClavSubject *subject)
 {
@@ -124,7 +100,7 @@ condition_holds(const Condition *condition, Client *client, int64_t time_s)
 			holds = strcmp(clav_subject_user(client->subject), condition->name) == 0;
 			break;
 		case CONDITION_USER_PATTERN:
-			holds = matches(&condition->pattern, client);
+			holds = clav_regex_search(condition->pattern, clav_subject_user(client->subject));
 			break;
 		case CONDITION_ROLE:
 			holds = clav_subject_has_role(client->subject, condition->name);
@@ -180,19 +156,6 @@ has_prefix(const struct in6_addr *address, const struct in6_addr *network, unsig
 }
 
 /* ---- conditions that may fail ---- */
-
-static bool
-matches(const regex_t *pattern, Client *client)
-{
-	int			error;
-
-	errno = 0;
-	error = regexec(pattern, clav_subject_user(client->subject), 0, NULL, 0);
-	/* glibc reports a lack of memory as REG_NOMATCH */
-	if (error != 0 && (error != REG_NOMATCH || errno == ENOMEM))
-		client->fault = "there is not enough memory for a regular expression";
-	return error == 0;
-}
 
 static bool
 is_in_window(const Window *window, Client *client, int64_t time_s)

@@ -6,13 +6,14 @@
 #define ABAC_CONDITIONS_H
 
 #include <netinet/in.h>
-#include <regex.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 #include <claviger/module.h>
 
 #include "window.h"
+
+#define MAX_PATTERN_BYTES 256
 
 typedef enum ConditionKind
 {
@@ -31,7 +32,7 @@ typedef struct Condition
 	union
 	{
 		const char *name;		/* of the user or role */
-		regex_t		pattern;
+		char		pattern[MAX_PATTERN_BYTES + 1];
 		struct
 		{
 			struct in6_addr address;	/* IPv4 as ::ffff:192.0.2.7 */
@@ -56,8 +57,6 @@ typedef struct Client
  */
 extern const char *condition_set_pattern(Condition *condition, const char *word);
 extern const char *condition_set_address(Condition *condition, const char *word);
-
-extern void condition_free(Condition *condition);
 
 /* client->fault is set if the address makes no sense. */
 extern Client client_make(const ClavSubject *subject);

@@ -83,8 +83,6 @@ rules_free(Rules *rules)
 		Rule	   *rule = rules->first;
 
 		rules->first = rule->next;
-		for (unsigned i = 0; i < rule->nconditions; i++)
-			condition_free(&rule->conditions[i]);
 		free(rule);
 	}
 	free(rules->text);

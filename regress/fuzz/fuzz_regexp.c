@@ -2,17 +2,14 @@
  * fuzz_regexp.c
  *	  A pattern and a text, separated by a zero byte.
  *
- * Where the C library accepts the pattern too, and means the same by it, both must find the same.  That also
- * tests regexcheck(): it must know all patterns about which the library is wrong.
+ * The console's engine and lib/nameregex.h, which uses the C library, must agree whether a short pattern of their
+ * common syntax matches.
  */
 /* needs: console/engine/regexp console/engine/fiber */
 #include "server.h"
 
-/* system */
-#include <regex.h>
-
 /* lib and utils */
-#include "lib/regexcheck.h"
+#include "lib/nameregex.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -20,31 +17,16 @@
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* Without what the library lacks, or takes otherwise: escapes, non-greedy forms, characters of several bytes. */
+#define PLAIN "abc012|().^$[]-*+?"
+
+/* Without what the library lacks, or takes otherwise: escapes, braces, non-greedy forms, characters of several bytes. */
 static bool
 is_common(const char *pattern, const char *text)
 {
-	static const char plain[] = "abc012|().^$[]-*+?";
-
-	return strspn(pattern, plain) == strlen(pattern) && strlen(pattern) < 20 &&
+	return strspn(pattern, PLAIN) == strlen(pattern) && strlen(pattern) < 20 &&
 		strstr(pattern, "*?") == NULL && strstr(pattern, "+?") == NULL &&
 		strstr(pattern, "??") == NULL && strstr(pattern, "(?") == NULL &&
-		strpbrk(text, "\n") == NULL && strspn(text, plain) == strlen(text);
-}
-
-/* The library takes another road if it has to tell what parentheses have matched. */
-static void
-compare(const char *pattern, const char *text, bool matches)
-{
-	regex_t		other;
-	regmatch_t	parts[2];
-
-	if (regcomp(&other, pattern, REG_EXTENDED) != 0)
-		return;
-	if ((regexec(&other, text, 0, NULL, 0) == 0) != matches ||
-		(regexec(&other, text, lengthof(parts), parts, 0) == 0) != matches)
-		abort();
-	regfree(&other);
+		strspn(text, PLAIN "\n") == strlen(text);
 }
 
 int
@@ -54,19 +36,19 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	const char *text;
 	const char *problem;
 	Regexp	   *regexp;
-	bool		is_safe;
+	char		why[NAMEREGEX_PROBLEM_BYTES];
 
 	if (size > 0)
 		memcpy(pattern, data, size);
 	text = pattern + strlen(pattern) + 1;
-	is_safe = regexcheck(pattern) == NULL;
 	regexp = regexp_compile(bytes_from_cstr(pattern), &problem);
 	if (regexp != NULL)
 	{
 		bool		matches = regexp_matches(regexp, bytes_from_cstr(text));
 
-		if (is_safe && is_common(pattern, text))
-			compare(pattern, text, matches);
+		if (is_common(pattern, text) && nameregex_check(pattern, why) &&
+			nameregex_search(pattern, bytes_from_cstr(text), NULL) != matches)
+			abort();
 		regexp_free(regexp);
 	}
 	free(pattern);

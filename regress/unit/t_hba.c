@@ -166,6 +166,7 @@ test_maps(void **state)
 		"people alice.smith admin\n"
 		"other  alice.smith root\n"
 		"people URI:/^spiffe://prod/(.*)$ svc-\\1\n"
+		"people DNS:/^.*(^|\\.)corp\\.example$ host\n"
 		"people DNS:host.example host\n";
 	Hba		   *hba = parse("hostssl all all cert map=people\nhostssl all all cert\n", maps);
 	HbaOrigin	origin = {.is_tls = true};
@@ -182,6 +183,9 @@ test_maps(void **state)
 	assert_maps(hba, mapped, "DNS:host.example", "host ");
 	assert_maps(hba, mapped, "DNS:alice.smith", "");
 	assert_maps(hba, mapped, "email:bob@example.org", "");
+	/* an anchor does not match at a newline */
+	assert_maps(hba, mapped, "DNS:db.corp.example", "host ");
+	assert_maps(hba, mapped, "DNS:evil\ncorp.example", "");
 	assert_maps(hba, plain, "CN:alice", "alice ");
 	assert_maps(hba, plain, "DNS:alice", "");
 }
@@ -202,15 +206,15 @@ test_mistakes(void **state)
 		{"host all all peer", "", "claviger_hba.conf line 1 column 1: the method peer"},
 		{"host all all cert", "", "claviger_hba.conf line 1 column 1: the method cert"},
 		{"hostssl all all cert map=x", "", "claviger_hba.conf line 1 column 22: there is no map"},
-		{"host /( all trust", "", "claviger_hba.conf line 1 column 6: \"(\" is no regular"},
-		{"host /(^ci-)+ all reject", "", "claviger_hba.conf line 1 column 6: in \"(^ci-)+\", an anchor"},
-		{"", "m /(a*)* x", "claviger_ident.conf line 1 column 3: in \"(a*)*\", a part that may be empty"},
+		{"host /( all trust", "", "claviger_hba.conf line 1 column 6: regular expression \"(\": Unmatched"},
+		{"host /(^ci-)+ all reject", "", "claviger_hba.conf line 1 column 6: regular expression \"(^ci-)+\": ^ and $"},
+		{"", "m /(a*)* x", "claviger_ident.conf line 1 column 3: regular expression \"(a*)*\": a part that may be empty"},
 		{"host \"all all trust", "", "claviger_hba.conf line 1 column 6: a quote"},
 		{"host a,,b all trust", "", "claviger_hba.conf line 1 column 8: a word"},
 		{"host a, all trust", "", "claviger_hba.conf line 1 column 13: \"trust\" is no IP"},
 		{"host all all trust token", "", "claviger_hba.conf line 1 column 20: an option"},
 		{"", "m x", "claviger_ident.conf line 1 column 1: a line has"},
-		{"", "\nm /[ x", "claviger_ident.conf line 2 column 3: \"[\" is no regular"},
+		{"", "\nm /[ x", "claviger_ident.conf line 2 column 3: regular expression \"[\""},
 		{"", "m DNS: x", "claviger_ident.conf line 1 column 3: a name"},
 	};
 

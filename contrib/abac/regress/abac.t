@@ -173,7 +173,7 @@ def test_mistakes():
             (26, 'regular expression stands', 'deny read key a for user /a'),
             (26, 'regular expression stands', 'deny read key a for user /a b/'),
             (26, 'Unmatched', 'deny read key a for user /(/'),
-            (26, 'an anchor', r'deny read key a for user /^([a-z]+(\.|$)){3}$/'),
+            (26, 'that are repeated', r'deny read key a for user /^([a-z]+(\.|$)){3}$/'),
             (26, 'longer than 256', 'deny read key a for user /%s/' % ('a' * 257)),
             (36, 'more bits', 'deny read key a for all if address 10.0.0.1/8'),
             (36, 'from 0 to 32', 'deny read key a for all if address 10.0.0.0/33'),

@@ -16,11 +16,11 @@
 
 /* system */
 #include <arpa/inet.h>
-#include <regex.h>
 
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/buf.h"
+#include "lib/nameregex.h"
 
 /* this layer and below */
 #include "auth/hba.h"
@@ -48,7 +48,7 @@ typedef struct UserItem
 {
 	UserItemKind kind;
 	Bytes		name;			/* NAME, ROLE */
-	regex_t    *pattern;		/* PATTERN */
+	const char *pattern;		/* PATTERN */
 } UserItem;
 
 typedef struct Rule
@@ -357,8 +357,8 @@ read_users(HbaReader *reader, const HbaLine *line, Rule *rule)
 		if (item->name.len == 0)
 			return hbaline_complain(reader, line, word->column, "a name is empty");
 		if (item->kind == USER_PATTERN &&
-			(item->pattern = identmap_compile(reader, line, word->column,
-											  item->name)) == NULL)
+			(item->pattern = identmap_read_pattern(reader, line, word->column,
+												   item->name)) == NULL)
 			return false;
 	}
 	return true;
@@ -592,7 +592,7 @@ fits_user(const Rule *rule, const HbaUser *user)
 			(item->kind == USER_NAME && bytes_equal(item->name, user->name)) ||
 			(item->kind == USER_ROLE && user->has_role(user, item->name)) ||
 			(item->kind == USER_PATTERN &&
-			 identmap_matches(item->pattern, user->name, NULL)))
+			 nameregex_search(item->pattern, user->name, NULL)))
 			return true;
 	}
 	return false;

@@ -17,8 +17,7 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/buf.h"
-#include "lib/regexcheck.h"
-#include "utils/elog.h"
+#include "lib/nameregex.h"
 
 /* this layer and below */
 #include "auth/hba.h"
@@ -29,7 +28,7 @@ typedef struct Entry
 	const char *map;
 	Bytes		kind;			/* "DNS:", "URI:", "email:"; empty: CN or OS */
 	Bytes		name;			/* unless there is a pattern */
-	regex_t    *pattern;
+	const char *pattern;
 	Bytes		user;			/* may have \1 */
 } Entry;
 
@@ -47,7 +46,6 @@ static bool read_entry(HbaReader *reader, const HbaLine *line, Entry *entry);
 static Bytes without(Bytes text, size_t n);
 static bool entry_fits(const Entry *entry, Bytes system, Bytes *part);
 static void put_user(const Entry *entry, Bytes part, Buf *users);
-static void free_pattern(void *pattern);
 
 const IdentMap *
 identmap_parse(Bytes text, MemContext *mcx, char *error, size_t error_size)
@@ -103,57 +101,16 @@ identmap_apply(const IdentMap *maps, const char *name, Bytes system, Buf *users)
 	}
 }
 
-/* The compiled pattern is freed with the reader's memory context. */
-regex_t *
-identmap_compile(HbaReader *reader, const HbaLine *line, int column, Bytes pattern)
+const char *
+identmap_read_pattern(HbaReader *reader, const HbaLine *line, int column, Bytes pattern)
 {
 	char	   *text = mcx_strndup(reader->mcx, pattern.data, pattern.len);
-	regex_t    *compiled = mcx_alloc0(reader->mcx, sizeof(*compiled));
-	int			fault = regcomp(compiled, text, REG_EXTENDED);
-	const char *problem;
+	char		problem[NAMEREGEX_PROBLEM_BYTES];
 
-	if (fault != 0)
-	{
-		char		why[128];
-
-		regerror(fault, compiled, why, sizeof(why));
-		(void) hbaline_complain(reader, line, column, "\"%s\" is no regular expression: %s",
-								text, why);
-		return NULL;
-	}
-	mcx_on_reset(reader->mcx, free_pattern, compiled);
-	problem = regexcheck(text);
-	if (problem == NULL)
-		return compiled;
-	(void) hbaline_complain(reader, line, column, "in \"%s\", %s", text, problem);
+	if (nameregex_check(text, problem))
+		return text;
+	(void) hbaline_complain(reader, line, column, "regular expression \"%s\": %s", text, problem);
 	return NULL;
-}
-
-bool
-identmap_matches(const regex_t *pattern, Bytes text, Bytes *part)
-{
-	/* with REG_STARTEND a zero byte does not end the text */
-	regmatch_t	found[2] = {{.rm_so = 0,.rm_eo = (regoff_t) text.len}};
-	Buf			copy = {0};
-	int			rc;
-
-	if (text.len > INT_MAX)
-		return false;
-	/* sanitizers look for a final zero byte all the same */
-	buf_append(&copy, text.data, text.len);
-	buf_put_u8(&copy, '\0');
-	errno = 0;
-	rc = regexec(pattern, (const char *) copy.data, 2, found, REG_STARTEND);
-	/* glibc reports this as "no match", which would skip a rule that rejects */
-	if (rc != 0 && errno == ENOMEM)
-		elog_fatal("out of memory in a regular expression");
-	buf_free(&copy);
-	if (rc != 0)
-		return false;
-	if (part != NULL && found[1].rm_so >= 0)
-		*part = bytes_make(text.data + found[1].rm_so,
-						   (size_t) (found[1].rm_eo - found[1].rm_so));
-	return true;
 }
 
 /* False with the error set. */
@@ -192,7 +149,7 @@ read_entry(HbaReader *reader, const HbaLine *line, Entry *entry)
 		return hbaline_complain(reader, line, system->column, "a name is empty");
 	entry->name = name;
 	if (name.data[0] == '/')
-		entry->pattern = identmap_compile(reader, line, system->column, without(name, 1));
+		entry->pattern = identmap_read_pattern(reader, line, system->column, without(name, 1));
 	return entry->pattern != NULL || name.data[0] != '/';
 }
 
@@ -221,7 +178,7 @@ entry_fits(const Entry *entry, Bytes system, Bytes *part)
 	if (kind_len == 0)
 		return false;
 	system = without(system, kind_len);
-	return entry->pattern != NULL ? identmap_matches(entry->pattern, system, part) :
+	return entry->pattern != NULL ? nameregex_search(entry->pattern, system, part) :
 		bytes_equal(entry->name, system);
 }
 
@@ -247,10 +204,4 @@ put_user(const Entry *entry, Bytes part, Buf *users)
 	if (user.len > 0)
 		buf_put_bytes(users, buf_bytes(&user));
 	buf_free(&user);
-}
-
-static void
-free_pattern(void *pattern)
-{
-	regfree(pattern);
 }

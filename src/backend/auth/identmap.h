@@ -5,7 +5,6 @@
 #ifndef AUTH_IDENTMAP_H
 #define AUTH_IDENTMAP_H
 
-#include <regex.h>
 #include <stdbool.h>
 
 #include "hbaline.h"
@@ -23,12 +22,10 @@ extern void identmap_apply(const IdentMap *maps, const char *name, Bytes system,
 						   Buf *users);
 
 /*
- * A POSIX extended regular expression, within the bounds of lib/regexcheck.h.
- * NULL with the reader's error set.
+ * Check a regular expression for lib/nameregex.h.  Returns a copy in the
+ * reader's memory context, or NULL with the reader's error set.
  */
-extern regex_t *identmap_compile(HbaReader *reader, const HbaLine *line, int column,
-								 Bytes pattern);
-/* part: what its first parentheses match, or NULL; empty if it has none. */
-extern bool identmap_matches(const regex_t *pattern, Bytes text, Bytes *part);
+extern const char *identmap_read_pattern(HbaReader *reader, const HbaLine *line, int column,
+										 Bytes pattern);
 
 #endif							/* AUTH_IDENTMAP_H */

@@ -10,7 +10,7 @@
 #include <sys/queue.h>
 
 /* lib and utils */
-#include "lib/regexcheck.h"
+#include "lib/nameregex.h"
 #include "utils/mmgr.h"
 
 /* this program */
@@ -495,5 +495,13 @@ host_functions(const ClavModule *module)
 const char *
 clav_regex_check(const char *expression)
 {
-	return regexcheck(expression);
+	static char problem[NAMEREGEX_PROBLEM_BYTES];
+
+	return nameregex_check(expression, problem) ? NULL : problem;
+}
+
+bool
+clav_regex_search(const char *expression, const char *name)
+{
+	return nameregex_search(expression, bytes_from_cstr(name), NULL);
 }

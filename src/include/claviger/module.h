@@ -96,11 +96,15 @@ extern void clav_count(const char *name, uint64_t n);
 /* ---- regular expressions ---- */
 
 /*
- * The C library's regexec() gives wrong results, or none, for some expressions.
- * Call this for one that regcomp() has accepted with REG_EXTENDED.  Returns NULL
- * if it is safe; else a constant text for the operator, who must change it.
+ * The server's search for names, as in host rules.  It avoids faults of the C
+ * library's regexec() that change who is let in.
+ *
+ * clav_regex_check() returns NULL for an expression that can be used; else a
+ * text for the operator, which is valid until the next call.  Only such an
+ * expression may be given to clav_regex_search().
  */
 extern const char *clav_regex_check(const char *expression);
+extern bool clav_regex_search(const char *expression, const char *name);
 
 /* ---- logins ---- */
 
