@@ -19,13 +19,17 @@ extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 #define PLAIN "abc012|().^$[]-*+?"
 
-/* Without what the library lacks, or takes otherwise: escapes, braces, non-greedy forms, characters of several bytes. */
+/*
+ * Without what one of the two lacks, or takes otherwise: escapes, braces, non-greedy forms, collating symbols such as
+ * [[.-.]], characters of several bytes.
+ */
 static bool
 is_common(const char *pattern, const char *text)
 {
 	return strspn(pattern, PLAIN) == strlen(pattern) && strlen(pattern) < 20 &&
 		strstr(pattern, "*?") == NULL && strstr(pattern, "+?") == NULL &&
 		strstr(pattern, "??") == NULL && strstr(pattern, "(?") == NULL &&
+		strstr(pattern, "[.") == NULL &&
 		strspn(text, PLAIN "\n") == strlen(text);
 }
 
