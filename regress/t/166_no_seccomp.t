@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""A system without filters for system calls: the server says so and does not start, unless a setting allows it."""
+"""A system without filters for system calls: the server says so and does not start, unless a setting allows it.
+Nor does it start if the library cannot make the filter."""
 import os
 import sys
 
@@ -8,6 +9,18 @@ import claviger
 import seccomp
 
 TAP = claviger.Tap()
+
+
+def test_library_without_memory():
+    for how in ('success', 'crash', 'loop'):
+        server = claviger.Server(env={'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'badfilter.so'), 'BADFILTER': how})
+        try:
+            server.start(60)
+        except RuntimeError:
+            pass
+        log = open(server.log).read()
+        TAP.ok(server.process.poll() == 1 and 'could not make the filter' in log, 'no start after a %s without memory' % how, log)
+        server.kill9()
 
 
 def main():
@@ -29,6 +42,7 @@ def main():
     server.start()
     TAP.equal(server.state(), 'ready', 'starts with that setting')
     TAP.equal(server.stop(), 0, 'stops in order')
+    test_library_without_memory()
 
 
 main()

@@ -53,7 +53,7 @@ errand_run(ErrandFn work, const void *arg, char *error, size_t error_size)
 			error[n] = '\0';
 		else
 			snprintf(error, error_size,
-					 "a process that handles keys ended with status %d", status);
+					 "a child of the postmaster ended with status %d", status);
 	}
 	close(errors[0]);
 	close(errors[1]);

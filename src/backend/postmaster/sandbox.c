@@ -7,8 +7,8 @@
  * taken over from opening files and sockets, running programs, and touching
  * other processes.  A call that is not allowed fails with EPERM.
  *
- * seccomp compiles the filter once, in the postmaster; a backend only hands it
- * to the kernel.  That is done with prctl() and not with seccomp(), which
+ * libseccomp compiles the filter once, at the start; a backend only hands it to
+ * the kernel.  That is done with prctl() and not with seccomp(), which
  * systemd's group @system-service lacks.
  *
  * Allowed calls with conditions:
@@ -26,6 +26,7 @@
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 /* libraries */
@@ -41,6 +42,8 @@
 #include "sandbox.h"
 
 #define MAX_INSTRUCTIONS 256
+/* of processor time; the compiler needs milliseconds */
+#define COMPILE_MAX_SECONDS 2
 /* stands for the descriptor that read() may use, until sandbox_enter() */
 #define READABLE_FD 0x7ac0ffeeu
 
@@ -49,17 +52,20 @@ static struct sock_filter instructions[MAX_INSTRUCTIONS];
 static struct sock_fprog filter = {.filter = instructions};
 
 static bool is_possible(void);
-static bool compile(void);
+static bool make_filter(char *error, size_t error_size);
+static bool compile(const void *arg, char *error, size_t error_size);
 static bool install(struct sock_filter *program);
 static bool try_filter(const void *unused, char *error, size_t error_size);
 
 bool
 sandbox_prepare(char *error, size_t error_size)
 {
+	char		why[128];
+
 	if (!guc_backend_sandbox || !is_possible())
 		return true;
-	if (!compile())
-		return errtext_fail(error, error_size, "could not make the filter for system calls");
+	if (!make_filter(why, sizeof(why)))
+		return errtext_fail(error, error_size, "could not make the filter for system calls: %s", why);
 	if (errand_run(try_filter, NULL, error, error_size))
 		return true;
 	filter.len = 0;
@@ -126,7 +132,34 @@ is_possible(void)
  * hence the memory file.
  */
 static bool
-compile(void)
+make_filter(char *error, size_t error_size)
+{
+	int			fd = memfd_create("filter", MFD_CLOEXEC);
+	bool		is_compiled;
+	ssize_t		bytes;
+
+	if (fd < 0)
+		return errtext_fail(error, error_size, "%s", strerror(errno));
+	is_compiled = errand_run(compile, &fd, error, error_size);
+	bytes = pread(fd, instructions, sizeof(instructions), 0);
+	close(fd);
+	if (!is_compiled)
+		return false;
+	/* a filter that fills the array may have been cut */
+	if (bytes <= 0 || bytes == (ssize_t) sizeof(instructions))
+		return errtext_fail(error, error_size, "it is empty or too long");
+	filter.len = (unsigned short) ((size_t) bytes / sizeof(instructions[0]));
+	return true;
+}
+
+/*
+ * Write the filter to the descriptor *arg.  This runs in a child, because
+ * libseccomp 2.5 does not handle a failed allocation: it crashes, loops for
+ * ever, or reports success and leaves a wrong filter.  The end of the child
+ * frees the rules.
+ */
+static bool
+compile(const void *arg, char *error, size_t error_size)
 {
 	static const int allowed[] = {
 		SCMP_SYS(write), SCMP_SYS(recvfrom), SCMP_SYS(sendto),
@@ -138,13 +171,16 @@ compile(void)
 		SCMP_SYS(rt_sigprocmask), SCMP_SYS(exit), SCMP_SYS(exit_group),
 		SCMP_SYS(poll), SCMP_SYS(timerfd_settime),
 	};
-	scmp_filter_ctx rules = seccomp_init(SCMP_ACT_ERRNO(EPERM));
-	int			fd = memfd_create("filter", MFD_CLOEXEC);
-	int			rc = rules == NULL || fd < 0;
-	ssize_t		bytes = 0;
+	const int  *fd = arg;
+	scmp_filter_ctx rules;
+	int			rc;
 
+	/* this fails only if the limit is lower already */
+	(void) setrlimit(RLIMIT_CPU, &(struct rlimit) {COMPILE_MAX_SECONDS, COMPILE_MAX_SECONDS});
+	errno = 0;
+	rules = seccomp_init(SCMP_ACT_ERRNO(EPERM));
 	/* a tree instead of a list, because the kernel runs it for each call */
-	rc = rc || seccomp_attr_set(rules, SCMP_FLTATR_CTL_OPTIMIZE, 2);
+	rc = rules == NULL || seccomp_attr_set(rules, SCMP_FLTATR_CTL_OPTIMIZE, 2);
 	for (size_t i = 0; i < lengthof(allowed) && rc == 0; i++)
 		rc = seccomp_rule_add(rules, SCMP_ACT_ALLOW, allowed[i], 0);
 	rc = rc ||
@@ -155,15 +191,8 @@ compile(void)
 						 SCMP_A3(SCMP_CMP_EQ, MAP_PRIVATE | MAP_ANONYMOUS)) ||
 		seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(ioctl), 1,
 						 SCMP_A1(SCMP_CMP_EQ, TCGETS)) ||
-		seccomp_export_bpf(rules, fd);
-	if (rc == 0)
-		bytes = pread(fd, instructions, sizeof(instructions), 0);
-	if (fd >= 0)
-		close(fd);
-	if (rules != NULL)
-		seccomp_release(rules);
-	/* a filter that fills the array may have been cut */
-	if (bytes > 0 && bytes < (ssize_t) sizeof(instructions))
-		filter.len = (unsigned short) ((size_t) bytes / sizeof(instructions[0]));
-	return filter.len > 0;
+		seccomp_export_bpf(rules, *fd);
+	if (errno == ENOMEM)
+		return errtext_fail(error, error_size, "out of memory");
+	return rc == 0 || errtext_fail(error, error_size, "libseccomp refuses it");
 }
