@@ -20,15 +20,20 @@ HTTP_STATUS = [200, 499, 500, 400, 504, 404, 409, 403, 429, 400, 409, 400, 501, 
 CODES = {code.value[0]: code for code in grpc.StatusCode}
 
 
+def rpcs():
+    """The server's own list: (symbol, 'package.Service/Method', kind, protobuf-c's name of the request)."""
+    with open(os.path.join(claviger.TOP, 'src', 'include', 'request', 'rpclist.h')) as file:
+        entries = re.findall(r'RPC\((\w+), "([\w.]+)", "(\w+)", (\w+), [^,]+,\s+(\w+)__descriptor', file.read())
+    return [(symbol, service + '/' + method, kind, request) for symbol, service, method, kind, request in entries]
+
+
 def routes():
     """Paths by 'package.Service/Method', from the server's own lists."""
-    include = os.path.join(claviger.TOP, 'src', 'include')
-    rpcs = dict((symbol, '%s/%s' % (service, method)) for symbol, service, method in re.findall(
-        r'RPC\((\w+), "([\w.]+)", "(\w+)"', open(os.path.join(include, 'request', 'rpclist.h')).read()))
+    methods = {symbol: method for symbol, method, _, _ in rpcs()}
     found = {}
     for path, symbol in re.findall(r'ROUTE\("([^"]+)", (\w+)\)',
                                    open(os.path.join(claviger.TOP, 'src/backend/gateway/routelist.h')).read()):
-        found.setdefault(rpcs[symbol], []).append(path)
+        found.setdefault(methods[symbol], []).append(path)
     return found
 
 

@@ -10,6 +10,7 @@ from google.protobuf.empty_pb2 import Empty
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'fault'))
 import faults
+import jsonclient
 from faults import claviger, error_of, grpc, token_of
 
 TAP = claviger.Tap()
@@ -64,9 +65,7 @@ def unary_calls():
     plain = lambda name: re.sub(r'[._]', '', name).lower()
     classes = {plain(descriptor.full_name): getattr(module, name)
                for module in faults.P.values() for name, descriptor in module.DESCRIPTOR.message_types_by_name.items()}
-    with open(os.path.join(claviger.TOP, 'src', 'include', 'request', 'rpclist.h')) as file:
-        entries = re.findall(r'"([\w.]+)", "(\w+)", RPC_UNARY, [^,]+,\s+(\w+)__descriptor', file.read())
-    return [(service + '/' + name, classes[plain(request)]) for service, name, request in entries]
+    return [(method, classes[plain(request)]) for _, method, kind, request in jsonclient.rpcs() if kind == 'RPC_UNARY']
 
 
 def sweep(client):
