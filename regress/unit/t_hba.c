@@ -214,7 +214,7 @@ test_mistakes(void **state)
 		{"host a, all trust", "", "claviger_hba.conf line 1 column 13: \"trust\" is no IP"},
 		{"host all all trust token", "", "claviger_hba.conf line 1 column 20: an option"},
 		{"", "m x", "claviger_ident.conf line 1 column 1: a line has"},
-		{"", "\nm /[ x", "claviger_ident.conf line 2 column 3: regular expression \"[\""},
+		{"", "\nm /[ x", "claviger_ident.conf line 2 column 3: regular expression \"[\": Invalid regular expression"},
 		{"", "m DNS: x", "claviger_ident.conf line 1 column 3: a name"},
 	};
 
