@@ -153,10 +153,10 @@ make_filter(char *error, size_t error_size)
 }
 
 /*
- * Write the filter to the descriptor *arg.  This runs in a child, because
- * libseccomp 2.5 does not handle a failed allocation: it crashes, loops for
- * ever, or reports success and leaves a wrong filter.  The end of the child
- * frees the rules.
+ * Write the filter to the descriptor *arg.  This function runs in a child of the
+ * postmaster, because after a failed allocation libseccomp 2.5 crashes, loops
+ * for ever, or reports success with a wrong filter.  The end of the child frees
+ * the rules.
  */
 static bool
 compile(const void *arg, char *error, size_t error_size)

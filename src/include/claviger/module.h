@@ -96,8 +96,8 @@ extern void clav_count(const char *name, uint64_t n);
 /* ---- regular expressions ---- */
 
 /*
- * The server's search for names, as in host rules.  It avoids faults of the C
- * library's regexec() that change who is let in.
+ * These functions match names as host rules do.  Use them instead of the C
+ * library's regexec(), whose faults can give access to the wrong user.
  *
  * clav_regex_check() returns NULL for an expression that can be used; else a
  * text for the operator, which is valid until the next call.  Only such an
