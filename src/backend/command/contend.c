@@ -331,6 +331,8 @@ wait_for(Request *req, const StoreVersion *v, const KvVersion *blocker)
 	c->own.start_revision = c->blocker.start_revision = v->kv_revision + 1;
 	watch_start(&c->own, v);
 	watch_start(&c->blocker, v);
+	/* The client may repeat a call that ends now: rules 1 to 3 cover that. */
+	req->nproposals = 0;
 	/* after go_on(), the request is still parked */
 	return req->is_parked ? REQ_PENDING : request_park(req);
 }

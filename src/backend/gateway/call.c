@@ -475,8 +475,10 @@ refuse_call(GatewayCall *call, ErrCode error, int code, const char *text)
 {
 	GrpcStatus	status = {code, 200, text};
 
+	if (error != ERR_NONE)
+		status = status_of_interruption(call->req, error);
 	cancel_request(call);
-	answer_status(call, error == ERR_NONE ? status : status_of_error(error));
+	answer_status(call, status);
 }
 
 static void

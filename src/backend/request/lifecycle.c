@@ -48,10 +48,6 @@
 /* more than tag, length and four numbers need; the length fits into one byte */
 #define HEADER_MAX_BYTES 64
 
-/* codes of gRPC */
-#define CODE_OK 0
-#define CODE_CANCELED 1
-
 #define BIT(state) (1u << (state))
 
 /* the states that may follow each state */
@@ -81,6 +77,7 @@ static uint32_t nawaited;
 static void count_awaited(Request *req, bool is_awaited);
 static bool goes_on(Request *req);
 static ReqResult continue_from_ring(Request *req, const Completion *done);
+static bool may_have_effect(ErrCode error);
 static void finish(Request *req);
 static bool has_missed_leader(const Request *req);
 static void count_failure(ErrCode error);
@@ -153,7 +150,7 @@ void
 request_cancel(Request *req)
 {
 	if (req->started_ms != 0 && req->state != REQ_ANSWERED)
-		report_end(req, CODE_CANCELED, clock_monotonic_us());
+		report_end(req, GRPC_CANCELED, clock_monotonic_us());
 	req->door = NULL;
 	request_destroy(req);
 	if (requests_outstanding() == 0)
@@ -336,6 +333,8 @@ static ReqResult
 continue_from_ring(Request *req, const Completion *done)
 {
 	Assert(req->on_completion != NULL || req->on_read != NULL);
+	if (req->ring_kind == SUBMIT_LOGOP && !may_have_effect(done->error))
+		req->nproposals--;
 	if (req->on_completion != NULL)
 		return req->on_completion(req, done);
 	if (done->error != ERR_NONE)
@@ -347,6 +346,13 @@ continue_from_ring(Request *req, const Completion *done)
 	if (req->state == REQ_BARRIER)
 		return request_identify(req, req->on_read);
 	return req->on_read(req);
+}
+
+/* Each other error of the raft worker says that the proposal was refused. */
+static bool
+may_have_effect(ErrCode error)
+{
+	return error == ERR_NONE || error == ERR_TIMEOUT || error == ERR_ANSWER_DROPPED;
 }
 
 /*
@@ -395,7 +401,7 @@ finish(Request *req)
 		answered_bytes += req->answer.len;
 		rpcstats_sent(req, req->answer.len);
 	}
-	report_end(req, req->error == ERR_NONE ? CODE_OK :
+	report_end(req, req->error == ERR_NONE ? GRPC_OK :
 			   status_of_request(req).code, end_us);
 	if (requests_outstanding() == 0)
 		activity_show_rpc(RPC_NONE);

@@ -93,6 +93,7 @@ pending_submit_ring(Request *req, SubmitKind kind, Bytes payload)
 	}
 	req->ring_id = id;
 	req->ring_kind = kind;
+	req->nproposals += kind == SUBMIT_LOGOP;
 	LIST_INSERT_HEAD(bucket_of(id), req, bucket_link);
 	enter(req, guc_request_timeout_ms());
 }
@@ -277,6 +278,7 @@ pass_record(const Request *req, Request *heir)
 	heir->ring_id = req->ring_id;
 	heir->ring_kind = req->ring_kind;
 	heir->ring_position = req->ring_position;
+	heir->nproposals = 1;
 	LIST_INSERT_HEAD(bucket_of(heir->ring_id), heir, bucket_link);
 	enter(heir, guc_request_timeout_ms());
 }

@@ -1,6 +1,11 @@
 /*
  * status.c
  *	  The end of a call: gRPC status code and message.
+ *
+ * One call must change the store at most once, but client libraries repeat a
+ * call by themselves after some statuses (doc/design/cluster.md has the list).
+ * Every status of a request passes prevent_retry(), which replaces those
+ * statuses as soon as the request has a proposal that may take effect.
  */
 #include "server.h"
 
@@ -13,6 +18,8 @@
 /* some clients accept 8 kB of headers; encoding may triple the length */
 #define MESSAGE_MAX_BYTES 2048
 #define QUOTE_MAX_BYTES 1024
+
+static GrpcStatus prevent_retry(const Request *req, GrpcStatus status);
 
 GrpcStatus
 status_of_error(ErrCode error)
@@ -35,7 +42,14 @@ status_of_request(const Request *req)
 	/* an error must never look like success */
 	if (status.code == GRPC_OK)
 		status.code = GRPC_INTERNAL;
-	return status;
+	return prevent_retry(req, status);
+}
+
+GrpcStatus
+status_of_interruption(const Request *req, ErrCode error)
+{
+	return req == NULL ? status_of_error(error) :
+		prevent_retry(req, status_of_error(error));
 }
 
 /* Bytes outside printable ASCII, and '%', are percent-encoded. */
@@ -83,4 +97,21 @@ status_quote(MemContext *mcx, Bytes text)
 	}
 	buf_append(&out, "\"", 2);
 	return (const char *) out.data;
+}
+
+/*
+ * clientv3 recognizes an error by its text, so its caller gets the same error
+ * with the code Unknown as with Unavailable.  The only stream that proposes is
+ * LeaseKeepAlive, and a renewal may be repeated.
+ */
+static GrpcStatus
+prevent_retry(const Request *req, GrpcStatus status)
+{
+	if (req->nproposals == 0 || req->rpc->kind != RPC_UNARY)
+		return status;
+	if (status.code == GRPC_DEADLINE_EXCEEDED || status.code == GRPC_CANCELED)
+		status = status_of_error(ERR_TIMEOUT);
+	if (status.code == GRPC_UNAVAILABLE && (req->rpc->flags & RPC_FLAG_RETRIED) != 0)
+		status.code = GRPC_UNKNOWN;
+	return status;
 }

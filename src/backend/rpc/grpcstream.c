@@ -348,7 +348,7 @@ stream_expire_all(GrpcSession *session)
 			continue;
 		if (stream->deadline_ms != 0 &&
 			stream->deadline_ms <= session->now_ms)
-			stream_refuse(stream, status_of_error(ERR_DEADLINE_EXCEEDED));
+			stream_refuse(stream, status_of_interruption(stream->req, ERR_DEADLINE_EXCEEDED));
 		else if (arrive_ms <= session->now_ms)
 			stream_refuse(stream, status_of_error(ERR_TIMEOUT));
 		else
@@ -371,7 +371,7 @@ stream_end_endless(GrpcSession *session)
 	TAILQ_FOREACH(stream, &session->streams, link)
 		if (stream->phase != STREAM_ANSWERED && stream->rpc != NULL &&
 			(stream->rpc->flags & RPC_FLAG_ENDLESS) != 0)
-			stream_refuse(stream, status_of_error(ERR_STOPPED));
+			stream_refuse(stream, status_of_interruption(stream->req, ERR_STOPPED));
 }
 
 /*
@@ -511,7 +511,8 @@ take_deadline(GrpcStream *stream)
 							  mcx_printf(stream->mcx,
 										 "malformed grpc-timeout: %s: ", why),
 							  stream->head.timeout, "");
-	stream->deadline_ms = session->now_ms + timeout_ms;
+	/* Round up from the precise clock: the client's own timer should come first. */
+	stream->deadline_ms = clock_monotonic_ms() + 1 + timeout_ms;
 	if (timeout_ms == 0)
 	{
 		stream_refuse(stream, status_of_error(ERR_DEADLINE_EXCEEDED));

@@ -121,6 +121,8 @@ typedef enum RpcKind
  * certificate, so that the call does not fail because of an old token.
  */
 #define RPC_FLAG_OPEN	0x08
+/* A write that clientv3 or jetcd repeats after Unavailable; see status.c. */
+#define RPC_FLAG_RETRIED	0x10
 
 typedef struct RpcInfo
 {
@@ -263,6 +265,9 @@ struct Request
 	int64_t		expires_ms;		/* CLOCK_MONOTONIC */
 	LIST_ENTRY(Request) bucket_link;
 	LIST_ENTRY(Request) pending_link;
+
+	/* proposals of this request that were applied, or may still be */
+	uint32_t	nproposals;
 
 	ReqTimer	timer;
 

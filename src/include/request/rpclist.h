@@ -23,7 +23,7 @@ RPC(RPC_KV_DELETE_RANGE, "etcdserverpb.KV", "DeleteRange", RPC_UNARY, 0,
 RPC(RPC_KV_TXN, "etcdserverpb.KV", "Txn", RPC_UNARY, 0,
 	etcdserverpb__txn_request__descriptor,
 	etcdserverpb__txn_response__descriptor, command_txn)
-RPC(RPC_KV_COMPACT, "etcdserverpb.KV", "Compact", RPC_UNARY, 0,
+RPC(RPC_KV_COMPACT, "etcdserverpb.KV", "Compact", RPC_UNARY, RPC_FLAG_RETRIED,
 	etcdserverpb__compaction_request__descriptor,
 	etcdserverpb__compaction_response__descriptor, command_compact)
 RPC(RPC_KV_RANGE_STREAM, "etcdserverpb.KV", "RangeStream", RPC_SERVER_STREAM, RPC_FLAG_NO_HEADER,
@@ -32,10 +32,10 @@ RPC(RPC_KV_RANGE_STREAM, "etcdserverpb.KV", "RangeStream", RPC_SERVER_STREAM, RP
 RPC(RPC_WATCH_WATCH, "etcdserverpb.Watch", "Watch", RPC_BIDI, RPC_FLAG_ENDLESS,
 	etcdserverpb__watch_request__descriptor,
 	etcdserverpb__watch_response__descriptor, command_watch)
-RPC(RPC_LEASE_LEASE_GRANT, "etcdserverpb.Lease", "LeaseGrant", RPC_UNARY, 0,
+RPC(RPC_LEASE_LEASE_GRANT, "etcdserverpb.Lease", "LeaseGrant", RPC_UNARY, RPC_FLAG_RETRIED,
 	etcdserverpb__lease_grant_request__descriptor,
 	etcdserverpb__lease_grant_response__descriptor, command_lease_grant)
-RPC(RPC_LEASE_LEASE_REVOKE, "etcdserverpb.Lease", "LeaseRevoke", RPC_UNARY, 0,
+RPC(RPC_LEASE_LEASE_REVOKE, "etcdserverpb.Lease", "LeaseRevoke", RPC_UNARY, RPC_FLAG_RETRIED,
 	etcdserverpb__lease_revoke_request__descriptor,
 	etcdserverpb__lease_revoke_response__descriptor, command_lease_revoke)
 RPC(RPC_LEASE_LEASE_TIME_TO_LIVE, "etcdserverpb.Lease", "LeaseTimeToLive", RPC_UNARY, 0,
@@ -65,7 +65,7 @@ RPC(RPC_CLUSTER_MEMBER_LIST, "etcdserverpb.Cluster", "MemberList", RPC_UNARY, RP
 RPC(RPC_MAINTENANCE_STATUS, "etcdserverpb.Maintenance", "Status", RPC_UNARY, 0,
 	etcdserverpb__status_request__descriptor,
 	etcdserverpb__status_response__descriptor, command_status)
-RPC(RPC_MAINTENANCE_ALARM, "etcdserverpb.Maintenance", "Alarm", RPC_UNARY, 0,
+RPC(RPC_MAINTENANCE_ALARM, "etcdserverpb.Maintenance", "Alarm", RPC_UNARY, RPC_FLAG_RETRIED,
 	etcdserverpb__alarm_request__descriptor,
 	etcdserverpb__alarm_response__descriptor, command_alarm)
 RPC(RPC_MAINTENANCE_HASH, "etcdserverpb.Maintenance", "Hash", RPC_UNARY, 0,
@@ -137,10 +137,10 @@ RPC(RPC_AUTH_ROLE_GRANT_PERMISSION, "etcdserverpb.Auth", "RoleGrantPermission", 
 RPC(RPC_AUTH_ROLE_REVOKE_PERMISSION, "etcdserverpb.Auth", "RoleRevokePermission", RPC_UNARY, 0,
 	etcdserverpb__auth_role_revoke_permission_request__descriptor,
 	etcdserverpb__auth_role_revoke_permission_response__descriptor, command_role_revoke_permission)
-RPC(RPC_LOCK_LOCK, "v3lockpb.Lock", "Lock", RPC_UNARY, RPC_FLAG_ENDLESS,
+RPC(RPC_LOCK_LOCK, "v3lockpb.Lock", "Lock", RPC_UNARY, RPC_FLAG_ENDLESS | RPC_FLAG_RETRIED,
 	v3lockpb__lock_request__descriptor,
 	v3lockpb__lock_response__descriptor, command_lock)
-RPC(RPC_LOCK_UNLOCK, "v3lockpb.Lock", "Unlock", RPC_UNARY, 0,
+RPC(RPC_LOCK_UNLOCK, "v3lockpb.Lock", "Unlock", RPC_UNARY, RPC_FLAG_RETRIED,
 	v3lockpb__unlock_request__descriptor,
 	v3lockpb__unlock_response__descriptor, command_unlock)
 RPC(RPC_ELECTION_CAMPAIGN, "v3electionpb.Election", "Campaign", RPC_UNARY, RPC_FLAG_ENDLESS,

@@ -12,11 +12,15 @@
 
 /* codes of gRPC, for answers that have no line in errlist.h */
 #define GRPC_OK 0
+#define GRPC_CANCELED 1
+#define GRPC_UNKNOWN 2
 #define GRPC_INVALID_ARGUMENT 3
+#define GRPC_DEADLINE_EXCEEDED 4
 #define GRPC_PERMISSION_DENIED 7
 #define GRPC_RESOURCE_EXHAUSTED 8
 #define GRPC_UNIMPLEMENTED 12
 #define GRPC_INTERNAL 13
+#define GRPC_UNAVAILABLE 14
 
 typedef struct GrpcStatus
 {
@@ -26,8 +30,17 @@ typedef struct GrpcStatus
 } GrpcStatus;
 
 extern GrpcStatus status_of_error(ErrCode error);
-/* For a request that was answered with an error.  Borrows the request's text. */
+
+/*
+ * These two never return a status on which a client repeats a write that the
+ * request may have made.
+ *
+ * status_of_request() is for a request that was answered with an error, and
+ * borrows the request's text.  status_of_interruption() is for a call that its
+ * protocol ends with `error`; req is NULL if the call has no request yet.
+ */
 extern GrpcStatus status_of_request(const Request *req);
+extern GrpcStatus status_of_interruption(const Request *req, ErrCode error);
 
 /* The value of the header grpc-message.  Cut to a length that clients accept. */
 extern Bytes status_encode_message(MemContext *mcx, const char *text);
