@@ -64,7 +64,10 @@ play_on(uint8_t how)
 		if (how & HOW_EXPIRES)
 			requests_expire(INT64_MAX);
 		else if (world.is_asked)
+		{
 			double_verdict((how & HOW_FAILS) ? &failed : &good);
+			double_turn_for_auth_change();
+		}
 		else
 		{
 			if (how & HOW_FAILS)

@@ -23,6 +23,7 @@ typedef struct Call
 	uint64_t	index;			/* of a write, when it is committed */
 	bool		is_answered;
 	bool		is_refused;		/* the answer says that no log has it */
+	bool		is_abandoned;	/* and the node has been told so */
 	bool		has_succeeded;
 } Call;
 
@@ -36,6 +37,7 @@ static uint64_t last_committed[MAX_MEMBERS];	/* id, by slot */
 
 static Call *take_answer(const Member *m, const RaftWaiter *waiter);
 static void succeed(const Member *m, Call *call, uint64_t index);
+static void refuse(Call *call, const RaftWaiter *waiter);
 
 RaftEntry *
 ledger_write(const Member *m, Bytes operation)
@@ -73,6 +75,8 @@ ledger_commit(const LogEntry *entry)
 	uint64_t   *last;
 	Call	   *call;
 
+	if (raft_entry_command(entry).len == 0)
+		return;
 	memcpy(&id, entry->data.data + entry->data.len - sizeof(id), sizeof(id));
 	call = &calls[id];
 	last = &last_committed[call->slot];
@@ -91,6 +95,11 @@ ledger_acknowledge(const Member *m, const RaftEntry *entry)
 {
 	Call	   *call = take_answer(m, &entry->waiter);
 
+	if (raft_entry_command(&entry->log).len == 0)
+	{
+		refuse(call, &entry->waiter);
+		return;
+	}
 	if (call->index != entry->log.index)
 		violation("write %" PRIu64 " is acknowledged by the entry of another",
 				  entry->waiter.request_id);
@@ -103,16 +112,23 @@ ledger_answer(const Member *m, const NodeAnswer *answer)
 {
 	Call	   *call = take_answer(m, &answer->waiter);
 
-	call->is_refused = answer->outcome == OUTCOME_NOT_LEADER ||
-		answer->outcome == OUTCOME_NO_LEADER;
-	if (call->is_refused && call->index != 0)
-		violation("write %" PRIu64 " was committed, and is refused",
-				  answer->waiter.request_id);
 	if (answer->outcome == OUTCOME_READ)
 	{
 		succeed(m, call, m->applied);
 		counts.reads++;
 	}
+	else if (answer->outcome != OUTCOME_TIMEOUT)
+		refuse(call, &answer->waiter);
+}
+
+/* One client of eight gives up, after up to two seconds. */
+bool
+ledger_is_abandoned(const RaftWaiter *waiter)
+{
+	uint64_t	id = waiter->request_id;
+
+	calls[id].is_abandoned = id % 8 == 0 && now_us - calls[id].begun_us > id * 7919 % 2000 * 1000;
+	return calls[id].is_abandoned;
 }
 
 void
@@ -121,9 +137,10 @@ ledger_check(const Member *m, uint64_t since_us)
 	for (uint32_t id = 0; id < ncalls; id++)
 	{
 		const Call *call = &calls[id];
+		bool		may_fail = call->begun_us < since_us || call->is_abandoned;
 
 		if (call->slot == m->slot && call->life == m->life &&
-			!(call->begun_us < since_us ? call->is_answered : call->has_succeeded))
+			!(may_fail ? call->is_answered : call->has_succeeded))
 			violation("request %u at member %" PRIu64 " has %s", id, m->id,
 					  call->is_answered ? "failed in a healed cluster" :
 					  "no answer");
@@ -153,4 +170,12 @@ succeed(const Member *m, Call *call, uint64_t index)
 	call->has_succeeded = true;
 	if (index > acknowledged_last)
 		acknowledged_last = index;
+}
+
+static void
+refuse(Call *call, const RaftWaiter *waiter)
+{
+	call->is_refused = true;
+	if (call->index != 0)
+		violation("write %" PRIu64 " was committed, and is refused", waiter->request_id);
 }

@@ -137,7 +137,7 @@ member_boot(Member *m)
 	trace("%" PRIu64 " starts at %" PRIu64 ", log %" PRIu64 " to %" PRIu64
 		  ", term %" PRIu64, m->id, m->applied, m->first_kept,
 		  log_last_index(m->log), start.term);
-	if (!node_start(m->node, &(NodeStart) {start, rnd(), REQUEST_TIMEOUT_MS},
+	if (!node_start(m->node, &(NodeStart) {start, rnd(), REQUEST_TIMEOUT_MS, {ledger_is_abandoned, NULL}},
 					clock_ms(m), &update, error, sizeof(error)))
 		violation("member %" PRIu64 " cannot start: %s", m->id, error);
 	follow(m, &update);

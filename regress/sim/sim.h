@@ -117,6 +117,7 @@ extern void ledger_commit(const LogEntry *entry);
 /* a member has applied an entry with a waiter */
 extern void ledger_acknowledge(const struct Member *m, const RaftEntry *entry);
 extern void ledger_answer(const struct Member *m, const NodeAnswer *answer);
+extern bool ledger_is_abandoned(const RaftWaiter *waiter);	/* NodeOps */
 /* Violation unless all have their answer, those from since_us on a good one. */
 extern void ledger_check(const struct Member *m, uint64_t since_us);
 

@@ -186,11 +186,21 @@ double_request(RpcId id, const char *token)
 	return req;
 }
 
+/* A change of users or roles needs some turns of the loop before it is submitted. */
+static void
+double_turn_for_auth_change(void)
+{
+	while (requests_next_expiry_ms() == 0 && world.answer.n == 0 &&
+		   world.req->auth_change != NULL)
+		requests_expire(0);
+}
+
 /* the whole road with bytes; token NULL: none */
 static UNUSED void
 double_send_bytes(RpcId id, const char *token, Bytes message)
 {
 	dispatch_request(double_request(id, token), message);
+	double_turn_for_auth_change();
 }
 
 static UNUSED void
@@ -234,6 +244,7 @@ double_hash_done(void)
 		double_verdict(&(Verdict) {.error = world.hash_error});
 	else
 		double_verdict(&(Verdict) {.text = BYTES_LITERAL(TEST_PHC)});
+	double_turn_for_auth_change();
 }
 
 static void
@@ -400,7 +411,7 @@ ring_last_position(void)
 }
 
 void
-ring_withdraw(uint64_t position)
+ring_withdraw(uint64_t position, uint64_t request_id)
 {
 	world.withdrawn = position;
 }

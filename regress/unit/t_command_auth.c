@@ -192,6 +192,22 @@ user_add_hashes_then_proposes(void **state)
 }
 
 static void
+dropped_change_is_proposed_again(void **state)
+{
+	world.version.applied_index = 20;
+	send_user_add("root", "bob", PASSWORD, false);
+	double_hash_done();
+	assert_int_equal(double_submitted_op().base_index, 20);
+	world.version.applied_index = 25;
+	double_complete(&(Completion) {.error = ERR_PROPOSAL_DROPPED});
+	double_turn_for_auth_change();
+	assert_int_equal(double_submitted_op().base_index, 25);
+	assert_true(bytes_equal_cstr(double_submitted_op().user.phc, TEST_PHC));
+	double_complete(&(Completion) {0});
+	expect_done();
+}
+
+static void
 user_add_without_password(void **state)
 {
 	LogOp		op;
@@ -748,6 +764,7 @@ main(void)
 		TEST(password_is_not_hashed_for_anybody),
 		TEST(anybody_manages_while_auth_is_off),
 		TEST(user_add_hashes_then_proposes),
+		TEST(dropped_change_is_proposed_again),
 		TEST(user_add_without_password),
 		TEST(user_add_checks),
 		TEST(right_is_asked_again_after_hashing),

@@ -816,15 +816,15 @@ test_refuse_all(void **state)
 static void
 test_deadline(void **state)
 {
-	const Field fields[] = {{"grpc-timeout", "60S", 0}};
-	int64_t		begun_ms = clock_coarse_ms();
+	const Field fields[] = {{"grpc-timeout", "50S", 0}};
+	int64_t		begun_ms = clock_monotonic_ms();
 	Call	   *call = call_simple("Pwait", fields, 1);
 	Call	   *other = call_simple("Pother", NULL, 0);
 	int64_t		due_ms = grpc_session_next_timer_ms(server);
-	int64_t		now_ms = clock_coarse_ms();
+	int64_t		now_ms = clock_monotonic_ms();
 
 	assert_int_equal(doubled.npending, 2);
-	assert_in_range(due_ms, begun_ms + 60000, now_ms + 60000);
+	assert_in_range(due_ms, begun_ms + 50001, now_ms + 50001);
 	grpc_session_on_timer(server, due_ms - 1);
 	pump();
 	assert_false(call->is_closed);
@@ -851,7 +851,7 @@ test_deadline_in_body(void **state)
 	buf_append(&call->out, "\0\0\0\0\5Ea", 7);
 	call_send(call, fields, 1);
 	pump();
-	grpc_session_on_timer(server, clock_coarse_ms() + 1001);
+	grpc_session_on_timer(server, clock_monotonic_ms() + 1001);
 	pump();
 	assert_trailers_only(call, 200, 4, "context deadline exceeded");
 	assert_int_equal(doubled.dispatched, 0);

@@ -29,8 +29,29 @@ static RaftNode *node;
 static NodeUpdate update;
 static uint64_t now;
 static uint64_t written;		/* serial of the last entry for the log */
+static uint64_t abandoned_id;	/* of a request; 0: none */
 
 /* ---- the surroundings ---- */
+
+static bool
+is_abandoned(const RaftWaiter *waiter)
+{
+	return waiter->request_id == abandoned_id;
+}
+
+/* "Fab5" changes the object a, names b, and has the base index 5. */
+static bool
+get_fence(Bytes command, CommandFence *fence)
+{
+	if (command.len != 4 || command.data[0] != 'F')
+		return false;
+	*fence = (CommandFence) {
+		.base_index = command.data[3] - '0',
+		.nobjects = 2,
+		.objects = {command.data[1], command.data[2]},
+	};
+	return true;
+}
 
 static void
 follow(void)
@@ -78,11 +99,11 @@ start(uint32_t nvoters, const LogEntry *log, uint32_t n)
 	engine_configuration_encode(members, nvoters, &configuration);
 	s.configuration = buf_bytes(&configuration);
 	now = 1000;
-	written = 0;
+	written = abandoned_id = 0;
 	node = node_create(1);
 	for (uint32_t i = 0; i < n; i++)
 		node_load(node, &log[i]);
-	if (!node_start(node, &(NodeStart) {s, ORIGIN, TIMEOUT_MS}, now, &update,
+	if (!node_start(node, &(NodeStart) {s, ORIGIN, TIMEOUT_MS, {is_abandoned, get_fence}}, now, &update,
 					error, sizeof(error)))
 		fail_msg("%s", error);
 	follow();
@@ -551,6 +572,77 @@ test_leader_takes_tickets_once_and_in_order(void **state)
 }
 
 static void
+test_abandoned_proposal_is_not_sent_again(void **state)
+{
+	const EngineMessage *m;
+
+	start_leader();
+	assert_true(submit(3));
+	abandoned_id = 101;
+	receive_entry(OTHER, 3, 2, 3, 3);
+	persisted(written);
+	receive_commit(OTHER, 3, 3);
+	expect_committed(3, 3);
+	expect_answer(0, 101, OUTCOME_DROPPED);
+	assert_int_equal(sent(MESSAGE_FORWARD, OTHER)->forward.ncommands, 2);
+
+	/* the leader needs each ticket, so this one goes without its command */
+	abandoned_id = 100;
+	step((NodeEvent) {.kind = NODE_CONNECTED,.connected_to = OTHER});
+	m = sent(MESSAGE_FORWARD, OTHER);
+	assert_int_equal(m->forward.commands[0].len, 0);
+	assert_true(bytes_equal(m->forward.commands[1], BYTES_LITERAL("operation")));
+	now += TIMEOUT_MS;
+	step((NodeEvent) {.kind = NODE_TIMER});
+	expect_answer(0, 100, OUTCOME_TIMEOUT);
+	assert_int_equal(update.held.bytes, 0);
+}
+
+/* Does the leader append this command of PEER, or of itself? */
+static bool
+is_appended(uint64_t from, const char *text)
+{
+	static uint64_t ticket;
+	Bytes		command = bytes_from_cstr(text);
+
+	if (from == OWN_ID)
+	{
+		RaftEntry  *entry = raft_entry_create(command);
+
+		step((NodeEvent) {.kind = NODE_SUBMIT,.submit = {&entry, 1}});
+	}
+	else
+	{
+		ticket++;
+		assert_true(receive((EngineMessage) {
+			.kind = MESSAGE_FORWARD,
+			.term = 2,
+			.forward = {ORIGIN + 1, ticket, ticket, 1, &command},
+		}));
+	}
+	assert_int_equal(update.nentries, 1);
+	return raft_entry_command(&update.entries[0]->log).len > 0;
+}
+
+static void
+test_leader_drops_overtaken_changes(void **state)
+{
+	start_leader();
+	/* at the indexes 3 and 4: a member's own changes do not count */
+	assert_true(is_appended(OWN_ID, "Fax2"));
+	assert_true(is_appended(OWN_ID, "Fax2"));
+	assert_false(is_appended(PEER, "Fax3"));
+	assert_false(is_appended(PEER, "Fba3"));
+	assert_true(is_appended(PEER, "Fbx2"));
+	/* at 8; it does not hide the change at 4 from the next one */
+	assert_true(is_appended(PEER, "Fax4"));
+	assert_false(is_appended(PEER, "Fax3"));
+	assert_false(is_appended(OWN_ID, "Fax7"));
+	assert_true(is_appended(OWN_ID, "Fax8"));
+	assert_true(is_appended(PEER, "Fax0"));
+}
+
+static void
 test_requests_without_a_leader(void **state)
 {
 	RaftEntry  *entry = raft_entry_create(BYTES_LITERAL("revoke"));
@@ -653,6 +745,8 @@ main(void)
 		NODE_TEST(test_little_is_forwarded_at_a_time),
 		NODE_TEST(test_replaced_proposal_is_committed_after_all),
 		NODE_TEST(test_leader_takes_tickets_once_and_in_order),
+		NODE_TEST(test_abandoned_proposal_is_not_sent_again),
+		NODE_TEST(test_leader_drops_overtaken_changes),
 		NODE_TEST(test_requests_without_a_leader),
 		NODE_TEST(test_read_of_a_follower),
 		NODE_TEST(test_append_is_cut),

@@ -631,8 +631,8 @@ run_withdraw(void)
 	CHECK(ring_submit(SUBMIT_READ, 2, BYTES_EMPTY));
 	pause_here();
 	/* the first one was taken before, the second was put off */
-	ring_withdraw(first);
-	ring_withdraw(ring_last_position());
+	ring_withdraw(first, 1);
+	ring_withdraw(ring_last_position(), 2);
 	CHECK(ring_submit(SUBMIT_READ, 3, BYTES_EMPTY));
 	pause_here();
 }
@@ -659,6 +659,10 @@ test_withdrawn_before_it_was_taken(void **state)
 	assert_true(ring_submission_next(&slot, &generation, &sub));
 	assert_int_equal(sub.request_id, 3);
 	assert_int_equal(sub.kind, SUBMIT_READ);
+	assert_true(ring_is_abandoned(slot, generation, 1));
+	assert_false(ring_is_abandoned(slot, generation, 3));
+	assert_false(ring_is_abandoned(slot, generation, 1 + RING_MAX_OUTSTANDING));
+	assert_true(ring_is_abandoned(slot, generation + 2, 3));
 	let_on(&backend);
 	assert_ended_well(&backend);
 }

@@ -21,7 +21,8 @@
  * A new field needs a new entry version, so that a member of an older release
  * refuses the entry instead of misreading it.  A field at the very end needs
  * none, because trailing bytes are refused too: a lease grant ends with
- * max_owned unless that is 0.  The ceiling follows in the same way.
+ * max_owned unless that is 0.  The ceiling or the base index follows in the
+ * same way.
  * Either change needs a new DATA_FORMAT (raft/worker/datadir.h).
  */
 #include "server.h"
@@ -112,7 +113,7 @@ static void put_keyrange(Buf *out, const KeyRange *range);
 static void put_int(Buf *out, int64_t v);
 
 static bool get_operation(Decoder *d, LogOp *op);
-static bool get_ceiling(Decoder *d, LogOp *op);
+static bool get_trailer(Decoder *d, LogOp *op);
 static bool get_member_change(Decoder *d, MemberChangeOp *change);
 static bool get_txn(Decoder *d, TxnOp *txn, unsigned depth);
 static bool get_kvops(Decoder *d, KvOp **ops, uint32_t n, unsigned depth);
@@ -141,6 +142,16 @@ logop_encode(const LogOp *op, Buf *out)
 	identity_encode(&op->identity, out);
 	put_operation(out, op);
 	logop_encode_ceiling(op, out);
+	Assert(op->base_index == 0 || logop_changes_auth(op->kind));
+	if (op->base_index > 0)
+		buf_put_varint(out, op->base_index);
+}
+
+bool
+logop_changes_auth(LogOpKind kind)
+{
+	return (kind >= LOGOP_AUTH_ENABLE && kind <= LOGOP_ROLE_REVOKE_PERMISSION) ||
+		kind == LOGOP_ROLE_LIMIT;
 }
 
 bool
@@ -207,7 +218,7 @@ logop_decode(Bytes data, LogOp *op, MemContext *mcx)
 	op->kind = (LogOpKind) kind;
 	return get_identity(&d, &op->identity) &&
 		version == version_for(&op->identity) &&
-		get_operation(&d, op) && get_ceiling(&d, op) &&
+		get_operation(&d, op) && get_trailer(&d, op) &&
 		cursor_left(&d.cur) == 0;
 }
 
@@ -671,11 +682,15 @@ get_operation(Decoder *d, LogOp *op)
 	return false;
 }
 
+/* The optional last field: a base index or a ceiling. */
 static bool
-get_ceiling(Decoder *d, LogOp *op)
+get_trailer(Decoder *d, LogOp *op)
 {
-	return cursor_left(&d->cur) == 0 ||
-		(logop_takes_ceiling(op) && get_uint(d, &op->ceiling) && op->ceiling > 0);
+	if (cursor_left(&d->cur) == 0)
+		return true;
+	if (logop_changes_auth(op->kind))
+		return get_uint(d, &op->base_index) && op->base_index > 0;
+	return logop_takes_ceiling(op) && get_uint(d, &op->ceiling) && op->ceiling > 0;
 }
 
 static bool

@@ -449,7 +449,9 @@ serve(void)
 		if (may_read() && (backend.is_readable ||
 						   conn_has_pending(backend.conn)) && !read_input())
 			return;
-		on_timers();
+		/* the requests of a client that has gone must not go on */
+		if (!backend.peer_closed || backend.output.len > 0)
+			on_timers();
 	}
 }
 

@@ -129,6 +129,7 @@ node_start(RaftNode *node, const NodeStart *start, uint64_t now_ms,
 	node->election_timeout_ms = with_log.election_timeout_ms;
 	node->committed_term = with_log.applied_term;
 	node->timeout_ms = start->timeout_ms;
+	node->ops = start->ops;
 	/* so that the node takes no answer that was meant for an earlier start */
 	node->origin = node->reads.seq = start->origin;
 	node->engine = engine_create(&with_log, now_ms, &u, error, error_size);
@@ -154,6 +155,7 @@ node_destroy(RaftNode *node)
 	free_replaced(node, UINT64_MAX);
 	free(node->entries);
 	proposals_fini(node);
+	fences_reset(node, 0);
 	free(node->reads.queue);
 	free(node->loaded);
 	free(node->written);

@@ -33,6 +33,13 @@ typedef struct Proposals
 	uint32_t	cap_commands;
 } Proposals;
 
+/* node_fence.c */
+typedef struct Fences
+{
+	uint64_t	term_start;		/* the last index of earlier terms */
+	struct LastChange *changes; /* of this term, by object; NULL: none */
+} Fences;
+
 /* node_reads.c */
 typedef struct Reads
 {
@@ -53,6 +60,7 @@ struct RaftNode
 	uint64_t	origin;
 	uint32_t	election_timeout_ms;
 	uint32_t	timeout_ms;
+	NodeOps		ops;
 	uint64_t	now_ms;			/* of this step */
 	uint64_t	leader_heard_ms;
 
@@ -71,6 +79,7 @@ struct RaftNode
 	RaftLoad	held;
 
 	Proposals	proposals;
+	Fences		fences;
 	Reads		reads;
 
 	/* index, term and configurations of the log, until node_start() */
@@ -123,6 +132,13 @@ extern void proposals_note_committed(RaftNode *node, RaftEntry *entry);
 extern void proposals_advance(RaftNode *node);
 extern uint64_t proposals_deadline_ms(const RaftNode *node);
 extern void proposals_fini(RaftNode *node);
+
+/* ---- node_fence.c ---- */
+
+/* Forget all changes; the term begins behind this index. */
+extern void fences_reset(RaftNode *node, uint64_t term_start);
+extern bool fences_admit(RaftNode *node, Bytes command, uint64_t origin,
+						 uint64_t index);
 
 /* ---- node_reads.c ---- */
 

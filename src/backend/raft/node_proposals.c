@@ -25,6 +25,10 @@
  *
  * By this tag the follower knows its entry, whichever leader sends it.  A member
  * that has proposed as leader knows its entry by index and term.
+ *
+ * A proposal whose client has given up is neither appended nor sent any more.
+ * If it has a ticket, the follower repeats the ticket with an empty command.  The
+ * leader also appends an empty command in place of one that node_fence.c drops.
  */
 #include "server.h"
 
@@ -46,9 +50,13 @@ typedef struct Origin
 } Origin;
 
 static bool may_append(const RaftNode *node);
+static void append_waiting(RaftNode *node);
 static void forward(RaftNode *node);
+static RaftEntry *take_awaited(RaftNode *node);
+static bool is_abandoned(const RaftNode *node, const RaftEntry *entry);
+static void drop_command(RaftNode *node, RaftEntry *entry);
 static bool may_forward(const Proposals *p);
-static const RaftEntry *add_forward(RaftNode *node, const RaftEntry *entry);
+static RaftEntry *add_forward(RaftNode *node, RaftEntry *entry);
 static Origin *find_origin(Proposals *p, uint64_t origin);
 static bool is_same(const RaftNode *node, const RaftEntry *proposal,
 					const LogEntry *entry);
@@ -103,6 +111,7 @@ void
 proposals_receive(RaftNode *node, const EngineMessage *m)
 {
 	EntryList	taken = {0};
+	uint64_t	index = node->next;
 	Origin	   *origin;
 	Buf			tagged;
 
@@ -114,14 +123,16 @@ proposals_receive(RaftNode *node, const EngineMessage *m)
 	buf_init(&tagged, NULL);
 	for (uint32_t i = 0; i < m->forward.ncommands; i++)
 	{
+		Bytes		command = m->forward.commands[i];
+
 		if (m->forward.first_ticket + i != origin->next_ticket)
 			continue;
 		tagged.len = 0;
 		buf_put_u8(&tagged, FORWARDED);
 		buf_put_u64(&tagged, origin->origin);
 		buf_put_u64(&tagged, origin->next_ticket++);
-		buf_append(&tagged, m->forward.commands[i].data,
-				   m->forward.commands[i].len);
+		if (fences_admit(node, command, origin->origin, index++))
+			buf_append(&tagged, command.data, command.len);
 		entry_list_append(&taken, raft_entry_create(buf_bytes(&tagged)));
 		node_count(node, taken.last, 1);
 	}
@@ -167,6 +178,7 @@ proposals_note_committed(RaftNode *node, RaftEntry *entry)
 	{
 		prepend(&p->waiting, &p->in_doubt);
 		p->norigins = 0;
+		fences_reset(node, entry->log.index - 1);
 	}
 	else if (p->in_doubt.first != NULL &&
 			 is_same(node, p->in_doubt.first, &entry->log))
@@ -187,10 +199,7 @@ proposals_advance(RaftNode *node)
 	expire(node, &p->waiting,
 		   node->update.leader_id != 0 ? OUTCOME_TIMEOUT : OUTCOME_NO_LEADER);
 	if (may_append(node))
-	{
-		node_append(node, p->waiting.first);
-		p->waiting.first = NULL;
-	}
+		append_waiting(node);
 	else if (node->update.role == ENGINE_FOLLOWER &&
 			 node->update.leader_id != 0 &&
 			 node->committed_term == node->update.term)
@@ -227,19 +236,37 @@ may_append(const RaftNode *node)
 		engine_may_submit(node->engine);
 }
 
+/* The leader's own proposals. */
+static void
+append_waiting(RaftNode *node)
+{
+	EntryList	taken = {0};
+	uint64_t	index = node->next;
+	RaftEntry  *entry;
+
+	while ((entry = take_awaited(node)) != NULL)
+	{
+		if (!fences_admit(node, entry->log.data, node->origin, index++))
+			drop_command(node, entry);
+		entry_list_append(&taken, entry);
+	}
+	node_append(node, taken.first);
+}
+
 /* Send the waiting proposals, and those in doubt if none of them has got on. */
 static void
 forward(RaftNode *node)
 {
 	Proposals  *p = &node->proposals;
-	const RaftEntry *unsent = may_forward(p) ? p->waiting.first : NULL;
+	RaftEntry  *unsent = NULL;
+	RaftEntry  *entry;
 	bool		sends_all = p->in_doubt.first == NULL ||
 		node->now_ms >= p->repeat_ms;
 
-	while (p->waiting.first != NULL && may_forward(p))
+	while (may_forward(p) && (entry = take_awaited(node)) != NULL)
 	{
-		RaftEntry  *entry = take_first(&p->waiting);
-
+		if (unsent == NULL)
+			unsent = entry;
 		entry->ticket = ++p->last_ticket;
 		entry->bytes_before = p->forwarded_bytes;
 		p->forwarded_bytes += raft_entry_bytes(entry);
@@ -261,6 +288,33 @@ forward(RaftNode *node)
 		unsent = add_forward(node, unsent);
 }
 
+/* Take the first waiting proposal that is not abandoned; NULL: there is none. */
+static RaftEntry *
+take_awaited(RaftNode *node)
+{
+	EntryList  *waiting = &node->proposals.waiting;
+
+	while (waiting->first != NULL && is_abandoned(node, waiting->first))
+		give_up(node, take_first(waiting), OUTCOME_DROPPED);
+	return waiting->first != NULL ? take_first(waiting) : NULL;
+}
+
+static bool
+is_abandoned(const RaftNode *node, const RaftEntry *entry)
+{
+	return entry->has_waiter && node->ops.is_abandoned != NULL &&
+		node->ops.is_abandoned(&entry->waiter);
+}
+
+/* The entry must be in no log of this member, because the log reads its data. */
+static void
+drop_command(RaftNode *node, RaftEntry *entry)
+{
+	node_count(node, entry, -1);
+	entry->log.data.len = 0;
+	node_count(node, entry, 1);
+}
+
 static bool
 may_forward(const Proposals *p)
 {
@@ -269,8 +323,8 @@ may_forward(const Proposals *p)
 }
 
 /* One message for the proposals from entry on.  Returns the first one left. */
-static const RaftEntry *
-add_forward(RaftNode *node, const RaftEntry *entry)
+static RaftEntry *
+add_forward(RaftNode *node, RaftEntry *entry)
 {
 	Proposals  *p = &node->proposals;
 	EngineMessage *m = node_add_message(node, MESSAGE_FORWARD,
@@ -284,6 +338,8 @@ add_forward(RaftNode *node, const RaftEntry *entry)
 	for (size_t bytes = 0; entry != NULL && bytes < MESSAGE_BYTES;
 		 entry = entry->next)
 	{
+		if (is_abandoned(node, entry))
+			drop_command(node, entry);
 		p->commands[p->ncommands++] = entry->log.data;
 		m->forward.ncommands++;
 		bytes += raft_entry_bytes(entry);

@@ -14,9 +14,9 @@
  * its room before that.  The request has its ring id from the beginning.  If
  * the request ends while its record is in the queue, the record is dropped.
  *
- * If a request is given up while its record is in the ring, the record is
- * withdrawn, because an operation that is not yet in the log need not get
- * there.  A request that cleans up after a client (Request.must_arrive) has no
+ * If a request is given up, its record is withdrawn: an operation that is not
+ * yet in the log must not get there later, and undo what other clients have
+ * written meanwhile.  A request that cleans up after a client (Request.must_arrive) has no
  * timeout.
  */
 #include "server.h"
@@ -172,7 +172,7 @@ pending_give_up(Request *req)
 		counter_add(COUNTER_PROPOSALS_FAILED, 1);
 	if (req->ring_id != 0 && req->ring_position != PENDING_UNSENT)
 	{
-		ring_withdraw(req->ring_position);
+		ring_withdraw(req->ring_position, req->ring_id);
 		if (req->make_heir != NULL)
 			pass_record(req, req->make_heir(req));
 	}

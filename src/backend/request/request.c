@@ -5,6 +5,13 @@
  *
  * Every change of data goes through request_propose(), which checks the
  * client's rights first.  So no handler can forget the check.
+ *
+ * A change of users or roles takes three steps, which make its base index
+ * (raft/node_fence.c) older than any change that began after the client gave up:
+ *
+ *	take_base_index --> the event loop reads the socket --> submit_auth_change
+ *	       ^                                                       |
+ *	       '---------------- the leader has dropped it ------------'
  */
 #include "server.h"
 
@@ -12,6 +19,7 @@
 #include <stdarg.h>
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
@@ -32,9 +40,21 @@
 /* a larger encoding buffer is freed after use, a smaller one is kept */
 #define ENTRY_KEEP_BYTES (256 * 1024)
 
+/* a change of users or roles, kept for another proposal */
+typedef struct AuthChange
+{
+	LogOp		op;				/* borrows from the request's memory only */
+	ReqCompletionFn on_completion;	/* the handler's */
+	int64_t		until_ms;		/* no further proposal after this time */
+} AuthChange;
+
 /* the entry being encoded; pending_submit_ring() copies it at once */
 static Buf	entry;
 
+static ReqResult propose_auth_change(Request *req, const LogOp *op);
+static ReqResult take_base_index(Request *req);
+static ReqResult submit_auth_change(Request *req);
+static ReqResult on_auth_change(Request *req, const Completion *done);
 static ReqResult submit_entry(Request *req, const LogOp *op);
 static ReqResult begin_wait(Request *req);
 static ReqResult refuse_no_space(Request *req, const LogOp *refused);
@@ -102,7 +122,8 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 		op->lease.max_owned = limits_leases_per_user();
 	req->on_read = NULL;
 	req->on_completion = on_completion != NULL ? on_completion : result_take;
-	return submit_entry(req, op);
+	return logop_changes_auth(op->kind) ? propose_auth_change(req, op) :
+		submit_entry(req, op);
 }
 
 ReqResult
@@ -201,6 +222,49 @@ request_wait_until(Request *req, int64_t at_ms, ReqTimerFn on_timer)
 	Assert(request_is_permitted(req));
 	timer_set(req, at_ms, on_timer);
 	return begin_wait(req);
+}
+
+/* Copy the operation, because the handler's names and hashes may not last. */
+static ReqResult
+propose_auth_change(Request *req, const LogOp *op)
+{
+	AuthChange *change = mcx_alloc(req->mcx, sizeof(*change));
+	Buf			encoded;
+
+	buf_init(&encoded, req->mcx);
+	logop_encode(op, &encoded);
+	if (!logop_decode(buf_bytes(&encoded), &change->op, req->mcx))
+		return request_fail(req, ERR_INTERNAL);
+	change->on_completion = req->on_completion;
+	change->until_ms = clock_coarse_ms() + guc_request_timeout_ms();
+	req->auth_change = change;
+	req->on_completion = on_auth_change;
+	return request_wait_until(req, 0, take_base_index);
+}
+
+/* Runs as a timer, so the loop reads the socket before it runs the next timer. */
+static ReqResult
+take_base_index(Request *req)
+{
+	req->auth_change->op.base_index = store_pin()->applied_index;
+	store_unpin();
+	return request_wait_until(req, 0, submit_auth_change);
+}
+
+static ReqResult
+submit_auth_change(Request *req)
+{
+	return submit_entry(req, &req->auth_change->op);
+}
+
+static ReqResult
+on_auth_change(Request *req, const Completion *done)
+{
+	const AuthChange *change = req->auth_change;
+
+	if (done->error == ERR_PROPOSAL_DROPPED && clock_coarse_ms() < change->until_ms)
+		return request_wait_until(req, 0, take_base_index);
+	return change->on_completion(req, done);
 }
 
 /*

@@ -70,7 +70,10 @@ typedef struct RaftEntry
 /* a copy of data as an entry without index; free() releases it */
 extern RaftEntry *raft_entry_create(Bytes data);
 extern RaftEntry *raft_entry_create_joined(Bytes data, Bytes suffix);
-/* The command as it was submitted; empty for the other types of entries. */
+/*
+ * The command as it was submitted.  Empty for a proposal that was dropped on its
+ * way, and for the other types of entries.
+ */
 extern Bytes raft_entry_command(const LogEntry *entry);
 /* False unless a follower has forwarded the command; see node_proposals.c. */
 extern bool raft_entry_is_forwarded(const LogEntry *entry, uint64_t *origin,
@@ -149,6 +152,7 @@ typedef enum NodeOutcome
 	OUTCOME_READ,				/* the read may be served now */
 	OUTCOME_NOT_LEADER,			/* an entry with is_leader_only is refused */
 	OUTCOME_NO_LEADER,			/* none in time: the entry is in no log */
+	OUTCOME_DROPPED,			/* abandoned: the entry is in no log */
 	OUTCOME_TIMEOUT				/* of a read, or of an entry that may still be
 								 * committed */
 } NodeOutcome;
@@ -213,11 +217,33 @@ typedef struct NodeUpdate
 
 typedef struct RaftNode RaftNode;
 
+#define COMMAND_FENCE_OBJECTS 2
+
+/* What a command changes, and what its proposer had seen; see node_fence.c. */
+typedef struct CommandFence
+{
+	uint64_t	base_index;		/* 0: the command is never dropped */
+	uint32_t	nobjects;		/* at least 1 */
+	/* hashes: of the object that it changes, then of those that it names */
+	uint32_t	objects[COMMAND_FENCE_OBJECTS];
+} CommandFence;
+
+/* Questions to the surroundings, asked within node_step().  NULL: always false. */
+typedef struct NodeOps
+{
+	/* Has the client of this proposal given up? */
+	bool		(*is_abandoned) (const RaftWaiter *waiter);
+
+	/* False if the command has no fence.  The command may be a peer's. */
+	bool		(*get_fence) (Bytes command, CommandFence *fence);
+} NodeOps;
+
 typedef struct NodeStart
 {
 	EngineStart engine;			/* first_index: where an empty log begins */
 	uint64_t	origin;			/* random, new for each start of each member */
 	uint32_t	timeout_ms;		/* of proposals and reads */
+	NodeOps		ops;
 } NodeStart;
 
 /*

@@ -268,6 +268,7 @@ struct Request
 
 	/* proposals of this request that were applied, or may still be */
 	uint32_t	nproposals;
+	struct AuthChange *auth_change; /* request/request.c only; in mcx */
 
 	ReqTimer	timer;
 

@@ -483,6 +483,9 @@ answer(Applied *a)
 
 	if (!a->entry->has_waiter)
 		return;
+	/* not before apply: the backend may propose again, on the published version */
+	if (raft_entry_command(&a->entry->log).len == 0)
+		result->error = ERR_PROPOSAL_DROPPED;
 	admission_refund(&a->entry->waiter);
 	memory_check_answer(a->entry->waiter.slot, result);
 	ring_complete(a->entry->waiter.slot, a->entry->waiter.generation,

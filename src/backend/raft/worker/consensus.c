@@ -606,6 +606,7 @@ answer(const NodeAnswer *a)
 		[OUTCOME_READ] = ERR_NONE,
 		[OUTCOME_NOT_LEADER] = ERR_NO_LEADER,
 		[OUTCOME_NO_LEADER] = ERR_DEADLINE_EXCEEDED,
+		[OUTCOME_DROPPED] = ERR_PROPOSAL_DROPPED,
 		[OUTCOME_TIMEOUT] = ERR_TIMEOUT,
 	};
 
@@ -621,6 +622,8 @@ answer(const NodeAnswer *a)
 	}
 	if (a->outcome == OUTCOME_NOT_LEADER || a->outcome == OUTCOME_NO_LEADER)
 		counter_add(COUNTER_PROPOSALS_FAILED, 1);
+	if (a->outcome == OUTCOME_DROPPED)
+		counter_add(COUNTER_PROPOSALS_WITHDRAWN, 1);
 	submission_answer(&a->waiter, errors[a->outcome]);
 }
 

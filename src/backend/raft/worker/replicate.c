@@ -203,7 +203,10 @@ commands_are_sound(const EngineMessage *m)
 
 	for (uint32_t i = 0; i < m->forward.ncommands; i++)
 	{
-		if (!logop_decode(m->forward.commands[i], &op, scratch))
+		Bytes		command = m->forward.commands[i];
+
+		/* empty: the client has given up */
+		if (command.len > 0 && !logop_decode(command, &op, scratch))
 			return false;
 	}
 	return true;

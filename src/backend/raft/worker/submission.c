@@ -22,6 +22,9 @@
  */
 #include "server.h"
 
+/* libraries */
+#include <isa-l/crc.h>
+
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/elog.h"
@@ -69,6 +72,13 @@
 #define QUOTA_SLACK_BYTES MAX_PENDING_BYTES
 /* of a lease, up to which its renewal is authorized here too: about 0.2 ms */
 #define RENEWAL_CHECKED_KEYS 1000
+
+typedef enum AuthObject
+{
+	OBJECT_AUTH_ENABLED,
+	OBJECT_USER,
+	OBJECT_ROLE
+} AuthObject;
 
 typedef struct Intake
 {
@@ -122,6 +132,14 @@ static ErrCode open_peer_port(const RaftWaiter *who);
 static RaftEntry *make_entry(const Submission *s);
 static void renew_lease(const Submission *s, const RaftWaiter *who);
 static void propose(RaftEntry **batch, uint32_t n);
+static bool is_abandoned(const RaftWaiter *waiter);
+static bool get_fence(Bytes command, CommandFence *fence);
+static void add_object(CommandFence *fence, AuthObject kind, Bytes name);
+
+const NodeOps submission_node_ops = {
+	.is_abandoned = is_abandoned,
+	.get_fence = get_fence,
+};
 
 void
 submission_init(void)
@@ -670,4 +688,54 @@ propose(RaftEntry **batch, uint32_t n)
 		.submit.n = n,
 	});
 	leases_end_batch();
+}
+
+/* ---- NodeOps ---- */
+
+static bool
+is_abandoned(const RaftWaiter *waiter)
+{
+	return ring_is_abandoned(waiter->slot, waiter->generation, waiter->request_id);
+}
+
+static bool
+get_fence(Bytes command, CommandFence *fence)
+{
+	LogOp		op;
+
+	/* These kinds have no arrays, so decoding needs no memory. */
+	if (!logop_changes_auth(logop_peek_kind(command)) || !logop_decode(command, &op, NULL))
+		return false;
+	*fence = (CommandFence) {.base_index = op.base_index};
+	switch (op.kind)
+	{
+		case LOGOP_AUTH_ENABLE:
+		case LOGOP_AUTH_DISABLE:
+			add_object(fence, OBJECT_AUTH_ENABLED, BYTES_EMPTY);
+			break;
+		case LOGOP_USER_ADD:
+		case LOGOP_USER_DELETE:
+		case LOGOP_USER_CHANGE_PASSWORD:
+			add_object(fence, OBJECT_USER, op.user.name);
+			break;
+		case LOGOP_USER_GRANT_ROLE:
+		case LOGOP_USER_REVOKE_ROLE:
+			add_object(fence, OBJECT_USER, op.grant.user);
+			add_object(fence, OBJECT_ROLE, op.grant.role);
+			break;
+		case LOGOP_ROLE_LIMIT:
+			add_object(fence, OBJECT_ROLE, op.limit.role);
+			break;
+		default:
+			add_object(fence, OBJECT_ROLE, op.role.name);
+			break;
+	}
+	return true;
+}
+
+static void
+add_object(CommandFence *fence, AuthObject kind, Bytes name)
+{
+	fence->objects[fence->nobjects++] =
+		crc32_iscsi((uint8_t *) (uintptr_t) name.data, (int) name.len, kind);
 }

@@ -269,6 +269,7 @@ start(const PersistMeta *meta, RaftLog *log, RaftNode *node)
 		.node = node,
 		.options.timeout_ms = (uint32_t) guc_request_timeout_ms() -
 		ANSWER_AHEAD_MS,
+		.options.ops = submission_node_ops,
 		.options.engine = worker_engine_start(log_dir, meta, log_last_index(log)),
 		.log_dir = log_dir,
 		.death_fd = death_fd,

@@ -63,6 +63,7 @@ extern void consensus_durable(uint64_t index, uint64_t term);
 
 /* ---- submission.c.  Thread: consensus. ---- */
 
+extern const NodeOps submission_node_ops;
 extern void submission_init(void);
 extern void submission_take(bool *has_more);
 /* False if the rings have work.  Otherwise new work wakes the thread. */

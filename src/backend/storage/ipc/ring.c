@@ -218,7 +218,8 @@ submission_bytes(const ControlSizes *sizes)
 static size_t
 entries_bytes(void)
 {
-	return align_up(RING_ENTRIES * sizeof(RingEntry), PAGE_BYTES);
+	return align_up(RING_ENTRIES * sizeof(RingEntry) +
+					RING_MAX_OUTSTANDING * sizeof(uint64_t), PAGE_BYTES);
 }
 
 static size_t

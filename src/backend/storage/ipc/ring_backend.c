@@ -33,6 +33,7 @@ static bool is_armed;
 static uint64_t consumer_tail(void);
 static uint64_t restart_skip(uint64_t tail, uint64_t record_bytes);
 static void put_record(SubmitKind kind, uint64_t request_id, Bytes payload);
+static void note_withdrawn(uint64_t request_id);
 static void wake_worker(void);
 static void disarm(void);
 static void check_not_rejected(void);
@@ -50,6 +51,7 @@ ring_attach_backend(void)
 	/* entries posted so far are for earlier owners of the slot */
 	consumed = atomic_load(&control->posted);
 	atomic_store(&control->consumed, consumed);
+	atomic_store(&control->has_withdrawn, false);
 	(void) INJECTION_POINT("ring-attached");
 }
 
@@ -97,13 +99,14 @@ ring_last_position(void)
  * its bytes may belong to another one and are left alone.
  */
 void
-ring_withdraw(uint64_t position)
+ring_withdraw(uint64_t position, uint64_t request_id)
 {
 	uint64_t	tail = consumer_tail();
 	uint8_t    *record = ring_submission_memory(slot) +
 		(position & (ring_places.submission_bytes - 1));
 
 	Assert(control != NULL && position < head);
+	note_withdrawn(request_id);
 	if (position < tail)
 		return;
 	atomic_store((_Atomic uint32_t *) (record + offsetof(RingRecord, kind)),
@@ -260,4 +263,20 @@ check_not_rejected(void)
 {
 	if (unlikely(atomic_load(&control->rejected_generation) == generation))
 		elog_fatal("the raft worker has closed the rings of this backend");
+}
+
+/* Most backends never withdraw, so the array is cleared at its first use. */
+static void
+note_withdrawn(uint64_t request_id)
+{
+	_Atomic uint64_t *withdrawn = ring_withdrawn_id(slot, request_id);
+
+	if (!atomic_load(&control->has_withdrawn))
+	{
+		for (uint64_t i = 0; i < RING_MAX_OUTSTANDING; i++)
+			atomic_store(ring_withdrawn_id(slot, i), 0);
+		atomic_store(&control->has_withdrawn, true);
+	}
+	if (atomic_load(withdrawn) < request_id)
+		atomic_store(withdrawn, request_id);
 }

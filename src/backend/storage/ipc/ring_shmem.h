@@ -4,7 +4,8 @@
  *
  *	RingShared with the bitmap | slot memory[nslots]; RingControl: slotpage.h
  *
- *	slot memory:  completion entries | submission bytes     (whole pages each)
+ *	slot memory:  completion entries, withdrawn ids | submission bytes
+ *	              (whole pages each)
  *
  * The words that both sides look at stand apart from the bytes, so that the
  * bytes of a slot can be punched out when nobody owns it.
@@ -93,6 +94,17 @@ ring_entry(uint32_t slot, uint64_t position)
 		slot * (ring_places.entries_bytes + ring_places.submission_bytes);
 
 	return (RingEntry *) memory + position % RING_ENTRIES;
+}
+
+/*
+ * The greatest withdrawn id among those that are equal to request_id modulo
+ * RING_MAX_OUTSTANDING.  Written by the owner; valid if has_withdrawn is set.
+ */
+static inline _Atomic uint64_t *
+ring_withdrawn_id(uint32_t slot, uint64_t request_id)
+{
+	return (_Atomic uint64_t *) (ring_entry(slot, 0) + RING_ENTRIES) +
+		request_id % RING_MAX_OUTSTANDING;
 }
 
 static inline uint8_t *

@@ -233,6 +233,16 @@ ring_submission_resume(uint32_t slot, uint64_t *generation,
 	return true;
 }
 
+/* The generation comes last, because a new owner clears has_withdrawn. */
+bool
+ring_is_abandoned(uint32_t slot, uint64_t generation, uint64_t request_id)
+{
+	Assert(slot < ring_places.nslots);
+	return (atomic_load(&ring_control(slot)->has_withdrawn) &&
+			atomic_load(ring_withdrawn_id(slot, request_id)) >= request_id) ||
+		!is_answerable(slot, generation);
+}
+
 /* ---- answers; Thread: consensus and apply ---- */
 
 /*

@@ -28,6 +28,9 @@ typedef struct RingControl
 	/* atomic: written by the owner; put to 0 by the postmaster at reaping */
 	alignas(CACHE_LINE_BYTES) _Atomic uint64_t head;
 
+	/* atomic: written by the owner; its ring_withdrawn_id() array is in use */
+	_Atomic bool has_withdrawn;
+
 	/*
 	 * atomic: written by the consensus thread.  tail means something only to
 	 * the generation that tail_generation names; others take it as 0.

@@ -110,11 +110,12 @@ extern uint64_t ring_last_position(void);
 
 /*
  * Withdraw a record whose answer is no longer needed, so that the worker need
- * not execute it.  Has no effect if the worker has taken the record
- * already.  A withdrawn record is answered too, so that the count of
- * outstanding requests stays right.
+ * not execute it.  If the worker has taken the record already, it learns of the
+ * withdrawal from ring_is_abandoned(); request ids must count up for that.  A
+ * withdrawn record is answered too, so that the count of outstanding requests
+ * stays right.
  */
-extern void ring_withdraw(uint64_t position);
+extern void ring_withdraw(uint64_t position, uint64_t request_id);
 
 /*
  * Get the next completion, or return false if there is none.  Its body is
@@ -164,6 +165,14 @@ extern void ring_set_submission_gate(RingGate gate);
 /* As ring_submission_next(), but from this slot, which the gate has put off. */
 extern bool ring_submission_resume(uint32_t slot, uint64_t *generation,
 								   Submission *submission);
+
+/*
+ * Has the backend withdrawn this request, or ended?  Never false for such a
+ * request.  May also be true for a request that RING_MAX_OUTSTANDING later ones
+ * have overtaken.
+ */
+extern bool ring_is_abandoned(uint32_t slot, uint64_t generation,
+							  uint64_t request_id);
 
 /*
  * Answer a request.  The body is store memory from store_alloc(body_len), and
