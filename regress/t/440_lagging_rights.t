@@ -120,6 +120,44 @@ def check_revocations(leader, slow):
     TAP.equal(reads([slow], 'A' * 22 + '.999999', serializable=True), [BAD_TOKEN], 'nothing waits for a huge index')
 
 
+def check_watches(leader, slow):
+    """The follower applies all changes of a scene in one batch, so its backend sees no state between them."""
+    def permission(verb, role, key=b'k'):
+        return (('Auth/RoleGrantPermission', dict(name=role, perm=dict(key=key))) if verb == 'grant' else
+                ('Auth/RoleRevokePermission', dict(role=role, key=key)))
+
+    def role(verb, name):
+        return (('Auth/UserGrantRole', dict(user='watcher', role=name)) if verb == 'grant' else
+                ('Auth/UserRevokeRole', dict(name='watcher', role=name)))
+    put = ('KV/Put', dict(key=b'k', value=b'between'))
+    for name in ('first', 'second', 'third'):
+        leader.call('Auth/RoleAdd', name=name)
+    for name, key in (('first', b'k'), ('first', b'other'), ('second', b'k')):
+        method, fields = permission('grant', name, key)
+        leader.call(method, **fields)
+    token = leader.add_user('watcher', 'first')
+    for name, goes_on, changes in (
+            ('its role', False, [role('revoke', 'first'), put, role('grant', 'first')]),
+            ('its permission', False, [permission('revoke', 'first'), put, permission('grant', 'first')]),
+            ('one role, and another later', False, [role('revoke', 'first'), put, role('grant', 'second')]),
+            ('one role after it got another', True, [role('grant', 'first'), role('revoke', 'second'), put]),
+            ('another permission', True, [permission('revoke', 'first', b'other'), put, permission('grant', 'first', b'other')]),
+            ('another role', True, [role('grant', 'third'), role('revoke', 'third'), put, role('grant', 'third')])):
+        stream = slow.watch(token)
+        with slow.lagging():
+            # apply takes this entry by itself, and waits with it
+            leader.put('held', '')
+            for method, fields in changes:
+                leader.call(method, **fields)
+            index = leader.status().raftIndex
+            leader.cluster.wait(lambda: slow.status().raftIndex >= index, 'the entries')
+        answer = stream.get()
+        TAP.equal(([event.kv.value for event in answer.events], DENIED in answer.cancel_reason),
+                  ([b'between'], False) if goes_on else ([], True),
+                  'a watch %s whose user has lost %s' % ('goes on' if goes_on else 'ends', name))
+        stream.close()
+
+
 def check_alarm(leader, slow):
     leader.call('Maintenance/Alarm', action='ACTIVATE', alarm='NOSPACE', memberID=leader.id)
     with slow.lagging() as ask:
@@ -189,6 +227,7 @@ def main():
     check_switch(cluster, leader, slow)
     check_grants(leader, slow)
     check_revocations(leader, slow)
+    check_watches(leader, slow)
     check_alarm(leader, slow)
     check_staleness(cluster, leader, slow)
     check_majority(cluster)

@@ -19,6 +19,7 @@
 #include "auth/hashcipher.h"
 #include "auth/password.h"
 #include "auth/login.h"
+#include "auth/permhistory.h"
 #include "auth/proof.h"
 #include "auth/rules.h"
 #include "auth/denials.h"
@@ -401,6 +402,13 @@ ring_submit(SubmitKind kind, uint64_t request_id, Bytes payload)
 	world.payload_len = size_min(payload.len, sizeof(world.payload));
 	if (world.payload_len > 0)
 		memcpy(world.payload, payload.data, world.payload_len);
+	return true;
+}
+
+bool
+permhistory_was_readable(const StoreVersion *v, uint64_t since,
+						 const Identity *identity, const KeyRange *range)
+{
 	return true;
 }
 

@@ -16,6 +16,7 @@
 
 /* this layer and below */
 #include "auth/authentry.h"
+#include "auth/permhistory.h"
 #include "auth/authstate.h"
 
 /* what the tests share */
@@ -820,6 +821,7 @@ drop_everything(void)
 		role_drop((const RoleEntry *) item);
 	cowtree_drop(&draft->users);
 	cowtree_drop(&draft->roles);
+	permhistory_clear(draft);
 }
 
 static void

@@ -22,6 +22,7 @@
 /* this layer and below */
 #include "auth/authstate.h"
 #include "auth/passwordpair.h"
+#include "auth/permhistory.h"
 #include "authentry.h"
 
 /* the draft that is being changed, and the callbacks for its rows */
@@ -46,6 +47,8 @@ static ErrCode role_revoke_permission(const Change *change, const LogOp *op);
 static ErrCode role_limit(const Change *change, const LogOp *op);
 
 static void take_role_from_everybody(const Change *change, Bytes role);
+static void note_read_change(const Change *change, const RoleEntry *old,
+							 const RoleEntry *role, const KeyRange *range);
 static void replace_user(const Change *change, const UserEntry *old,
 						 const UserParts *parts);
 static void replace_hash(const Change *change, const UserEntry *old,
@@ -144,6 +147,7 @@ auth_enable(const Change *change)
 	if (!root->is_admin)
 		return ERR_ROOT_ROLE_NOT_EXIST;
 	change->draft->auth_enabled = true;
+	permhistory_add(change->draft, (PermChange) {.is_grant = false});
 	tell_auth(change);
 	return ERR_NONE;
 }
@@ -155,6 +159,7 @@ auth_disable(const Change *change)
 	if (!change->draft->auth_enabled)
 		return ERR_NONE;
 	change->draft->auth_enabled = false;
+	permhistory_clear(change->draft);
 	bump_revision(change);
 	tell_tokens_void(change, BYTES_EMPTY);
 	return ERR_NONE;
@@ -207,6 +212,7 @@ user_delete(const Change *change, const LogOp *op)
 	cowtree_delete(&change->draft->users, name);
 	user_retire(user);
 	tell_user(change, name, NULL);
+	permhistory_add(change->draft, (PermChange) {.user = name});
 	bump_revision(change);
 	tell_tokens_void(change, name);
 	return ERR_NONE;
@@ -276,6 +282,7 @@ user_grant_role(const Change *change, const LogOp *op)
 	n = names_insert(names, user->nroles, role);
 	replace_roles(change, user, names, n);
 	free(names);
+	permhistory_add(change->draft, (PermChange) {.is_grant = true,.user = op->grant.user,.role = role});
 	bump_revision(change);
 	return ERR_NONE;
 }
@@ -302,6 +309,7 @@ user_revoke_role(const Change *change, const LogOp *op)
 	n = names_remove(names, user->nroles, role);
 	replace_roles(change, user, names, n);
 	free(names);
+	permhistory_add(change->draft, (PermChange) {.user = op->grant.user});
 	bump_revision(change);
 	return ERR_NONE;
 }
@@ -340,6 +348,7 @@ role_delete(const Change *change, const LogOp *op)
 	cowtree_delete(&change->draft->roles, name);
 	role_drop(role);
 	tell_role(change, name, NULL);
+	permhistory_add(change->draft, (PermChange) {.is_grant = false});
 	bump_revision(change);
 	return ERR_NONE;
 }
@@ -362,6 +371,7 @@ role_grant_permission(const Change *change, const LogOp *op)
 		return ERR_ROLE_NOT_FOUND;
 	role = role_copy(old);
 	role_put_perm(role, op->role.perm_type, range);
+	note_read_change(change, old, role, range);
 	put_role(change, role);
 	bump_revision(change);
 	return ERR_NONE;
@@ -380,6 +390,7 @@ role_revoke_permission(const Change *change, const LogOp *op)
 		return ERR_PERMISSION_NOT_GRANTED;
 	role = role_copy(old);
 	role_remove_perm(role, &op->role.range);
+	note_read_change(change, old, role, &op->role.range);
 	put_role(change, role);
 	bump_revision(change);
 	return ERR_NONE;
@@ -441,6 +452,19 @@ take_role_from_everybody(const Change *change, Bytes role)
 		free(names);
 	}
 	free(holders);
+}
+
+/* One permission of a role has changed.  Note it if it was or is one to read. */
+static void
+note_read_change(const Change *change, const RoleEntry *old,
+				 const RoleEntry *role, const KeyRange *range)
+{
+	if (role->read.nnodes != old->read.nnodes)
+		permhistory_add(change->draft, (PermChange) {
+			.is_grant = role->read.nnodes > old->read.nnodes,
+			.role = cowitem_key(&role->item),
+			.range = range,
+		});
 }
 
 /* Put a new version of a user into the draft. old is NULL for a new user. */

@@ -39,7 +39,6 @@ typedef struct Observer
 {
 	Request    *req;
 	KeyRange	range;
-	AccessList	access;
 	Watch		watch;
 	Buf			leader;			/* the leader's key; valid while created > 0 */
 	int64_t		created;		/* its create revision; 0: there is no leader */
@@ -237,6 +236,7 @@ observe_at_point(Request *req)
 	const V3electionpb__LeaderRequest *message = req->message;
 	Observer   *o = mcx_alloc0(req->mcx, sizeof(*o));
 	const StoreVersion *v = store_pin();
+	AccessList	access;
 	ErrCode		error;
 
 	o->req = req;
@@ -246,9 +246,9 @@ observe_at_point(Request *req)
 	o->watch.owner = o;
 	o->watch.range = o->range;
 	o->watch.start_revision = v->kv_revision + 1;
-	access_init(&o->access, req->mcx);
-	access_add_range(&o->access, NEED_READ, &o->range);
-	error = request_authorize(req, v, &o->access);
+	access_init(&access, req->mcx);
+	access_add_range(&access, NEED_READ, &o->range);
+	error = request_authorize(req, v, &access);
 	if (error == ERR_NONE)
 	{
 		req->handler_state = o;
@@ -339,7 +339,7 @@ observe_authorize(Watch *watch, const StoreVersion *v)
 {
 	Observer   *o = watch->owner;
 
-	return request_recheck(o->req, v, &o->access);
+	return request_recheck(o->req, v, &o->range, watch->checked_changes);
 }
 
 static void

@@ -465,10 +465,8 @@ may_take(Watch *watch)
 static ErrCode
 still_allowed(Watch *watch, const StoreVersion *v)
 {
-	AccessOp	op = {.need = NEED_READ,.range = watch->range};
-	AccessList	access = {.ops = &op,.n = 1,.cap = 1};
-
-	return request_recheck(((StreamWatch *) watch)->stream->req, v, &access);
+	return request_recheck(((StreamWatch *) watch)->stream->req, v, &watch->range,
+						   watch->checked_changes);
 }
 
 static void

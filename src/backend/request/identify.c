@@ -23,6 +23,7 @@
 /* this layer and below */
 #include "auth/grant.h"
 #include "auth/login.h"
+#include "auth/permhistory.h"
 #include "auth/proof.h"
 #include "auth/usage.h"
 #include "audit.h"
@@ -169,8 +170,9 @@ request_authorize(Request *req, const StoreVersion *v,
 }
 
 ErrCode
-request_recheck(Request *req, const StoreVersion *v, const AccessList *access)
+request_recheck(Request *req, const StoreVersion *v, const KeyRange *range, uint64_t since)
 {
+	AccessOp	read = {.need = NEED_READ,.range = *range};
 	ErrCode		error = ERR_NONE;
 
 	Assert(request_is_permitted(req));
@@ -181,7 +183,11 @@ request_recheck(Request *req, const StoreVersion *v, const AccessList *access)
 	 */
 	if (req->identity.kind == IDENTITY_NONE)
 		error = identity_error(req, v);
-	return error != ERR_NONE ? error : authorize(v, &req->identity, access);
+	if (error == ERR_NONE)
+		error = authorize(v, &req->identity, &(AccessList) {.ops = &read,.n = 1});
+	if (error == ERR_NONE && !permhistory_was_readable(v, since, &req->identity, range))
+		error = ERR_PERMISSION_DENIED;
+	return error;
 }
 
 void

@@ -95,6 +95,7 @@ static struct
 	uint64_t	synced;			/* synced watches have read up to here */
 	int64_t		revision;		/* of the last turn's version */
 	uint64_t	auth_stamp;		/* for which permissions were last checked */
+	uint64_t	nperm_changes;	/* the same */
 	bool		is_due;
 
 	/*
@@ -159,6 +160,7 @@ watch_start(Watch *watch, const StoreVersion *v)
 		add_op(REGISTRY_ADD, &watch->range);
 	}
 	LIST_INSERT_HEAD(&hub.all, watch, link);
+	watch->checked_changes = v->nperm_changes;
 	watch->is_stalled = watch->is_scanning = false;
 	watch->batch = NULL;
 	watch->nbatch = watch->batch_cap = 0;
@@ -304,15 +306,17 @@ watch_forget_all(void)
 /* ---- a turn ---- */
 
 /*
- * Ask authorize() for every watch if the auth stamp has changed since the last
- * turn, and end the watches that are refused.
+ * Ask authorize() for every watch if permissions have changed since the last
+ * turn, and end the watches that are refused.  The stamp alone would miss that
+ * authentication was enabled and disabled again.
  */
 static void
 check_rights(const StoreVersion *v)
 {
-	if (store_auth_stamp(v) == hub.auth_stamp)
+	if (store_auth_stamp(v) == hub.auth_stamp && v->nperm_changes == hub.nperm_changes)
 		return;
 	hub.auth_stamp = store_auth_stamp(v);
+	hub.nperm_changes = v->nperm_changes;
 	for (hub.cursor = LIST_FIRST(&hub.all); hub.cursor != NULL;)
 	{
 		Watch	   *watch = hub.cursor;
@@ -321,6 +325,7 @@ check_rights(const StoreVersion *v)
 		hub.cursor = LIST_NEXT(watch, link);
 		if (watch->ops->authorize != NULL)
 			error = watch->ops->authorize(watch, v);
+		watch->checked_changes = v->nperm_changes;
 		if (error != ERR_NONE)
 			end(watch, v, error);
 	}

@@ -117,10 +117,11 @@ extern MemContext *request_scratch(Request *req);
  * May a watch on this stream go on?  Like request_authorize(), but does not
  * change the state.  A token that was valid when the watch began is enough,
  * even if it has expired since; it ends with its user, and when the user gets a
- * new password.
+ * new password.  The watch also ends if its range was not readable for a while
+ * since the version whose nperm_changes was `since`.
  */
 extern ErrCode request_recheck(Request *req, const StoreVersion *v,
-							   const AccessList *access);
+							   const KeyRange *range, uint64_t since);
 
 /* ---- to wait ---- */
 

@@ -43,9 +43,9 @@ typedef struct WatchOps
 	bool		(*may_take) (Watch *watch);
 
 	/*
-	 * May the user of the watch still read its range, on this version?  Called
-	 * whenever the auth stamp has changed, before any event of a version with
-	 * the new stamp.  NULL: the watch belongs to the server itself.
+	 * May the user of the watch still read its range, on this version and on all
+	 * since the last check?  Called whenever permissions have changed, before any
+	 * event of a version with the change.  NULL: the watch belongs to the server itself.
 	 */
 	ErrCode		(*authorize) (Watch *watch, const StoreVersion *v);
 
@@ -73,6 +73,9 @@ struct Watch
 	void	   *owner;			/* for watch_go_on(); e.g. the stream */
 	KeyRange	range;			/* not empty */
 	int64_t		start_revision; /* may lie in the future */
+
+	/* StoreVersion.nperm_changes of the last check; authorize may read it */
+	uint64_t	checked_changes;
 
 	/* watch/hub.c only */
 	WatchItem	item;			/* item.node is NULL: not started */

@@ -70,6 +70,11 @@ typedef struct StoreVersion
 	bool		auth_enabled;
 	LoginTable	logins;
 
+	/* auth/permhistory.c; changes are numbered from 1 since this member's start */
+	CowTree		perm_changes;
+	uint64_t	nperm_changes;
+	uint64_t	last_revocation;	/* its number; 0: none */
+
 	/* LeaseEntry (lease/lease.h), AlarmEntry, MemberEntry (member/member.h) */
 	CowTree		leases;
 	CowTree		lease_owners;
