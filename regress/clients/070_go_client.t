@@ -2,13 +2,11 @@
 """The official Go client, go.etcd.io/etcd/client/v3, in a release that Debian's Go
 builds: plain, with TLS and a password, with TLS and the name in the certificate.
 
-go/ is the program; its modules come from the Go module proxy when the test runs,
-into the build directory; without them the test fails.  GO names another go than
-the first in PATH.  Arguments are parts of the names of checks to run.
+go/ is the program, and lib/goclient.py builds it; without its modules the test
+fails.  Arguments are parts of the names of checks to run.
 """
 import concurrent.futures
 import os
-import shutil
 import subprocess
 import sys
 import threading
@@ -17,32 +15,12 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(HERE, '..', 'lib')]
 import claviger
+import goclient
 import setups
 
 TAP = claviger.Tap()
-SOURCE = os.path.join(HERE, 'go')
-WORK = os.path.join(claviger.BUILDDIR, 'go')
-PROGRAM = os.path.join(WORK, 'client')
 # a program that hangs is ended; a run takes half a minute
 SECONDS = 300
-
-
-def build():
-    """Builds the program; returns what is wrong, or ''."""
-    go = os.environ.get('GO') or shutil.which('go') or '/usr/lib/go-1.19/bin/go'
-    # modcacherw: so that the build directory can be removed
-    env = dict(os.environ, GOPATH=os.path.join(WORK, 'path'), GOCACHE=os.path.join(WORK, 'cache'), GOTOOLCHAIN='local',
-               GOFLAGS='-modcacherw -buildvcs=false', CGO_ENABLED='0')
-    try:
-        print('# ' + subprocess.run([go, 'version'], capture_output=True, text=True, env=env).stdout.strip())
-        # without optimization the compiler needs a fifth less time
-        done = subprocess.run([go, 'build', '-gcflags=all=-N -l -dwarf=false', '-o', PROGRAM, '.'], capture_output=True,
-                              text=True, env=env, cwd=SOURCE, timeout=600)
-    except (OSError, subprocess.TimeoutExpired) as error:
-        return str(error)
-    with open(os.path.join(SOURCE, 'go.mod')) as file:
-        print('# ' + next(line.strip() for line in file if 'go.etcd.io/etcd/client/v3' in line))
-    return '' if done.returncode == 0 else done.stdout + done.stderr
 
 
 def run(setup, checks, least):
@@ -53,7 +31,7 @@ def run(setup, checks, least):
     results = []
     log_path = os.path.join(setup.server.dir, 'client.log')
     with open(log_path, 'w') as log:
-        program = subprocess.Popen([PROGRAM] + sys.argv[1:], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
+        program = subprocess.Popen([goclient.PROGRAM] + sys.argv[1:], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
                                    text=True, env=env)
     timer = threading.Timer(SECONDS * claviger.SLOW, program.kill)
     timer.start()
@@ -83,7 +61,7 @@ def run(setup, checks, least):
 
 def main():
     begin = time.time()
-    problem = build()
+    problem = goclient.build()
     if not TAP.ok(problem == '', 'built', problem):
         TAP.done()
     print('# built in %.0f s' % (time.time() - begin))

@@ -17,12 +17,13 @@ import traceback
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
 import claviger
+import goclient
 import hosts
 import judge
 import model
 import mutate
 from nemesis import CHANGE_MEMBERS, FAULTS, MAY_STOP_ALL
-from workload import ACTIVE_CELLS, Workload
+from workload import ACTIVE_CELLS, GO_MEMBER, Workload
 
 TIMING = ['--heartbeat-interval=50', '--election-timeout=500']
 # so that a member soon needs a snapshot
@@ -39,7 +40,7 @@ FAULT_SECONDS = (0.2, 0.6, 1, 1, 2, 2, 3, 8)
 NEW_CELLS_PER_ROUND = 2
 
 # SIGKILL is ours, and the postmaster ends backends with SIGQUIT.
-ALARMING_LINE = re.compile(r'PANIC|FATAL|TRAP|[Aa]ssert|signal (?![39]\b)\d+|CORRUPT|differs')
+ALARMING_LINE = re.compile(r'PANIC|FATAL|TRAP|[Aa]ssert|signal (?![39]\b)\d+|CORRUPT|differs|frame is not valid')
 FULL_DISK_LINE = re.compile(r'No space left')
 LEADER_LINE = re.compile(r'member (?P<id>\w+) .*leads term (?P<term>\d+)')
 SNAPSHOT_LINE = re.compile(r'fetched the state')
@@ -142,7 +143,7 @@ class Trial:
         """A function that returns the names of the members that have acknowledged a new write."""
         begin, first = self.workload.now(), len(self.workload.operations)
         return lambda: {op.member for op in self.workload.operations[first:]
-                        if op.begin > begin and op.kind in model.WRITES and op.outcome == model.OK}
+                        if op.begin > begin and op.kind in model.WRITES and op.outcome == model.OK} - {GO_MEMBER}
 
     def _recover(self):
         """Wait until the clients have written through every member, and have done some more work."""
@@ -253,6 +254,10 @@ def parse(arguments):
 
 def main(arguments):
     options = parse(arguments)
+    # before the namespaces, which do not reach the module proxy
+    problem = goclient.build()
+    if problem:
+        sys.exit('could not build the Go client: ' + problem)
     try:
         hosts.enter_namespaces()
     except hosts.Impossible as reason:

@@ -4,6 +4,9 @@ Each member has three clients.  One is patient, to show that the server ends eve
 others give up early, so that a member that is cut off or stopped gets new requests all the time.
 After a change a client often asks another member about the same cell, because a member that
 lags would be wrong just then.
+
+Further clients put through etcd's Go client, which has all endpoints, short deadlines, and its own
+rules for repeating a call.
 """
 import itertools
 import random
@@ -12,15 +15,19 @@ import threading
 import time
 
 import claviger
+import goclient
 import grpc
 import model
-from cluster import call, pb
+from cluster import ROOT_PASSWORD, call, pb
 from judge import Change
 from model import Operation
 
 CLIENTS_PER_MEMBER = 3
 PATIENT_SECONDS = 60
 HASTY_SECONDS = (0.1, 0.5, 2)
+GO_CLIENTS = 6
+GO_SECONDS = (0.05, 0.1, 0.4)
+GO_MEMBER = 'clientv3'      # as Operation.member: the library chooses
 ACTIVE_CELLS = 4
 # An unknown grant may take effect at any later time, so each one can excuse a wrong answer.
 MAX_UNKNOWN_ADMIN_OPERATIONS = 3
@@ -115,9 +122,14 @@ class Workload:
 
     def start(self):
         threading.Thread(target=self._watch, daemon=True).start()
-        for number in range(len(self.cluster) * CLIENTS_PER_MEMBER):
-            self._clients.append(threading.Thread(target=self._client, args=[number], daemon=True))
-            self._clients[-1].start()
+        writer = goclient.Writer(ROOT_PASSWORD)
+        self._put_by_go(writer, self.cells[0], PATIENT_SECONDS)
+        self._clients = [threading.Thread(target=self._client, args=[number], daemon=True)
+                         for number in range(len(self.cluster) * CLIENTS_PER_MEMBER)]
+        self._clients += [threading.Thread(target=self._go_client, args=[writer, number], daemon=True)
+                          for number in range(GO_CLIENTS)]
+        for client in self._clients:
+            client.start()
 
     def finish(self):
         """End the clients, read every cell at every member, and wait until the watch has seen it all."""
@@ -156,6 +168,23 @@ class Workload:
                 self._ask(rng, (members[place % len(members)], lane), cell, 'login', seconds)
             elif op.outcome == model.NOT_SENT:
                 time.sleep(0.1)
+
+    def _go_client(self, writer, number):
+        rng = random.Random('%s Go client %d' % (self.seed, number))
+        while not self._is_over.wait(rng.expovariate(1 / (2 * self.pause_seconds))):
+            self._put_by_go(writer, self.cells[self.first_active + rng.randrange(ACTIVE_CELLS)], rng.choice(GO_SECONDS))
+
+    def _put_by_go(self, writer, cell, seconds):
+        op = self._new_operation(cell, 'put')
+        op.member, op.begin = GO_MEMBER, self.now()
+        result = writer.put([member.url for member in list(self.cluster.members)], cell.name, op.value, seconds)
+        op.end = self.now()
+        if result['Code'] == 0:
+            op.saw, op.revision, cell.value = (result['PrevValue'], result['PrevVersion']), result['Revision'], op.value
+        else:
+            code = next(code for code in grpc.StatusCode if code.value[0] == result['Code'])
+            op.outcome, op.error = model.UNKNOWN, '%s %s' % (code.name, re.sub(r'\d+', 'N', result['Error']))
+        self.operations.append(op)
 
     def _new_operation(self, cell, kind):
         return Operation(cell.name, kind, value='v%d' % next(self._numbers) if kind in model.WRITES else None,

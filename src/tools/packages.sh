@@ -13,13 +13,14 @@ PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 	python3 python3-grpcio python3-protobuf python3-yaml protobuf-compiler clang-14
 	libclang-rt-14-dev nghttp2-client pg-bsd-indent mandoc zsh bash-completion
 	libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev
-	cracklib-runtime slapd faketime postgresql-client-15 iproute2"
+	cracklib-runtime slapd faketime postgresql-client-15 iproute2
+	golang-go ca-certificates"
 # for make deb, make container and regress/package; not in CI
 PACKAGES_DEB="build-essential debhelper lintian mmdebstrap"
 # what regress/clients tries; prepare_postgresql first, and install_npm
 PACKAGES_CLIENTS="etcd-client etcd-server python3-etcd3 python3-etcd3gw curl
-	postgresql-15 patroni python3-psycopg2 golang-go
-	ca-certificates python3-psycopg libdbd-pg-perl libpostgresql-jdbc-java
+	postgresql-15 patroni python3-psycopg2
+	python3-psycopg libdbd-pg-perl libpostgresql-jdbc-java
 	openjdk-17-jdk-headless"
 
 say() {

@@ -212,6 +212,10 @@ func together(n int, f func(i int)) {
 }
 
 func main() {
+	if os.Getenv("CHECKS") == "writer" {
+		runWriter()
+		return
+	}
 	client = connectApp()
 	root = client
 	if hasAuth() {
