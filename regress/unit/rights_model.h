@@ -155,6 +155,8 @@ model_user_error(const Model *m, const Client *c)
 		return ERR_USER_EMPTY;
 	if (c->kind == IDENTITY_CN && !m->users[c->user].exists)
 		return ERR_PERMISSION_DENIED;
+	if (c->kind == IDENTITY_GRANT && m->users[c->user].exists)
+		return ERR_INVALID_AUTH_TOKEN;
 	if (c->kind == IDENTITY_TOKEN &&
 		(!m->users[c->user].exists || m->users[c->user].credentials != c->credentials))
 		return ERR_INVALID_AUTH_TOKEN;

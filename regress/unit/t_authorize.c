@@ -408,8 +408,9 @@ test_roles_of_a_grant(void **state)
 		{"eve", {"app"}, {.need = NEED_SELF_OR_ADMIN,.name = B("alice")}, ERR_PERMISSION_DENIED},
 		{"eve", {"app"}, {.need = NEED_ADMIN}, ERR_PERMISSION_DENIED},
 		{"eve", {"app", "root"}, {.need = NEED_ADMIN}, ERR_NONE},
-		{"alice", {NULL}, {.need = NEED_READ,.range = {KEYRANGE_POINT, B("aa")}}, ERR_PERMISSION_DENIED},
-		{"root", {NULL}, {.need = NEED_ADMIN}, ERR_PERMISSION_DENIED},
+		{"alice", {"app"}, {.need = NEED_READ,.range = {KEYRANGE_POINT, B("aa")}}, ERR_INVALID_AUTH_TOKEN},
+		{"root", {NULL}, {.need = NEED_SELF_OR_ADMIN,.name = B("root")}, ERR_INVALID_AUTH_TOKEN},
+		{"root", {"root"}, {.need = NEED_ADMIN}, ERR_INVALID_AUTH_TOKEN},
 		{"", {"root"}, {.need = NEED_ADMIN}, ERR_USER_EMPTY},
 	};
 

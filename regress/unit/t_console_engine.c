@@ -172,7 +172,8 @@ test_user_of_a_module(void **state)
 	assert_rows("SELECT username, keys FROM effective_permissions", "carol|PREFIX '/a/' carol|KEY 'it''s'");
 	assert_rows("SELECT name FROM users", "");
 	reader.user = B("bob");
-	assert_rows("SELECT * FROM memberships", "bob|app");
+	assert_rows("SELECT * FROM memberships", "");
+	assert_rows("SELECT name FROM users", "");
 }
 
 static void

@@ -392,6 +392,9 @@ random_client(Client *c, Identity *identity)
 		random_token(c, identity);
 	else if (c->kind != IDENTITY_NONE && c->kind != IDENTITY_INTERNAL && !one_in(16))
 		c->user = random_user();
+	/* most names are those of stored users, and a grant with such a name is invalid */
+	for (int i = 0; i < 8 && c->kind == IDENTITY_GRANT && c->user >= 0 && model.users[c->user].exists; i++)
+		c->user = random_user();
 	if (c->kind == IDENTITY_GRANT)
 	{
 		c->roles = unit_random(ROLE_BIT(MODEL_ROLES)) & (one_in(8) ? ~0U : ~1U);

@@ -475,7 +475,8 @@ apply_auth(ApplyState *apply, const LogOp *op)
 
 	if (error != ERR_NONE)
 		return error;
-	if (op->kind == LOGOP_USER_DELETE)
+	/* a new user ends the user of a module who had the name */
+	if (op->kind == LOGOP_USER_DELETE || op->kind == LOGOP_USER_ADD)
 		release_leases(apply, op->user.name);
 	if (op->kind == LOGOP_ROLE_LIMIT || op->kind == LOGOP_ROLE_DELETE)
 		owners_choose_meters(apply->draft);
@@ -483,7 +484,7 @@ apply_auth(ApplyState *apply, const LogOp *op)
 }
 
 /*
- * Revoke a deleted user's leases that have no keys.  The others lose their
+ * Revoke a former user's leases that have no keys.  The others lose their
  * owner, so that they do not count for a new user of the same name.
  */
 static void
@@ -521,7 +522,7 @@ apply_login(ApplyState *apply, const Entry *entry)
 		return ERR_AUTH_NOT_ENABLED;
 	if (op->authenticate.is_stored ?
 		user == NULL || user->cred_rev != op->authenticate.cred_rev :
-		!token_owner_fits(op->authenticate.user, op->authenticate.roles))
+		user != NULL || !token_owner_fits(op->authenticate.user, op->authenticate.roles))
 		return ERR_AUTH_FAILED;
 	login_add(&change, op, entry->index <= apply->replay_index);
 	return ERR_NONE;

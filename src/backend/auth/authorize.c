@@ -16,7 +16,7 @@
  *		no identity: user name is empty
  *		the token was revoked: invalid token
  *		the token's user was deleted or has new credentials: invalid token
- *		a module has given the roles: they decide, not those of a stored user
+ *		a module has given the roles, but a stored user has the name: invalid token
  *		no user has the certificate's name: permission denied, except for
  *			NEED_ANY_NAME
  *		a module denies the keys to this identity: permission denied
@@ -170,6 +170,10 @@ caller_find(Caller *caller, const Identity *identity)
 			break;
 		case IDENTITY_GRANT:
 			if (identity->user.len == 0)
+				break;
+			/* a user of this name may have been added since the login */
+			caller->error = ERR_INVALID_AUTH_TOKEN;
+			if (auth_user(caller->v, identity->user) != NULL)
 				break;
 			caller->error = ERR_NONE;
 			caller->name = identity->user;

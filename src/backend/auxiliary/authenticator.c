@@ -214,11 +214,16 @@ rules_serial(void)
 	return serial;
 }
 
+/*
+ * Host rules, limits, leases and the console know a user by name.  So a name
+ * belongs either to a stored user or to the user of a module, never to both.
+ * authorize() enforces the same for a user who is added later.
+ */
 ErrCode
 identity_of_grant(const ModuleReport *grant, const StoreVersion *v, Identity *identity)
 {
-	const UserEntry *user = grant->is_stored ? auth_user(v, grant->user) : NULL;
-	bool		fits;
+	const UserEntry *user = auth_user(v, grant->user);
+	const char *reason;
 
 	*identity = (Identity) {
 		.kind = grant->is_stored ? IDENTITY_TOKEN : IDENTITY_GRANT,
@@ -226,14 +231,17 @@ identity_of_grant(const ModuleReport *grant, const StoreVersion *v, Identity *id
 		.cred_rev = user == NULL ? 0 : user->cred_rev,
 		.roles = grant->is_stored ? BYTES_EMPTY : grant->roles,
 	};
-	if (grant->user.len == 0 || (grant->is_stored && user == NULL))
-		return ERR_AUTH_FAILED;
-	/* proofs and tokens have room for so much */
-	fits = token_owner_fits(identity->user, identity->roles);
-	if (!fits)
-		elog_error("a module has given a user more roles than a token can have: %d bytes "
-				   "with the name are possible", TOKEN_MAX_OWNER_BYTES);
-	return fits ? ERR_NONE : ERR_AUTH_FAILED;
+	if (grant->is_stored && user == NULL)
+		reason = "no stored user has this name";
+	else if (!grant->is_stored && user != NULL)
+		reason = "the module gives roles of its own, but a stored user has this name";
+	else if (!token_owner_fits(identity->user, identity->roles))
+		reason = "the name and the roles have more than 1024 bytes together";
+	else
+		return ERR_NONE;
+	elog_warning("user \"%.*s\" of a module is refused: %s", (int) grant->user.len,
+				 grant->user.data, reason);
+	return ERR_AUTH_FAILED;
 }
 
 /* The client's IP address, or "local".  The result points into text. */

@@ -57,8 +57,8 @@ extern uint64_t rules_serial(void);
 
 /*
  * Turn the answer of a module into an identity, which borrows from it.  Returns
- * ERR_AUTH_FAILED if it names a user who is not stored, or more roles than an
- * identity can have.
+ * ERR_AUTH_FAILED after a log line if it names a stored user who does not exist,
+ * gives roles to the name of a stored user, or gives more roles than fit.
  */
 extern ErrCode identity_of_grant(const ModuleReport *grant, const StoreVersion *v,
 								 Identity *identity);

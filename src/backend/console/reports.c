@@ -122,11 +122,17 @@ report_make(const Statement *statement, const Identity *reader, MemContext *mcx,
 	return is_made;
 }
 
-/* Users may ask about themselves, administrators about all. */
+/*
+ * Stored users may ask about themselves, administrators about all.  The user of
+ * a module may not: the used keys of that name may be those of a deleted user.
+ */
 static bool
 may_ask(const StoreVersion *v, const Identity *reader, const char *about)
 {
-	AccessOp	need = {.need = NEED_SELF_OR_ADMIN,.name = bytes_from_cstr(about)};
+	AccessOp	need = {
+		.need = reader->kind == IDENTITY_GRANT ? NEED_ADMIN : NEED_SELF_OR_ADMIN,
+		.name = bytes_from_cstr(about),
+	};
 
 	return authorize(v, reader, &(AccessList) {.ops = &need,.n = 1}) == ERR_NONE;
 }

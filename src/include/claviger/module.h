@@ -136,9 +136,10 @@ typedef struct ClavGrant ClavGrant;
 extern void clav_grant_stored_user(ClavGrant *grant, const char *user);
 
 /*
- * The client is a user who need not be stored in the server.  The user has exactly
- * the roles that clav_grant_role() adds; permissions belong to roles, and those are
- * stored in the server.  The role "root" may do everything.
+ * The client is a user who is not stored in the server.  If a stored user has the
+ * name, the login fails.  The user has exactly the roles that clav_grant_role() adds;
+ * permissions belong to roles, and those are stored in the server.  The role "root"
+ * may do everything.
  */
 extern void clav_grant_user(ClavGrant *grant, const char *user);
 /* The names of all roles together have 1024 bytes at most; else the login fails. */

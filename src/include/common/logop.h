@@ -37,7 +37,7 @@ typedef enum IdentityKind
 	IDENTITY_CN = 2,
 	IDENTITY_INTERNAL = 3,		/* the server itself; never from a client */
 	IDENTITY_GRANT = 4			/* a module has proved the user and given the roles;
-								 * the user need not be stored */
+								 * void while a stored user has the name */
 } IdentityKind;
 
 /* The user that sends a request. cred_rev: see auth/authstate.h. */

@@ -343,8 +343,8 @@ next_item(RowScan *scan, const CowTree *tree)
 
 /*
  * Go to the next user, and begin with that user's roles: none, if the reader
- * may not see them.  A module may have given the reader other roles than the
- * stored ones, and the reader need not be stored at all (IDENTITY_GRANT).
+ * may not see them.  A reader whom a module has given roles is not stored, and
+ * comes last.
  */
 static bool
 next_user(RowScan *scan)
@@ -369,10 +369,9 @@ next_user(RowScan *scan)
 	{
 		s->is_last = true;
 		s->user = reader->user;
-	}
-	if (reader->kind == IDENTITY_GRANT && bytes_equal(s->user, reader->user))
 		s->names = (RoleNameCursor) {
 			reader->roles.data, reader->roles.data + reader->roles.len};
+	}
 	return true;
 }
 

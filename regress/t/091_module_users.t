@@ -1,0 +1,112 @@
+#!/usr/bin/python3
+"""Users whom a module names: they are never taken for stored users, and they may be in many groups."""
+import json
+import os
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'fault'))
+import faults
+import claviger
+import console
+from claviger import b64, error_of, wait_until
+from faults import auth, get, put, token_of
+from modulehost import path, write
+from watching import Stream
+from webservice import openssl
+
+TAP = claviger.Tap()
+DENIED = 'etcdserver: permission denied'
+FAILED = 'etcdserver: authentication failed, invalid user ID or password'
+INVALID = 'etcdserver: invalid auth token'
+RULES = '''host +root,+barred all reject
+host all all auth_jwt jwks_file=%(jwks)s issuer=groups roles_claim=roles
+host all all auth_jwt jwks_file=%(jwks)s issuer=stored
+host all all naughty
+'''
+
+
+def url64(data):
+    return b64(data).rstrip('=').replace('+', '-').replace('/', '_')
+
+
+def sign(user, *roles, issuer='groups'):
+    claims = {'iss': issuer, 'exp': int(time.time()) + 3600, 'sub': user, 'roles': roles}
+    head = url64(json.dumps({'alg': 'RS256'})) + '.' + url64(json.dumps(claims))
+    return head + '.' + url64(openssl('dgst', '-sha256', '-sign', path('key'), data=head.encode()))
+
+
+def text_of(call):
+    error = error_of(call)
+    return error and error[1]
+
+
+def read_with(token):
+    """The error of a Range with the token in its metadata."""
+    client = claviger.Client(SERVER, token=token)
+    try:
+        return text_of(lambda: get(client, b'a'))
+    finally:
+        client.close()
+
+
+def set_rules(text):
+    with open(os.path.join(SERVER.data, 'claviger_hba.conf'), 'w') as file:
+        file.write('local root trust\n' + text % {'jwks': path('jwks')})
+    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', SERVER.data], check=True,
+                   stdout=subprocess.DEVNULL)
+
+
+def check_refusal(what, token, reason):
+    """In the metadata and in a login."""
+    position = os.path.getsize(SERVER.log)
+    TAP.equal([read_with(token), text_of(lambda: token_of(SERVER, 'token', token))], [INVALID, FAILED], 'refused: ' + what)
+    TAP.ok(wait_until(lambda: claviger.log_since(SERVER, position).count(reason) == 2, 5), 'the log says: ' + reason,
+           claviger.log_since(SERVER, position))
+
+
+def test_stored_names():
+    check_refusal('root without roles', sign('root'), 'a stored user has this name')
+    check_refusal('the name of another stored user', sign('alice', 'r'), 'a stored user has this name')
+    TAP.equal(text_of(lambda: token_of(SERVER, 'alice', 'good')), FAILED, 'also after a password that a module has checked')
+    TAP.equal(read_with(sign('alice', issuer='stored')), None, 'a module may name the stored user as such')
+
+
+def test_user_added():
+    """The name becomes that of a stored user while the user of a module works with it."""
+    clients = [claviger.Client(SERVER, token=token) for token in (sign('eve', 'r'), token_of(SERVER, 'eve', 'good'))]
+    watches = [Stream(client) for client in clients]
+    TAP.ok(not any(watch.create(key=b'a').canceled for watch in watches), 'watches with a JWT and with the token of a login')
+    lease = clients[0].call('etcdserverpb.Lease/LeaseGrant', faults.E.LeaseGrantRequest(TTL=600), faults.E.LeaseGrantResponse)
+    clients[0].call('etcdserverpb.KV/Put', faults.E.PutRequest(key=b'a1', lease=lease.ID), faults.E.PutResponse)
+    TAP.equal(ROOT.ask('SELECT owner FROM leases'), [['eve']], 'and a lease')
+    ROOT.ask("CREATE USER eve PASSWORD 'eve'")
+    TAP.equal([text_of(lambda: call(client)) for client in clients for call in (lambda c: get(c, b'a'), lambda c: put(c, b'a', b''))],
+              [INVALID] * 4, 'a stored user of that name ends the tokens')
+    TAP.ok(all(wait_until(lambda: watch.is_over.is_set() or (not watch.answers.empty() and watch.get().canceled), 10)
+               for watch in watches), 'and the watches')
+    TAP.equal(ROOT.ask('SELECT owner FROM leases'), [[None]], 'and does not inherit the lease')
+
+
+def test_user_deleted():
+    ROOT.ask("CREATE USER bob PASSWORD 'bob' IN ROLE r")
+    put(claviger.Client(SERVER, token=sign('bob', issuer='stored')), b'a-secret', b'')
+    TAP.ok(wait_until(lambda: 'a-secret' in str(ROOT.ask('SUGGEST ROLE FOR USER bob'))), 'a stored user has used a key')
+    ROOT.ask('DROP USER bob')
+    bob = console.Client(SERVER, 'token', sign('bob', 'r', 'clav_console'))
+    TAP.equal(bob.error('SUGGEST ROLE FOR USER bob'), '42501', 'a later user of a module with that name does not learn which')
+    TAP.equal(bob.ask("SELECT * FROM memberships WHERE role = 'r'"), [['bob', 'r']], 'but sees the roles of the grant')
+
+
+openssl('genpkey', '-algorithm', 'RSA', '-out', path('key'))
+MODULUS = openssl('rsa', '-in', path('key'), '-noout', '-modulus').decode().strip().split('=')[1]
+write('jwks', json.dumps({'keys': [{'kty': 'RSA', 'n': url64(bytes.fromhex(MODULUS)), 'e': 'AQAB'}]}))
+SERVER = console.Server().start()
+faults.set_up_auth(SERVER)
+set_rules(RULES)
+ROOT = console.Client(SERVER, path=SERVER.socket_path)
+test_stored_names()
+test_user_added()
+test_user_deleted()
+TAP.done()
