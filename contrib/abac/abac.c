@@ -94,7 +94,8 @@ limit(const ClavSubject *subject, ClavPolicy *policy)
 	{
 		clav_log(CLAV_ERROR, "user \"%s\" gets no access: %s", clav_subject_user(subject),
 				 client.fault);
-		return CLAV_UNAVAILABLE;
+		/* a time zone may be installed later; the rules stay too large */
+		return bytes > MAX_POLICY_BYTES ? CLAV_REFUSED : CLAV_UNAVAILABLE;
 	}
 
 	/*

@@ -27,7 +27,6 @@
 #include "cache.h"
 
 #define PLACES 1024
-#define MAX_ANSWER_BYTES 4096
 
 typedef struct Entry
 {
@@ -70,10 +69,7 @@ cache_find(const CacheId *id, int64_t seconds)
 		time(NULL) < entry->expires_s ? entry->answer : NULL;
 }
 
-/*
- * Store a copy of the answer, replacing the entry at its place.  Very long
- * answers are not stored.
- */
+/* Store a copy of the answer, replacing the entry at its place. */
 void
 cache_put(const CacheId *id, const char *answer, int64_t expires_s)
 {
@@ -82,7 +78,7 @@ cache_put(const CacheId *id, const char *answer, int64_t expires_s)
 	free(entry->answer);
 	*entry = (Entry) {
 		.id = *id,
-		.answer = strlen(answer) > MAX_ANSWER_BYTES ? NULL : strdup(answer),
+		.answer = strdup(answer),
 		.put_ms = clock_now_ms(),
 		.expires_s = expires_s,
 	};

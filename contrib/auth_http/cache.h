@@ -26,7 +26,7 @@ extern bool cache_id(const char *request, CacheId *id);
  */
 extern const char *cache_find(const CacheId *id, int64_t seconds);
 
-/* Keep an answer, if it is not too long.  It expires at a time in seconds since 1970. */
+/* Keep an answer.  It expires at a time in seconds since 1970. */
 extern void cache_put(const CacheId *id, const char *answer, int64_t expires_s);
 extern void cache_remove(const CacheId *id);
 

@@ -10,7 +10,7 @@
 
 #include "token.h"
 
-#define MAX_TOKEN_BYTES (16 * 1024)
+#define MAX_TOKEN_BYTES (32 * 1024)
 
 /* the three parts of the token, decoded */
 static uint8_t decoded[MAX_TOKEN_BYTES];

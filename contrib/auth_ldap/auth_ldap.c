@@ -301,7 +301,7 @@ grant_groups(LDAP *ld, const char *user, const char *dn, ClavGrant *grant)
 		clav_log(CLAV_ERROR, "a user has %d groups or more; group_filter must select those "
 				 "that are roles", groups.max);
 		found_free(&groups);
-		return CLAV_UNAVAILABLE;
+		return CLAV_REFUSED;
 	}
 	clav_grant_user(grant, user);
 	for (int i = 0; i < groups.n; i++)

@@ -24,8 +24,8 @@
 #define SYSTEM_CA_FILE "/etc/ssl/certs/ca-certificates.crt"
 
 #define MAX_MESSAGE_BYTES (256 * 1024)
-/* in the answer to one search */
-#define MAX_MESSAGES 1000
+/* in the answer to one search: entries, and references to other servers */
+#define MAX_MESSAGES (FOUND_LIMIT + 500)
 
 /* Has directory_open() got as far as TLS? */
 static bool is_connected;

@@ -13,7 +13,7 @@
 
 #include <claviger/module.h>
 
-#define FOUND_LIMIT 200
+#define FOUND_LIMIT 1000
 
 /* What a search has found: names of entries, or values of an attribute. */
 typedef struct Found

@@ -100,8 +100,8 @@ def transcript_t4():
                       ('expired', sign('one', sub='eve', roles=['r'], exp=1000)), ('garbage', 'x.y.z')):
         TAP.equal(text_of(lambda: get(claviger.Client(server, token=bad), b'ak')), INVALID, 'refused: ' + what)
         TAP.equal(text_of(lambda: token_of(server, 'token', bad)), FAILED, 'as a password, too: ' + what)
-    big = sign('two', sub='eve', roles=['r'], ballast='x' * 11000)
-    TAP.ok(15000 < len(big) < 16384, 'a token of %d bytes' % len(big))
+    big = sign('two', sub='eve', roles=['r'], ballast='x' * 24000)
+    TAP.ok(32000 < len(big) <= 32768, 'a token of %d bytes' % len(big))
     TAP.equal([text_of(lambda: get(claviger.Client(server, token=big), b'ak')), text_of(lambda: token_of(server, 'token', big)),
                text_of(lambda: token_of(server, big, 'x'))], [None, None, None], 'works in each form')
     TAP.equal(etcdctl(server, '--user', 'token:' + big, 'get', 'ak'), 'ak\nx', 'also with etcdctl')
@@ -203,8 +203,9 @@ def naughty_modules():
     client = claviger.Client(server, token=token_of(server, 'eve', 'good'))
     TAP.equal([text_of(lambda: put(client, b'a1', b'x')), text_of(lambda: put(client, b'z', b'x'))], [None, DENIED],
               'the token of a login has them')
-    for user in ('crash', 'end', 'nobody', 'nonsense', 'unavailable', 'many-roles'):
+    for user in ('crash', 'end', 'nobody', 'nonsense', 'unavailable'):
         TAP.equal([log_in(user), log_in('eve')], [NOT_CHECKED, None], '%s: fails that login only' % user)
+    TAP.equal([log_in('many-roles'), log_in('eve')], [FAILED, None], 'more roles than fit into an answer are refused')
     begun = time.monotonic()
     TAP.equal(log_in('hang'), NOT_CHECKED, 'hang: fails after module_timeout')
     TAP.ok(time.monotonic() - begun < 3 * claviger.SLOW, 'which is 1 s', '%.1f s' % (time.monotonic() - begun))

@@ -5,16 +5,18 @@ import os
 import subprocess
 import sys
 import time
+import uuid
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'fault'))
 import faults
 import claviger
 import console
+import jsonclient
 from claviger import b64, error_of, wait_until
 from faults import auth, get, put, token_of
 from modulehost import path, write
 from watching import Stream
-from webservice import openssl
+from webservice import Service, openssl
 
 TAP = claviger.Tap()
 DENIED = 'etcdserver: permission denied'
@@ -23,8 +25,12 @@ INVALID = 'etcdserver: invalid auth token'
 RULES = '''host +root,+barred all reject
 host all all auth_jwt jwks_file=%(jwks)s issuer=groups roles_claim=roles
 host all all auth_jwt jwks_file=%(jwks)s issuer=stored
+host /^web all auth_http url=%(url)s
 host all all naughty
 '''
+ENTRA = [str(uuid.UUID(int=i)) for i in range(200)]
+ACTIVE_DIRECTORY = ['CN=SG-Application-Platform-Team-%03d,OU=Security Groups,OU=Europe,DC=corp,DC=example,DC=com' % i
+                    for i in range(200)]
 
 
 def url64(data):
@@ -42,6 +48,13 @@ def text_of(call):
     return error and error[1]
 
 
+def answer_login(handler, body):
+    """The web service of auth_http."""
+    if json.loads(body).get('user') != 'web':
+        return 404, ''
+    return 200, json.dumps({'user': 'web', 'roles': ACTIVE_DIRECTORY + ['r']})
+
+
 def read_with(token):
     """The error of a Range with the token in its metadata."""
     client = claviger.Client(SERVER, token=token)
@@ -53,7 +66,7 @@ def read_with(token):
 
 def set_rules(text):
     with open(os.path.join(SERVER.data, 'claviger_hba.conf'), 'w') as file:
-        file.write('local root trust\n' + text % {'jwks': path('jwks')})
+        file.write('local root trust\n' + text % {'jwks': path('jwks'), 'url': SERVICE.url})
     subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', SERVER.data], check=True,
                    stdout=subprocess.DEVNULL)
 
@@ -99,9 +112,57 @@ def test_user_deleted():
     TAP.equal(bob.ask("SELECT * FROM memberships WHERE role = 'r'"), [['bob', 'r']], 'but sees the roles of the grant')
 
 
+def console_roles(token):
+    try:
+        return console.Client(SERVER, 'token', token).ask('SELECT role FROM memberships')
+    except (console.Refused, ConnectionError) as error:
+        return str(error)
+
+
+def test_many_groups():
+    for what, groups in (('Entra', ENTRA), ('Active Directory', ACTIVE_DIRECTORY)):
+        token = sign('carol', 'r', 'clav_console', 'clav_status', *groups)
+        gateway = jsonclient.JsonClient(SERVER, token=token)
+        TAP.equal([read_with(token), text_of(lambda: token_of(SERVER, 'token', token)), text_of(lambda: token_of(SERVER, token, 'x')),
+                   text_of(lambda: put(gateway, b'a', b''))], [None] * 4,
+                  '200 groups of %s, %d bytes: as metadata, password, user name and HTTP header' % (what, len(token)))
+        roles = console_roles(token)
+        TAP.ok(roles[-2:] == [['clav_status'], ['r']] and len(roles) <= 3, 'in the console, with stored and predefined roles only', roles)
+    run = subprocess.run(['etcdctl', '--endpoints', SERVER.endpoint, '--user', 'token:' + token, 'put', 'a', 'x'],
+                         env=claviger.etcdctl_environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    TAP.equal(run.stdout, 'OK\n', 'with etcdctl')
+    TAP.equal(text_of(lambda: get(claviger.Client(SERVER, token=token_of(SERVER, 'web', 'x')), b'a')), None, 'from auth_http')
+    check_refusal('a group that only a host rule names', sign('carol', 'r', 'barred', *ENTRA), 'host rule')
+
+
+def test_groups_that_become_roles():
+    """The server asks about a token again after a minute; these changes count sooner."""
+    client = claviger.Client(SERVER, token=sign('carol', 'r', 'late', 'unwanted'))
+    TAP.equal(text_of(lambda: get(client, b'z')), DENIED, 'a group that is no role gives nothing')
+    ROOT.ask("CREATE ROLE late; GRANT READ ON KEY 'z' TO late")
+    TAP.ok(wait_until(lambda: text_of(lambda: get(client, b'z')) is None, 20), 'until the role is added')
+    set_rules('host +unwanted all reject\n' + RULES)
+    TAP.ok(wait_until(lambda: text_of(lambda: get(client, b'z')) == INVALID, 20), 'a new host rule for a group ends the token')
+
+
+def test_permanent_refusals():
+    for role in ENTRA[:30]:
+        ROOT.ask('CREATE ROLE "%s"' % role)
+    check_refusal('too many stored roles', sign('carol', *ENTRA), 'more than 1024 bytes together')
+    check_refusal('a long name', sign('x' * 1025, 'r'), 'name has more than 1024 bytes')
+    check_refusal('a stored user who does not exist', sign('carol', issuer='stored'), 'no stored user has this name')
+    set_rules(RULES.replace('naughty', 'password'))
+    for what, token, reason in (('too long', 'x' * 33000, 'more than 32768 bytes'),
+                                ('of an unknown issuer', sign('carol', issuer='other'), 'neither the server nor a module knows it')):
+        position = os.path.getsize(SERVER.log)
+        TAP.ok(read_with(token) == INVALID and wait_until(lambda: reason in claviger.log_since(SERVER, position), 5),
+               'the log has the reason for a token that is ' + what, claviger.log_since(SERVER, position))
+
+
 openssl('genpkey', '-algorithm', 'RSA', '-out', path('key'))
 MODULUS = openssl('rsa', '-in', path('key'), '-noout', '-modulus').decode().strip().split('=')[1]
 write('jwks', json.dumps({'keys': [{'kty': 'RSA', 'n': url64(bytes.fromhex(MODULUS)), 'e': 'AQAB'}]}))
+SERVICE = Service(answer_login, certificate=None)
 SERVER = console.Server().start()
 faults.set_up_auth(SERVER)
 set_rules(RULES)
@@ -109,4 +170,7 @@ ROOT = console.Client(SERVER, path=SERVER.socket_path)
 test_stored_names()
 test_user_added()
 test_user_deleted()
+test_many_groups()
+test_groups_that_become_roles()
+test_permanent_refusals()
 TAP.done()

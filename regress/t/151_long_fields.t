@@ -15,7 +15,7 @@ from faults import claviger, error_of, grpc, token_of
 
 TAP = claviger.Tap()
 # beyond a name, a mailbox, a packet for a module, and all mailboxes of a slot
-SIZES = (1025, 30000, 70000, 300000)
+SIZES = (1025, 30000, 40000, 70000, 400000)
 # a transaction, its operation, and the request in it
 MAX_DEPTH = 3
 NO_ANSWER = (grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.INTERNAL)

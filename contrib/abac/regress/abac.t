@@ -78,7 +78,7 @@ def test_size():
     module = Module('abac', file=rules('deny read key %s for all' % ('a' * 990), 'deny read key %s for all' % ('b' * 990),
                                        'deny read key %s for role big' % ('c' * 20)))
     TAP.equal(len(limits(module, 'ann')[1]), 2, 'almost 2000 bytes of keys')
-    TAP.ok(limits(module, 'ann', 'big') == ('unavailable', []) and '2000 bytes' in module.log, 'no access with more',
+    TAP.ok(limits(module, 'ann', 'big') == ('refused', []) and '2000 bytes' in module.log, 'no access with more',
            module.log)
     module.stop()
 

@@ -161,9 +161,9 @@ def test_faults():
     TAP.ok(not run.started and 'SHA-256' in run.log, 'no start: a token in clear', run.log)
     TAP.ok('chmod o-r' in run.log, 'a file for everybody is a warning')
     run.stop()
-    write(USERS, 'ann:' + ARGON + ':' + 'a' * 1025)
+    write(USERS, 'ann:' + ARGON + ':' + ','.join(['a' * 1000] * 62))
     run = Module('auth_file', file=USERS)
-    TAP.ok(run.login('ann', 'argon secret').result == 'unavailable' and 'more than 1024 bytes' in run.log,
+    TAP.ok(run.login('ann', 'argon secret').result == 'refused' and 'more than 60 kB' in run.log,
            'roles that are too long let nobody in', run.log)
     run.stop()
     write(USERS, 'ann:$argon2id$v=19$m=64,t=1,p=1$!$!')

@@ -81,11 +81,11 @@ def check_bad_answers(identities, module):
             ('no user', 200, {'roles': ['root']}, 'unavailable', '"user"'),
             ('an empty user', 200, {'user': ''}, 'unavailable', '"user"'),
             ('a zero byte in the name', 200, {'user': 'root\0x'}, 'unavailable', '"user"'),
-            ('a long name', 200, {'user': 'x' * 1025}, 'unavailable', 'more than 1024 bytes'),
+            ('a long name', 200, {'user': 'x' * 1025}, 'refused', 'more than 1024 bytes'),
             ('roles that are numbers', 200, dict(good, roles=['root', 1]), 'unavailable', '"roles"'),
-            ('a long role', 200, dict(good, roles=['x' * 1025]), 'unavailable', 'more than 1024 bytes'),
-            ('more roles than fit', 200, dict(good, roles=['x%d' % i for i in range(5000)]), 'unavailable',
-             'more than 1024 bytes'),
+            ('a name that is too long for a role', 200, dict(good, roles=['x' * 1025]), 'ok', ''),
+            ('more roles than fit', 200, dict(good, roles=['x%d' % i for i in range(7000)]), 'refused',
+             'more than 60 kB'),
             ('"stored" as text', 200, dict(good, stored='false'), 'unavailable', '"stored"'),
             ('"expires" as text', 200, dict(good, expires='never'), 'unavailable', '"expires"'),
             ('"expires" in the past', 200, dict(good, expires=1), 'refused', 'expired'),
@@ -145,7 +145,10 @@ def check_cache(identities):
     check(module, 'and no longer', 'refused')
     identities.reply = 200, {'user': 'alice', 'expires': int(time.time()) + 2}
     check(module, 'an answer that expires', 'ok')
+    identities.reply = 200, {'user': 'bob', 'roles': ['%036d' % i for i in range(200)]}
+    check(module, 'an answer with 200 groups', 'ok', user='bob', password='x')
     identities.reply = 403, ''
+    check(module, 'is kept, too', 'ok', user='bob', password='x')
     time.sleep(2)
     check(module, 'is not used after that', 'refused')
     module.stop()

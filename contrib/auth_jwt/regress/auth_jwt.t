@@ -167,7 +167,7 @@ def check_claims(key):
             ('without a user', {'sub': None}, 'refused', 'user_claim'),
             ('of a user with a line end', {'sub': 'alice\nroot'}, 'refused', 'user_claim'),
             ('of a user who is a list', {'sub': ['root']}, 'refused', 'user_claim'),
-            ('of a user with a long name', {'sub': 'x' * 1025}, 'unavailable', 'more than 1024 bytes')):
+            ('of a user with a long name', {'sub': 'x' * 1025}, 'refused', 'more than 1024 bytes')):
         check(module, 'a token ' + name, token(payload=claims(**changes)), result, log)
     check_forgeries(module, key)
     module.stop()
@@ -203,7 +203,7 @@ def check_forgeries(module, key):
             ('with padding', good + '=', 'not mine', ''),
             ('with a header that is no JSON', 'abcd.' + payload + '.' + signature, 'not mine', ''),
             ('that is no UTF-8 inside', '.'.join((b64(b'{"alg":"\xff"}'), payload, signature)), 'not mine', ''),
-            ('of more than 16 kB', good + 'A' * 16384, 'not mine', ''),
+            ('of more than 32 kB', good + 'A' * 32768, 'not mine', ''),
             ('of dots', '.' * 100, 'not mine', '')):
         check(module, 'a token ' + name, text, result, log)
     check(module, 'the good one is still good', good, 'ok')
@@ -218,8 +218,7 @@ def check_roles():
         TAP.equal((answer.result, answer.user, answer.is_stored, answer.roles), ('ok', 'a@b.example', False, want),
                   'roles %s' % roles)
     for roles, result, log in ((7, 'refused', 'roles_claim'), ([['kv-reader']], 'refused', 'roles_claim'),
-                               ({'kv-reader': 1}, 'refused', 'roles_claim'),
-                               (['kv-' + 'x' * 1025], 'unavailable', 'more than 1024 bytes')):
+                               ({'kv-reader': 1}, 'refused', 'roles_claim')):
         check(module, 'roles that are none: %.20s' % roles,
               token(payload=claims(email='a', realm_access={'roles': roles})), result, log)
     module.stop()

@@ -306,8 +306,11 @@ def test_bad_servers(good):
         return entry(b'cn=x', ber(0x30, ber(4, b'cn'), ber(0x31, *[ber(4, name) for name in names])))
 
     answers('a role with a zero byte', search_finds(group(b'root\0x')), 'search failed', groups)
-    answers('a role with a long name', search_finds(group(b'x' * 1025, b'y')), 'more than 1024 bytes', groups)
-    answers('very many groups', search_finds(group(*[b'%d' % i for i in range(300)])), 'groups or more', groups)
+    answers('a name that is too long for a role', search_finds(group(b'x' * 1025, b'y')), '', groups, 'ok: user alice, roles: y')
+    names = ['SG-Application-Platform-Team-%03d' % i for i in range(200)]
+    answers('200 groups', search_finds(*[group(name.encode()) for name in names]), '', groups,
+            'ok: user alice, roles: ' + ' '.join(names))
+    answers('1000 groups', search_finds(group(*[b'%d' % i for i in range(1000)])), 'groups or more', groups, 'refused')
 
 
 def test_settings():

@@ -71,9 +71,9 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 		return CLAV_REFUSED;
 	clav_grant_user(grant, user);
 	clav_grant_role(grant, "r");
-	for (int i = 0; i < 500 && strcmp(user, "many-roles") == 0; i++)
+	for (int i = 0; i < 10000 && strcmp(user, "many-roles") == 0; i++)
 	{
-		char		role[] = {'r', (char) ('a' + i % 26), (char) ('a' + i / 26), '\0'};
+		char		role[] = {'r', (char) ('a' + i % 26), (char) ('a' + i / 26 % 26), '\0'};
 
 		clav_grant_role(grant, role);
 	}

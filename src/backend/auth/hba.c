@@ -236,6 +236,22 @@ hba_names_roles(const Hba *hba)
 	return false;
 }
 
+bool
+hba_names_role(const Hba *hba, Bytes role)
+{
+	for (uint32_t i = 0; i < hba->n; i++)
+	{
+		const Rule *rule = &hba->rules[i];
+
+		for (uint32_t j = 0; j < rule->nusers; j++)
+		{
+			if (rule->users[j].kind == USER_ROLE && bytes_equal(rule->users[j].name, role))
+				return true;
+		}
+	}
+	return false;
+}
+
 Bytes
 hba_only_user(const HbaRule *rule)
 {

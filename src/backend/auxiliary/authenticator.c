@@ -52,6 +52,7 @@ static void reload_if_asked(void);
 static void take_rules(void);
 static void choose_modules(void);
 static void note_hooks(void);
+static Bytes known_roles(const StoreVersion *v, Bytes roles);
 
 /* Check passwords and tokens for the backends until the server stops. */
 void
@@ -229,7 +230,7 @@ identity_of_grant(const ModuleReport *grant, const StoreVersion *v, Identity *id
 		.kind = grant->is_stored ? IDENTITY_TOKEN : IDENTITY_GRANT,
 		.user = grant->user,
 		.cred_rev = user == NULL ? 0 : user->cred_rev,
-		.roles = grant->is_stored ? BYTES_EMPTY : grant->roles,
+		.roles = grant->is_stored ? BYTES_EMPTY : known_roles(v, grant->roles),
 	};
 	if (grant->is_stored && user == NULL)
 		reason = "no stored user has this name";
@@ -242,6 +243,28 @@ identity_of_grant(const ModuleReport *grant, const StoreVersion *v, Identity *id
 	elog_warning("user \"%.*s\" of a module is refused: %s", (int) grant->user.len,
 				 grant->user.data, reason);
 	return ERR_AUTH_FAILED;
+}
+
+/*
+ * Leave out the names that mean nothing here, such as most groups of a directory.
+ * A name that only a host rule has stays, because the rule may reject it.  The
+ * result is valid until the next call.
+ */
+static Bytes
+known_roles(const StoreVersion *v, Bytes roles)
+{
+	static Buf	known;
+	RoleNameCursor names = {roles.data, roles.data + roles.len};
+	Bytes		name;
+
+	known.len = 0;
+	while (role_names_next(&names, &name))
+	{
+		if (auth_role_is_known(v, name) ||
+			(rules_name_roles() && hba_names_role(rules_current(), name)))
+			role_names_add(&known, name);
+	}
+	return buf_bytes(&known);
 }
 
 /* The client's IP address, or "local".  The result points into text. */

@@ -56,7 +56,8 @@ extern ModuleUse *hook_module(uint32_t i);
 extern uint64_t rules_serial(void);
 
 /*
- * Turn the answer of a module into an identity, which borrows from it.  Returns
+ * Turn the answer of a module into an identity, which borrows from it and is valid
+ * until the next call.  It has only the roles that the server knows.  Returns
  * ERR_AUTH_FAILED after a log line if it names a stored user who does not exist,
  * gives roles to the name of a stored user, or gives more roles than fit.
  */

@@ -54,6 +54,8 @@ static uint32_t nasked;
 static uint64_t rechecks;
 
 static bool follow_roles(void);
+static void follow_new_roles(void);
+static void recheck_roles(void);
 static void apply_rules_to(int slot);
 static void recheck_all(ModuleUse *use);
 static void set_due(LiveGrantEntry *entry);
@@ -123,6 +125,8 @@ livegrants_apply_rules(void)
 	}
 	for (int slot = 0; slot < (int) control_sizes()->nslots; slot++)
 		apply_rules_to(slot);
+	if (rules_name_roles())
+		recheck_roles();
 }
 
 /*
@@ -137,6 +141,7 @@ livegrants_work(void)
 	bool		roles_matter = follow_roles();
 	LiveGrantEntry *entry = LIST_FIRST(&entries);
 
+	follow_new_roles();
 	while (entry != NULL)
 	{
 		LiveGrantEntry *next = LIST_NEXT(entry, link);
@@ -240,6 +245,33 @@ follow_roles(void)
 			entry->due_ms = 0;
 	}
 	return true;
+}
+
+/* A role that is added while another is deleted counts from the next regular check. */
+static void
+follow_new_roles(void)
+{
+	static uint64_t seen_roles;
+	uint64_t	nroles = store_pin()->roles.nitems;
+
+	store_unpin();
+	if (nroles > seen_roles)
+		recheck_roles();
+	seen_roles = nroles;
+}
+
+/* The issuer of a token may give a role that identity_of_grant() has left out so far. */
+static void
+recheck_roles(void)
+{
+	LiveGrantEntry *entry;
+
+	rechecks++;
+	LIST_FOREACH(entry, &entries, link)
+	{
+		if (entry->grant.use != NULL && entry->grant.identity.kind == IDENTITY_GRANT)
+			entry->due_ms = 0;
+	}
 }
 
 /* Look at all tokens that the client of a slot has shown, also those of the server. */

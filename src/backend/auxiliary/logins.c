@@ -379,6 +379,9 @@ try_next_rule(PasswordWork *work)
 		work->is_trusted = rule != NULL && rule->method == HBA_TRUST && is_stored(who.user);
 		work->is_barred = !work->is_trusted &&
 			(rule == NULL || rule->method != HBA_PASSWORD);
+		if (work->is_barred)
+			elog_info("a login from %s is refused: no host rule permits it",
+					  (const char *) address_text(&work->origin, address).data);
 		begin_hash(work);
 		return;
 	}

@@ -96,6 +96,7 @@ static void on_limit(void *arg, const ModuleReport *policy);
 static void put_roles(const Identity *identity, Buf *roles);
 static void finish(TokenWork *work);
 static void answer_token(const Asker *asker, const Verdict *verdict);
+static void log_refusal(const HbaOrigin *origin, const char *reason);
 
 void
 tokens_begin(void)
@@ -271,7 +272,10 @@ conclude(const Asker *asker, Bytes token, Verdict *verdict)
 	if (verdict->error == ERR_NONE && verdict->identity.kind != IDENTITY_CN)
 	{
 		if (!rules_permit_token(store_pin(), &origin, &verdict->identity))
+		{
+			log_refusal(&origin, "no host rule permits its user there");
 			*verdict = (Verdict) {.error = ERR_INVALID_AUTH_TOKEN};
+		}
 		store_unpin();
 	}
 	if (verdict->error != ERR_NONE || !control_hooks_have(MODULE_LIMIT))
@@ -429,6 +433,7 @@ ask_next_issuer(TokenWork *work)
 	while (work->rule != NULL && work->rule->method != HBA_MODULE);
 	if (work->rule == NULL)
 	{
+		log_refusal(&work->origin, "neither the server nor a module knows it");
 		work->verdict.error = ERR_INVALID_AUTH_TOKEN;
 		finish(work);
 		return;
@@ -473,7 +478,10 @@ accept_grant(TokenWork *work, const ModuleReport *grant)
 	if (error == ERR_NONE && work->recheck == NULL &&
 		(work->rules_serial != rules_serial() ||
 		 !rules_permit_grant(v, &work->origin, &identity, NULL, work->rule)))
+	{
+		log_refusal(&work->origin, "the host rule of its module does not decide about its user");
 		error = ERR_AUTH_FAILED;
+	}
 	store_unpin();
 	work->verdict = (Verdict) {
 		.error = error == ERR_NONE ? ERR_NONE : ERR_INVALID_AUTH_TOKEN,
@@ -529,6 +537,8 @@ on_limit(void *arg, const ModuleReport *policy)
 
 	if (policy->result != CLAV_OK)
 	{
+		if (policy->result == CLAV_REFUSED)
+			log_refusal(&work->origin, "a module denies its user all access");
 		work->verdict.error = policy->result == CLAV_REFUSED ? ERR_PERMISSION_DENIED :
 			ERR_NOT_CHECKED;
 		finish(work);
@@ -633,4 +643,13 @@ answer_token(const Asker *asker, const Verdict *verdict)
 			.identity = limited.identity,
 			.expires_s = verdict->expires_s,
 		});
+}
+
+static void
+log_refusal(const HbaOrigin *origin, const char *reason)
+{
+	char		address[ADDRESS_TEXT_BYTES];
+
+	(void) address_text(origin, address);
+	elog_info("a token from %s is refused: %s", address, reason);
 }

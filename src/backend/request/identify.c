@@ -37,7 +37,7 @@
 #include "storage/ipc/control.h"
 
 /* a token of this length, with the rest of the inquiry, fits into a mailbox */
-#define MAX_TOKEN_BYTES (16 * 1024)
+#define MAX_TOKEN_BYTES (32 * 1024)
 
 /* NULL: nobody wants to know; a process has only one connection */
 static const IdentityOps *identity_ops;
@@ -83,6 +83,7 @@ request_identify(Request *req, ReqEventFn then)
 	inquiry.secret = credentials_to_check(credentials, req->mcx);
 	if (inquiry.secret.len > MAX_TOKEN_BYTES)
 	{
+		elog_info("a token is refused: it has more than %d bytes", MAX_TOKEN_BYTES);
 		req->identity_error = ERR_INVALID_AUTH_TOKEN;
 		return then(req);
 	}

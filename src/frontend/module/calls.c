@@ -10,6 +10,7 @@
 #include <sys/queue.h>
 
 /* lib and utils */
+#include "lib/array.h"
 #include "lib/nameregex.h"
 #include "utils/mmgr.h"
 
@@ -20,13 +21,11 @@
 
 /* shorter user names are no tokens */
 
-/*
- * limits of the server: AUTH_MAX_NAME_BYTES, and TOKEN_MAX_OWNER_BYTES for all
- * of a grant
- */
+/* limits of the server: AUTH_MAX_NAME_BYTES and PROOF_MAX_RIGHTS_BYTES */
 #define MAX_NAME_BYTES 1024
-#define MAX_ROLES_BYTES 1024
 #define MAX_LIMITS_BYTES 2048
+/* with their lengths, so that they fit into a packet; the server picks those that it knows */
+#define MAX_ROLES_BYTES (MODULE_MAX_BYTES - 4 * 1024)
 
 struct ClavLogin
 {
@@ -43,6 +42,7 @@ struct ClavGrant
 	bool		is_by_token;
 	char	  **roles;
 	uint32_t	nroles;
+	uint32_t	roles_cap;
 	size_t		roles_bytes;
 	int64_t		expires_s;
 	int64_t		recheck_s;
@@ -208,9 +208,9 @@ answer_limit(const ClavModule *module, const ModuleQuestion *question)
 		report.result = (uint8_t) module->limit(&subject, &policy);
 	if (policy.limits.len > MAX_LIMITS_BYTES)
 	{
-		clav_log(CLAV_ERROR, "the module has a fault: its ranges have more than %d bytes",
+		clav_log(CLAV_ERROR, "a user is refused: the ranges have more than %d bytes",
 				 MAX_LIMITS_BYTES);
-		report.result = CLAV_UNAVAILABLE;
+		report.result = CLAV_REFUSED;
 	}
 	if (report.result == CLAV_OK)
 		report.limits = buf_bytes(&policy.limits);
@@ -225,24 +225,34 @@ start(const ClavModule *module, Bytes settings)
 		(module->start == NULL || module->start());
 }
 
-/* A module that answers nonsense lets nobody in. */
+/*
+ * A module that answers nonsense lets nobody in.  A grant that is too large is
+ * refused, because another attempt would not help the client.
+ */
 static void
 check_grant(ClavResult *result, const ClavGrant *grant)
 {
 	const char *fault = NULL;
+	const char *excess = NULL;
 
 	if ((unsigned) *result > CLAV_UNAVAILABLE)
 		fault = "its answer is no ClavResult";
 	else if (*result == CLAV_OK && (grant->user == NULL || grant->user[0] == '\0'))
 		fault = "it accepts a login and names no user";
 	else if (*result == CLAV_OK && strlen(grant->user) > MAX_NAME_BYTES)
-		fault = "it names a user with more than 1024 bytes";
+		excess = "the name has more than 1024 bytes";
 	else if (*result == CLAV_OK && grant->roles_bytes > MAX_ROLES_BYTES)
-		fault = "the names of the roles that it gives have more than 1024 bytes together";
-	if (fault == NULL)
-		return;
-	clav_log(CLAV_ERROR, "the module has a fault: %s", fault);
-	*result = CLAV_UNAVAILABLE;
+		excess = "the names of the roles have more than 60 kB together";
+	if (fault != NULL)
+	{
+		clav_log(CLAV_ERROR, "the module has a fault: %s", fault);
+		*result = CLAV_UNAVAILABLE;
+	}
+	else if (excess != NULL)
+	{
+		clav_log(CLAV_WARNING, "a user is refused: %s", excess);
+		*result = CLAV_REFUSED;
+	}
 }
 
 /* Sorted and without doubles, as log entries need them. */
@@ -324,15 +334,13 @@ clav_grant_by_token(ClavGrant *grant)
 void
 clav_grant_role(ClavGrant *grant, const char *role)
 {
-	size_t		old = grant->nroles * sizeof(*grant->roles);
-
-	if (role == NULL || role[0] == '\0')
+	/* no role can have such a name */
+	if (role == NULL || role[0] == '\0' || strlen(role) > MAX_NAME_BYTES)
 		return;
-	grant->roles_bytes += strlen(role);
+	grant->roles_bytes += sizeof(uint32_t) + strlen(role);
 	if (grant->roles_bytes > MAX_ROLES_BYTES)
 		return;
-	/* few roles, and the memory goes with the question */
-	grant->roles = mcx_grow(mcx, grant->roles, old, old + sizeof(*grant->roles));
+	array_reserve(mcx, grant->roles, grant->roles_cap, grant->nroles + 1);
 	grant->roles[grant->nroles++] = mcx_strdup(mcx, role);
 }
 

@@ -325,7 +325,7 @@ find_command(const char *name)
 static Bytes
 read_secret(void)
 {
-	static char line[MODULE_MAX_BYTES / 2];
+	static char line[MODULE_MAX_BYTES];
 
 	if (fgets(line, sizeof(line), stdin) == NULL)
 		line[0] = '\0';

@@ -6,7 +6,7 @@
 #define SECRETLINE_SECRETLINE_H
 
 /* a token may stand in the place of a password */
-#define SECRETLINE_MAX_BYTES 16384
+#define SECRETLINE_MAX_BYTES 32768
 
 /*
  * Read one line, and no byte behind it.  Returns the line without its newline;

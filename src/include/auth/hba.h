@@ -107,6 +107,8 @@ extern const HbaRule *hba_next_module(const Hba *hba, const HbaRule *after);
 extern bool hba_has_method(const Hba *hba, HbaMethod method);
 /* Does a rule have a user of the form +role? */
 extern bool hba_names_roles(const Hba *hba);
+/* The same for one role. */
+extern bool hba_names_role(const Hba *hba, Bytes role);
 
 /* The user of a rule for exactly one user, by name; else empty. */
 extern Bytes hba_only_user(const HbaRule *rule);

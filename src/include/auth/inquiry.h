@@ -36,8 +36,8 @@ typedef enum InquiryKind
 	INQUIRY_TOKEN_IF_KNOWN = 12 /* as TOKEN, but ERR_NOT_CHECKED unless it is a valid one of the server */
 } InquiryKind;
 
-/* user and secret together: a token of 16 kB, and a name beside it */
-#define INQUIRY_MAX_BYTES (18 * 1024)
+/* user and secret together: a token of 32 kB, and a name beside it */
+#define INQUIRY_MAX_BYTES (34 * 1024)
 /*
  * events in one inquiry; with the longest names, they fit into a packet for a
  * module

@@ -142,7 +142,13 @@ extern void clav_grant_stored_user(ClavGrant *grant, const char *user);
  * may do everything.
  */
 extern void clav_grant_user(ClavGrant *grant, const char *user);
-/* The names of all roles together have 1024 bytes at most; else the login fails. */
+
+/*
+ * The server ignores a name that is neither a stored or predefined role nor named
+ * by a host rule.  The login is refused if the others have more than 1024 bytes
+ * together with the user's name, or all have more than 60 kB.  Each name counts 4
+ * bytes more than its length.
+ */
 extern void clav_grant_role(ClavGrant *grant, const char *role);
 
 /*

@@ -17,7 +17,7 @@
 
 #include "lib/buf.h"
 
-/* a packet: a token of 16 kB as password and as user name, and the rest */
+/* a packet: a token of 32 kB, or the roles of a grant, and the rest */
 #define MODULE_MAX_BYTES (64 * 1024)
 
 /* what the module is called for; one function of ClavModule each */

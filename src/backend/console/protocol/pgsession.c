@@ -35,6 +35,8 @@
 #include "pgstartup.h"
 
 #define MESSAGE_MAX_BYTES (1024 * 1024)
+/* the password may be a token with many groups */
+#define PASSWORD_MAX_BYTES (64 * 1024)
 /* longer ones are no messages: the client speaks something else */
 #define LENGTH_MAX_BYTES (1024 * 1024 * 1024)
 /* how much is read while a statement runs, to notice that the client has gone */
@@ -484,7 +486,7 @@ step_password(PgSession *session)
 
 	if (!get_head(session, &message))
 		return false;
-	if (message.type != 'p' || message.length > PGSTARTUP_MAX_BYTES)
+	if (message.type != 'p' || message.length > PASSWORD_MAX_BYTES)
 	{
 		/* a client without a password just leaves */
 		if (message.type == 'X')

@@ -35,7 +35,7 @@ typedef enum MailboxLane
 } MailboxLane;
 
 /* of a question, and of an answer; a process that sends more ends (FATAL) */
-#define MAILBOX_MAX_BYTES (20 * 1024)
+#define MAILBOX_MAX_BYTES (36 * 1024)
 
 /* subsystemlist.h */
 extern size_t mailbox_shmem_size(const ControlSizes *sizes);
