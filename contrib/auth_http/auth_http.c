@@ -282,7 +282,7 @@ give(const char *answer, ClavGrant *grant, int64_t *expires_s)
 	else
 	{
 		clav_grant_user(grant, user);
-		if (!claim_roles(json_object_get(json, "roles"), "", grant))
+		if (!claim_roles(json_object_get(json, "roles"), "", "", grant))
 			fault = "\"roles\" is no list of names";
 	}
 	if (expires != NULL)

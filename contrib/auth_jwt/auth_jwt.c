@@ -8,6 +8,7 @@
  */
 
 /* system */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -32,13 +33,16 @@ static const ClavSetting settings[] = {
 		"How long the keys stay good if they cannot be read again.", 0, 30 * 86400},
 	{"issuer", CLAV_STRING, "",
 		"Only tokens with this \"iss\" count; without it, all."},
-	{"audience", CLAV_STRING, "", "Must be in the token's \"aud\"."},
+	{"audience", CLAV_STRING, "", "List with commas; one of them must be in the token's \"aud\"."},
+	{"required_claims", CLAV_STRING, "", "List of claim=value with commas; a token must have all."},
 	{"algorithms", CLAV_STRING,
 		"RS256,RS384,RS512,PS256,PS384,PS512,ES256,ES384,ES512,EdDSA",
 		"Signatures that are accepted."},
 	{"leeway", CLAV_INT, "10", "Seconds by which the issuer's clock may differ.", 0, 3600},
 	{"user_claim", CLAV_STRING, "sub", "Claim with the name of the user."},
 	{"roles_claim", CLAV_STRING, "", "Claim with the roles of the user."},
+	{"roles_separator", CLAV_STRING, "",
+		"Characters at which a string in roles_claim is split; without it, it is one name."},
 	{"role_prefix", CLAV_STRING, "",
 		"Only roles that begin so count; it is taken off."},
 	{"stored_user", CLAV_BOOL, "",
@@ -51,17 +55,26 @@ static const ClavMetric metrics[] = {
 	{NULL, NULL}
 };
 
+/* the settings audience and required_claims, as arrays of strings */
+static json_t *audiences;
+static json_t *required_claims;
+
+static json_t *read_list(const char *setting, const char *must_contain);
 static bool allow_algorithms(void);
 static ClavResult judge(const Token *token, ClavGrant *grant);
 static const char *claims_fault(const json_t *claims);
 static bool is_for_us(const json_t *aud);
+static bool has_required_claims(const json_t *claims);
+static bool has_value(const json_t *claim, const char *text);
 static ClavResult give(const json_t *claims, ClavGrant *grant);
 static json_t *find_claim(const json_t *claims, const char *path);
 
 static bool
 start(void)
 {
-	if (!allow_algorithms())
+	audiences = read_list("audience", "");
+	required_claims = read_list("required_claims", "=");
+	if (audiences == NULL || required_claims == NULL || !allow_algorithms())
 		return false;
 	if (clav_setting_int("stored_user") && clav_setting("roles_claim")[0] != '\0')
 	{
@@ -87,6 +100,40 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 		result = judge(&token, grant);
 	token_free(&token);
 	return result;
+}
+
+/*
+ * Split a setting at its commas; a backslash takes the next character literally.
+ * Returns NULL after clav_log() if an item is empty or lacks must_contain.
+ */
+static json_t *
+read_list(const char *setting, const char *must_contain)
+{
+	const char *text = clav_setting(setting);
+	char	   *item = malloc(strlen(text) + 1);
+	json_t	   *list = json_array();
+	bool		is_valid = item != NULL && list != NULL;
+
+	for (bool has_more = *text != '\0'; is_valid && has_more; has_more = *text++ == ',')
+	{
+		size_t		len = 0;
+
+		for (; *text != '\0' && *text != ','; text++)
+		{
+			if (text[0] == '\\' && text[1] != '\0')
+				text++;
+			item[len++] = *text;
+		}
+		item[len] = '\0';
+		is_valid = len > 0 && strstr(item, must_contain) != NULL &&
+			json_array_append_new(list, json_string(item)) == 0;
+	}
+	free(item);
+	if (is_valid)
+		return list;
+	clav_log(CLAV_ERROR, "%s: an item of the list is empty or malformed", setting);
+	json_decref(list);
+	return NULL;
 }
 
 /* Let algorithm_find() find those of the setting. */
@@ -132,7 +179,9 @@ judge(const Token *token, ClavGrant *grant)
 	if (result != CLAV_OK)
 		return result;
 	fault = claims_fault(token->claims);
-	return fault == NULL ? give(token->claims, grant) : token_refuse(fault);
+	if (fault != NULL)
+		return token_refuse(fault);
+	return has_required_claims(token->claims) ? give(token->claims, grant) : CLAV_REFUSED;
 }
 
 /* RFC 7519, section 4.1.  NULL: the token is good here and now. */
@@ -141,6 +190,7 @@ claims_fault(const json_t *claims)
 {
 	const json_t *nbf = json_object_get(claims, "nbf");
 	const json_t *iat = json_object_get(claims, "iat");
+	const json_t *email_verified = json_object_get(claims, "email_verified");
 	int64_t		now = time(NULL);
 	int64_t		leeway = clav_setting_int("leeway");
 	int64_t		time_s;
@@ -155,27 +205,72 @@ claims_fault(const json_t *claims)
 		return "it was made in the future (\"iat\")";
 	if (!is_for_us(json_object_get(claims, "aud")))
 		return "it is for another audience (\"aud\")";
+	/* OpenID Connect Core, section 5.1; some issuers never send this claim */
+	if (strcmp(clav_setting("user_claim"), "email") == 0 && email_verified != NULL &&
+		!has_value(email_verified, "true"))
+		return "the issuer has not verified its address (\"email_verified\")";
 	return NULL;
 }
 
-/*
- * Does the claim "aud", a string or an array, name our audience?  True if no
- * audience is configured.
- */
+/* Does the claim "aud" name one of our audiences?  True if none is configured. */
 static bool
 is_for_us(const json_t *aud)
 {
-	const char *audience = clav_setting("audience");
-	const char *name = json_string_value(aud);
 	size_t		i;
-	json_t	   *one;
+	json_t	   *audience;
 
-	if (audience[0] == '\0' || (name != NULL && strcmp(name, audience) == 0))
-		return true;
-	json_array_foreach(aud, i, one)
+	json_array_foreach(audiences, i, audience)
 	{
-		name = json_string_value(one);
-		if (name != NULL && strcmp(name, audience) == 0)
+		if (has_value(aud, json_string_value(audience)))
+			return true;
+	}
+	return json_array_size(audiences) == 0;
+}
+
+/* Returns false after clav_log(). */
+static bool
+has_required_claims(const json_t *claims)
+{
+	bool		has_all = true;
+
+	for (size_t i = 0; has_all && i < json_array_size(required_claims); i++)
+	{
+		const char *item = json_string_value(json_array_get(required_claims, i));
+		const char *equals = strchr(item, '=');
+		char	   *path = strndup(item, (size_t) (equals - item));
+
+		has_all = path != NULL && has_value(find_claim(claims, path), equals + 1);
+		if (!has_all)
+			clav_log(CLAV_INFO, "a token is refused: its claim \"%.*s\" lacks the required value",
+					 (int) (equals - item), item);
+		free(path);
+	}
+	return has_all;
+}
+
+/*
+ * Is the claim this string, boolean or integer, or an array that contains it?
+ * The claim may be NULL.
+ */
+static bool
+has_value(const json_t *claim, const char *text)
+{
+	size_t		n = json_is_array(claim) ? json_array_size(claim) : 1;
+
+	for (size_t i = 0; i < n; i++)
+	{
+		const json_t *value = json_is_array(claim) ? json_array_get(claim, i) : claim;
+		const char *found = json_string_value(value);
+		char		number[24];
+
+		if (json_is_boolean(value))
+			found = json_is_true(value) ? "true" : "false";
+		if (json_is_integer(value))
+		{
+			snprintf(number, sizeof(number), "%" JSON_INTEGER_FORMAT, json_integer_value(value));
+			found = number;
+		}
+		if (found != NULL && strcmp(found, text) == 0)
 			return true;
 	}
 	return false;
@@ -198,7 +293,8 @@ give(const json_t *claims, ClavGrant *grant)
 	else
 		clav_grant_user(grant, user);
 	if (roles_claim[0] != '\0' &&
-		!claim_roles(find_claim(claims, roles_claim), clav_setting("role_prefix"), grant))
+		!claim_roles(find_claim(claims, roles_claim), clav_setting("roles_separator"),
+					 clav_setting("role_prefix"), grant))
 		return token_refuse("roles_claim is no list of roles");
 	claim_time(json_object_get(claims, "exp"), &expires_s);
 	clav_grant_expires(grant, expires_s + clav_setting_int("leeway"));

@@ -61,6 +61,7 @@ def check_answers(identities, service):
     later = int(time.time()) + 600
     for name, reply, want in (
             ('a stored user', {'user': 'bob', 'stored': True, 'expires': later}, ('ok', 'bob', True, [], later)),
+            ('a string is one role', {'user': 'bob', 'roles': 'Linux root users'}, ('ok', 'bob', False, ['Linux root users'], 0)),
             ('a user without roles', {'user': 'bob', 'stored': False}, ('ok', 'bob', False, [], 0))):
         identities.reply = 200, reply
         answer = module.login(**ALICE)

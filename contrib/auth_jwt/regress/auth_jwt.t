@@ -213,7 +213,7 @@ def check_roles():
     options = dict(jwks_file=path('one.jwks'), role_prefix='kv-')
     module = Module('auth_jwt', roles_claim='realm_access.roles', user_claim='email', **options)
     for roles, want in ((['kv-reader', 'kv-writer', 'admin', 'kv-'], ['reader', 'writer']),
-                        ('kv-reader  admin kv-writer', ['reader', 'writer']), ([], []), (None, [])):
+                        ('kv-Linux kv-root users', ['Linux kv-root users']), ([], []), (None, [])):
         answer = module.login(token=token(payload=claims(email='a@b.example', realm_access={'roles': roles})))
         TAP.equal((answer.result, answer.user, answer.is_stored, answer.roles), ('ok', 'a@b.example', False, want),
                   'roles %s' % roles)
@@ -226,6 +226,28 @@ def check_roles():
     answer = module.login(token=token(payload=claims(**{'https://example.org/roles': 'kv-reader'})))
     TAP.equal(answer.roles, ['reader'], 'a claim with dots in its name')
     module.stop()
+    module = Module('auth_jwt', roles_claim='scope', roles_separator=' ', **options)
+    for scope, want in (('kv-reader  admin kv-writer', ['reader', 'writer']), (['kv-a kv-root'], ['a kv-root'])):
+        TAP.equal(module.login(token=token(payload=claims(scope=scope))).roles, want, 'roles_separator and %r' % (scope,))
+    module.stop()
+
+
+def check_demands():
+    module = Module('auth_jwt', jwks_file=path('one.jwks'), user_claim='email')
+    for verified, result in ((False, 'refused'), ('false', 'refused'), (0, 'refused'), (True, 'ok'), ('true', 'ok'), (None, 'ok')):
+        check(module, 'email_verified is %r' % verified, token(payload=claims(email='a@b.example', email_verified=verified)),
+              result, '"email_verified"' if result == 'refused' else '')
+    module.stop()
+    module = Module('auth_jwt', jwks_file=path('one.jwks'), audience='claviger,etcd',
+                    required_claims=r'org.id=7,mfa=true,groups=CN=ops\,DC=corp')
+    good = dict(org={'id': 7}, mfa=True, groups=['x', 'CN=ops,DC=corp'], email_verified=False)
+    for changes, log in (({}, ''), ({'groups': 'CN=ops,DC=corp'}, ''), ({'org': {'id': 70}}, '"org.id"'), ({'mfa': False}, '"mfa"'),
+                         ({'mfa': None}, '"mfa"'), ({'groups': ['CN=ops']}, '"groups"'),
+                         ({'aud': 'etcd'}, ''), ({'aud': ['other', 'etcd']}, ''), ({'aud': 'claviger,etcd'}, '"aud"'),
+                         ({'aud': ''}, '"aud"')):
+        check(module, 'required claims and two audiences: %s' % changes, token(payload=claims(**dict(good, **changes))),
+              'refused' if log else 'ok', log)
+    module.stop()
 
 
 def check_options():
@@ -236,6 +258,8 @@ def check_options():
             ('HS256', {'jwks_file': path('one.jwks'), 'algorithms': 'RS256,HS256'}),
             ('none', {'jwks_file': path('one.jwks'), 'algorithms': 'none'}),
             ('no time', {'jwks_file': path('one.jwks'), 'refetch_seconds': 0}),
+            ('a required claim without a value', {'jwks_file': path('one.jwks'), 'required_claims': 'a=b,c'}),
+            ('an empty audience in the list', {'jwks_file': path('one.jwks'), 'audience': 'a,'}),
             ('roles from two sides', {'jwks_file': path('one.jwks'), 'roles_claim': 'roles', 'stored_user': 'on'})):
         module = Module('auth_jwt', **options)
         TAP.ok(not module.started and module.log, 'the module does not start with ' + name, module.log)
@@ -354,6 +378,7 @@ def main():
     check_vectors()
     check_claims(one)
     check_roles()
+    check_demands()
     check_options()
     check_file(one, two)
     check_url(one, two)
