@@ -4,7 +4,7 @@
  *
  * They come from a JWKS (RFC 7517), which is a file or lies at a URL.  The file
  * is read when it has changed.  An issuer does not announce that it has removed
- * a key, so the URL is read again and again (pause_ms()).  It is also read when a
+ * a key, so the URL is read every refresh_seconds.  It is also read when a
  * token names an unknown key.  Anybody can make up such a token, so that is done
  * at most once in refetch_seconds.
  *
@@ -15,7 +15,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/param.h>
 
 #include <claviger/clock.h>
 #include <claviger/file.h>
@@ -26,8 +25,6 @@
 
 #define MAX_JWKS_BYTES (256 * 1024)
 #define MAX_KEYS 100
-/* logins wait during a fetch, so the pause is at least so many times as long */
-#define PAUSE_PER_FETCH 4
 
 typedef enum Match
 {
@@ -44,8 +41,6 @@ static int64_t read_ms = INT64_MIN / 2; /* when we last tried to read the JWKS *
 static bool is_readable;		/* and could read it */
 static int64_t confirmed_ms;	/* when the keys were last known to be the issuer's */
 static WatchedFile file;		/* jwks_file */
-static int64_t fetch_ms;		/* how long the last reading took */
-static int64_t max_age_seconds; /* what the URL said about caching */
 static int64_t refetched_ms = INT64_MIN / 2;	/* last read for an unknown key, or in vain */
 
 static bool is_url(void);
@@ -140,23 +135,16 @@ is_url(void)
 static int64_t
 pause_ms(void)
 {
-	if (!is_readable)
-		return clav_setting_int("refetch_seconds") * 1000;
-	if (!is_url())
-		return clav_setting_int("refresh_seconds") * 1000;
-	return MAX(MAX(clav_setting_int("refresh_ms"), fetch_ms * PAUSE_PER_FETCH),
-			   MIN(max_age_seconds, clav_setting_int("refresh_seconds")) * 1000);
+	return clav_setting_int(is_readable ? "refresh_seconds" : "refetch_seconds") * 1000;
 }
 
 /* Read the JWKS.  If it cannot be read, the keys stay unchanged. */
 static void
 read_keys(void)
 {
-	int64_t		begun_ms = clock_now_ms();
 	json_t	   *new_jwks = is_url() ? read_url() : read_file();
 
 	read_ms = clock_now_ms();
-	fetch_ms = read_ms - begun_ms;
 	is_readable = new_jwks != NULL;
 	if (!is_readable)
 	{
@@ -202,7 +190,6 @@ read_url(void)
 	clav_count("fetches_total", 1);
 	if (!https_ask(&request, &answer))
 		return NULL;
-	max_age_seconds = answer.max_age_seconds;
 	if (answer.status == 200)
 		result = parse(answer.text, answer.text_bytes);
 	else

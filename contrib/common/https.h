@@ -10,7 +10,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include <curl/curl.h>
 
@@ -33,7 +32,6 @@ typedef struct HttpsAnswer
 	long		status;
 	char	   *text;			/* ends with a zero byte; the caller frees it */
 	size_t		text_bytes;
-	int64_t		max_age_seconds;	/* of Cache-Control; 0 if there is none */
 } HttpsAnswer;
 
 /* the answer so far */
@@ -115,28 +113,6 @@ https_receive(char *data, size_t size, size_t n, void *context)
 	return bytes;
 }
 
-/* For how long may the last answer be used?  RFC 9111, section 5.2.2.1. */
-static inline int64_t
-https_max_age(CURL *curl)
-{
-	static const char name[] = "max-age=";
-	struct curl_header *header;
-
-	if (curl_easy_header(curl, "Cache-Control", 0, CURLH_HEADER, -1, &header) != CURLHE_OK)
-		return 0;
-	for (const char *word = header->value; *word != '\0'; word += strcspn(word, ","))
-	{
-		word += strspn(word, ", \t");
-		if (strncasecmp(word, name, strlen(name)) == 0)
-		{
-			int64_t		seconds = strtoll(word + strlen(name), NULL, 10);
-
-			return seconds > 0 ? seconds : 0;
-		}
-	}
-	return 0;
-}
-
 /*
  * Ask, and wait for the whole answer, whatever its status is.  Redirects are not
  * followed.  Returns false after clav_log() if there is no answer; then there is nothing
@@ -160,8 +136,6 @@ https_ask(const HttpsRequest *request, HttpsAnswer *answer)
 		error = curl_easy_perform(curl);
 	if (error == CURLE_OK)
 		error = curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &answer->status);
-	if (error == CURLE_OK)
-		answer->max_age_seconds = https_max_age(curl);
 	if (curl != NULL)
 		curl_easy_reset(curl);	/* it points to this function's variables */
 	curl_slist_free_all(headers);

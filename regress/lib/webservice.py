@@ -38,7 +38,6 @@ class Service(http.server.ThreadingHTTPServer):
     def __init__(self, answer, certificate='server', client_ca=None):
         self.answer = answer
         self.requests = 0
-        self.headers = {}               # of each answer
         self.connections = []
         self.tls = None
         if certificate:
@@ -85,8 +84,6 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.send_header('Content-Length', str(len(text)))
         if status // 100 == 3:
             self.send_header('Location', '/elsewhere')
-        for header in self.server.headers.items():
-            self.send_header(*header)
         self.end_headers()
         self.wfile.write(text)
 

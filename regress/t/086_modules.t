@@ -2,6 +2,7 @@
 """Modules behind host rules: the transcript T4, revocation, and modules that crash or hang."""
 import json
 import os
+import signal
 import subprocess
 import sys
 import threading
@@ -178,20 +179,31 @@ def revocation(server, keys, good):
 
 
 def revocation_at_url():
-    """With the default options.  The key goes just after a reading, which is the worst moment."""
+    """With the default options, the URL is read at the start and for an unknown key, however many clients come."""
     keys = [make_key('five')]
     webservice.make_certificates()
     service = webservice.Service(lambda handler, body: (200, json.dumps({'keys': keys})))
     server = start('host root all password\nhost all all auth_jwt jwks_url=%s ca_file=%s roles_claim=roles\n' %
                    (service.url, webservice.path('ca.pem')))
-    watch = Stream(claviger.Client(server, token=sign('five', sub='eve', roles=['r'])))
+    token = sign('five', sub='eve', roles=['r'])
+    watch = Stream(claviger.Client(server, token=token))
     TAP.ok(not watch.create(key=b'ak').canceled, 'a watch with a key from a URL')
-    before = service.requests
-    claviger.wait_until(lambda: service.requests > before, 10, 0.002)
-    keys.clear()
-    begun = time.monotonic()
-    TAP.ok(watch.ended(10), 'it ends when the URL no longer has the key')
-    print('# revoked at the URL after %.0f ms' % ((time.monotonic() - begun) * 1000))
+    fetches = lambda: claviger.metric(server, 'claviger_module_auth_jwt_fetches_total')
+    # questions that wait for a stopped process would get further processes
+    (process,) = subprocess.run(['pgrep', '-P', str(claviger.auxiliary(server, 'authentica'))], stdout=subprocess.PIPE).stdout.split()
+    os.kill(int(process), signal.SIGSTOP)
+    found = []
+    threads = [threading.Thread(target=lambda: found.append(faults.token_works(server, token))) for _ in range(4)]
+    for thread in threads:
+        thread.start()
+    wait_for(lambda: found, 0.5 / claviger.SLOW)
+    os.kill(int(process), signal.SIGCONT)
+    for thread in threads:
+        thread.join()
+    TAP.equal([found, fetches()], [[True] * 4, 1], 'clients that come together cause no further request')
+    keys[:] = [make_key('six')]
+    TAP.ok(faults.token_works(server, sign('six', sub='eve', roles=['r'])), 'a new key is fetched with its first token')
+    TAP.ok(watch.ended(10), 'and the watch ends, because the URL no longer has its key')
     server.kill9()
     service.stop()
 

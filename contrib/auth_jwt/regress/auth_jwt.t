@@ -302,7 +302,7 @@ def check_url(one, two):
     service = Service(answer)
     options = dict(jwks_url=service.url, ca_file=path('ca.pem'), timeout_ms=500)
     first, second, strange = token('rsa'), token('two', 'ES256'), token('stranger', 'RS256')
-    module = Module('auth_jwt', refetch_seconds=2, refresh_ms=600000, **options)
+    module = Module('auth_jwt', refetch_seconds=2, **options)
     check(module, 'keys from a URL', first, 'ok')
     check(module, 'an unknown key', strange, 'refused')
     state['answer'] = 200, jwks(one, two)
@@ -355,17 +355,17 @@ def check_stopped_url(one):
 def check_removal_at_url(one, two):
     state = [jwks(one, two)]
     service = Service(lambda handler, body: (200, state[0]))
-    service.headers['Cache-Control'] = 'public, Max-Age=99999999999999999999999, must-revalidate'
-    polite = Module('auth_jwt', jwks_url=service.url, ca_file=path('ca.pem'))
-    check(polite, 'an issuer that asks for long pauses', token(), 'ok')
+    usual = Module('auth_jwt', jwks_url=service.url, ca_file=path('ca.pem'))
+    check(usual, 'with the default options', token(), 'ok')
     module = Module('auth_jwt', jwks_url=service.url, ca_file=path('ca.pem'), refresh_seconds=1)
     check(module, 'two keys', token(), 'ok')
     state[0] = jwks(two)
     TAP.ok(module.wait_for(lambda: module.rechecks == 1, 3),
            'a key that the URL no longer has: all clients are checked again')
     check(module, 'its tokens are refused', token(), 'refused', 'no key that fits')
-    check(polite, 'with the default of refresh_seconds the issuer was not asked again', token(), 'ok')
-    polite.stop()
+    check(usual, 'with the default of refresh_seconds the key still counts', token(), 'ok')
+    TAP.equal(usual.counts['fetches_total'], 1, 'because the issuer was not asked again')
+    usual.stop()
     module.stop()
     service.stop()
 
