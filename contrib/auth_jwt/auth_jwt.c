@@ -20,10 +20,12 @@
 
 static const ClavSetting settings[] = {
 	{"jwks_file", CLAV_FILE, "", "File with the issuer's public keys (JWKS)."},
-	{"jwks_url", CLAV_STRING, "", "https URL of the issuer's public keys (JWKS)."},
+	{"jwks_url", CLAV_STRING, "",
+		"https URL of the issuer's public keys (JWKS); default: by discovery from issuer."},
+	{"bearer_token_file", CLAV_FILE, "", "File with a token for the requests to the issuer."},
 	{"ca_file", CLAV_FILE, "",
-		"Authorities that may certify jwks_url; without it, those of the system."},
-	{"timeout_ms", CLAV_INT, "3000", "How long reading jwks_url may take.", 1, 60000},
+		"Authorities that may certify the issuer; without it, those of the system."},
+	{"timeout_ms", CLAV_INT, "3000", "How long reading the keys may take.", 1, 60000},
 	{"refresh_seconds", CLAV_INT, "300", "Pause between two readings of the keys.", 1, 86400},
 	{"refetch_seconds", CLAV_INT, "10",
 		"Least time between two readings for tokens with an unknown key.", 1, 86400},
@@ -49,7 +51,7 @@ static const ClavSetting settings[] = {
 };
 
 static const ClavMetric metrics[] = {
-	{"fetches_total", "Requests to jwks_url."},
+	{"fetches_total", "Requests to the issuer."},
 	{NULL, NULL}
 };
 

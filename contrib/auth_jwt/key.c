@@ -221,7 +221,7 @@ text_of(const json_t *jwk, const char *member)
 
 /*
  * RFC 7517, sections 4.2 and 4.3: is the key there to verify signatures?  NULL:
- * yes.
+ * yes.  A SPIFFE bundle marks its keys for tokens with "jwt-svid".
  */
 static const char *
 purpose_fault(const json_t *jwk)
@@ -238,7 +238,8 @@ purpose_fault(const json_t *jwk)
 		is_listed = is_listed || (name != NULL && strcmp(name, "verify") == 0);
 	}
 	if (is_listed && (json_object_get(jwk, "use") == NULL ||
-					  strcmp(text_of(jwk, "use"), "sig") == 0))
+					  strcmp(text_of(jwk, "use"), "sig") == 0 ||
+					  strcmp(text_of(jwk, "use"), "jwt-svid") == 0))
 		return NULL;
 	return "it is not there to verify signatures";
 }

@@ -14,13 +14,12 @@
 /* system */
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include <claviger/clock.h>
 #include <claviger/file.h>
-#include <claviger/https.h>
 
 /* this module */
+#include "fetch.h"
 #include "keyring.h"
 
 #define MAX_JWKS_BYTES (256 * 1024)
@@ -46,8 +45,7 @@ static int64_t refetched_ms = INT64_MIN / 2;	/* last read for an unknown key, or
 static bool is_url(void);
 static int64_t pause_ms(void);
 static void read_keys(void);
-static json_t *read_file(void);
-static json_t *read_url(void);
+static json_t *read_jwks(void);
 static json_t *parse(const char *text, size_t bytes);
 static void take_keys(json_t *new_jwks);
 static bool is_key_gone(const json_t *new_jwks);
@@ -59,20 +57,13 @@ static Match match(const Token *token, const Algorithm *algorithm);
 bool
 keyring_start(void)
 {
-	const char *url = clav_setting("jwks_url");
-
-	if (is_url() == (clav_setting("jwks_file")[0] != '\0'))
-	{
-		clav_log(CLAV_ERROR, "give one of jwks_file and jwks_url");
-		return false;
-	}
-	if (is_url() && strncasecmp(url, "https://", strlen("https://")) != 0)
-	{
-		clav_log(CLAV_ERROR, "jwks_url must begin with https://");
-		return false;
-	}
 	if (is_url())
-		return true;			/* the server starts without the issuer */
+		return fetch_check_settings();	/* the server starts without the issuer */
+	if (clav_setting("jwks_url")[0] != '\0')
+	{
+		clav_log(CLAV_ERROR, "give only one of jwks_file and jwks_url");
+		return false;
+	}
 	file.path = clav_setting("jwks_file");
 	read_keys();
 	return is_readable;
@@ -128,7 +119,7 @@ keyring_verify(const Token *token, const Algorithm *algorithm)
 static bool
 is_url(void)
 {
-	return clav_setting("jwks_url")[0] != '\0';
+	return clav_setting("jwks_file")[0] == '\0';
 }
 
 /* The time from the end of the last reading to the next one. */
@@ -142,7 +133,7 @@ pause_ms(void)
 static void
 read_keys(void)
 {
-	json_t	   *new_jwks = is_url() ? read_url() : read_file();
+	json_t	   *new_jwks = read_jwks();
 
 	read_ms = clock_now_ms();
 	is_readable = new_jwks != NULL;
@@ -158,43 +149,16 @@ read_keys(void)
 		take_keys(new_jwks);
 }
 
+/* The caller owns the result; NULL after clav_log(). */
 static json_t *
-read_file(void)
+read_jwks(void)
 {
 	size_t		bytes;
-	char	   *text = file_read(&file, MAX_JWKS_BYTES, &bytes);
+	char	   *text = is_url() ? fetch_jwks(MAX_JWKS_BYTES, &bytes) :
+		file_read(&file, MAX_JWKS_BYTES, &bytes);
 	json_t	   *result = text == NULL ? NULL : parse(text, bytes);
 
 	free(text);
-	return result;
-}
-
-/*
- * Fetch and parse the issuer's keys.  The caller owns the result; NULL on
- * failure.
- */
-static json_t *
-read_url(void)
-{
-	HttpsRequest request = {
-		.url = clav_setting("jwks_url"),
-		.ca_file = clav_setting("ca_file"),
-		.cert_file = "",
-		.key_file = "",
-		.timeout_ms = clav_setting_int("timeout_ms"),
-		.max_bytes = MAX_JWKS_BYTES,
-	};
-	HttpsAnswer answer;
-	json_t	   *result = NULL;
-
-	clav_count("fetches_total", 1);
-	if (!https_ask(&request, &answer))
-		return NULL;
-	if (answer.status == 200)
-		result = parse(answer.text, answer.text_bytes);
-	else
-		clav_log(CLAV_WARNING, "jwks_url answers with status %ld", answer.status);
-	free(answer.text);
 	return result;
 }
 

@@ -9,7 +9,7 @@
 #include "token.h"
 
 /*
- * Look at the settings jwks_file, jwks_url and those that go with them.  Returns false after
+ * Look at the settings jwks_file, jwks_url, issuer and those that go with them.  Returns false after
  * clav_log() if they are wrong, or if the file has no keys.
  */
 extern bool keyring_start(void);

@@ -20,6 +20,7 @@ typedef struct HttpsRequest
 {
 	const char *url;
 	const char *json;			/* body of a POST; NULL: GET */
+	const char *bearer_token;	/* for the header Authorization; NULL: none */
 	const char *ca_file;		/* "": the authorities that the system trusts */
 	const char *cert_file;		/* to show to the service */
 	const char *key_file;
@@ -78,6 +79,11 @@ https_set_options(CURL *curl, const HttpsRequest *request, const struct curl_sli
 	{
 		SET(CURLOPT_SSLCERT, request->cert_file);
 		SET(CURLOPT_SSLKEY, request->key_file);
+	}
+	if (request->bearer_token != NULL)
+	{
+		SET(CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
+		SET(CURLOPT_XOAUTH2_BEARER, request->bearer_token);
 	}
 	if (request->json != NULL)
 	{

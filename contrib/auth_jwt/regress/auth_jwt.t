@@ -254,6 +254,7 @@ def check_options():
     for name, options in (
             ('no keys', {}), ('two sources', {'jwks_file': path('one.jwks'), 'jwks_url': 'https://a.example'}),
             ('http', {'jwks_url': 'http://a.example'}), ('a broken file', {'jwks_file': write('bad', '{"keys": [')}),
+            ('discovery by http', {'issuer': 'http://a.example'}),
             ('a file that is no JWKS', {'jwks_file': write('bad2', '{}')}),
             ('HS256', {'jwks_file': path('one.jwks'), 'algorithms': 'RS256,HS256'}),
             ('none', {'jwks_file': path('one.jwks'), 'algorithms': 'none'}),
@@ -370,6 +371,53 @@ def check_removal_at_url(one, two):
     service.stop()
 
 
+def check_discovery(one):
+    """Both services have the keys, and note the header Authorization of each request."""
+    document, seen = {}, []
+
+    def answer(handler, body):
+        seen.append((handler.server, handler.path, handler.headers['Authorization']))
+        if handler.path == '/realm/.well-known/openid-configuration':
+            return 200, json.dumps(document)
+        return 200, jwks(dict(one, use='jwt-svid'))
+
+    def discover(name, result, log='', **changes):
+        document.update(dict(issuer=issuer, jwks_uri=service.url + 'keys'), **changes)
+        seen.clear()
+        module = Module('auth_jwt', issuer=issuer, ca_file=path('ca.pem'), bearer_token_file=path('bearer'))
+        answer = module.login(token=text)
+        TAP.ok(answer.result == result and log in module.log and 'secret' not in module.log, name, (answer, module.log))
+        module.stop()
+
+    service, other, plain = Service(answer), Service(answer), Service(answer, certificate=None)
+    issuer = service.url + 'realm/'
+    text = token(payload=claims(iss=issuer))
+    write('bearer', 'secret-1\n')
+    discover('discovery, and a key of SPIFFE', 'ok')
+    first = (service, '/realm/.well-known/openid-configuration', 'Bearer secret-1')
+    TAP.equal(seen, [first, (service, '/keys', 'Bearer secret-1')], 'the issuer gets the bearer token')
+    for name, url in (('another port', other.url), ('the issuer as user name', service.url[:-1] + '@' + other.url[8:])):
+        discover('keys elsewhere: ' + name, 'ok', jwks_uri=url)
+        TAP.ok(len(seen) == 2 and seen[1][0] == other and 'Bearer' not in str(seen[1][2]), 'that host gets no bearer token', seen)
+    for name, changes, log in (('another issuer', {'issuer': issuer[:-1]}, '"issuer"'), ('http', {'jwks_uri': plain.url}, '"jwks_uri"'),
+                               ('no URL', {'jwks_uri': None}, '"jwks_uri"')):
+        discover('a document that names ' + name, 'unavailable', log, **changes)
+        TAP.equal(seen, [first], 'is not followed')
+    write('bearer', 'secret\r\nX-Other: 1')
+    discover('a bearer token of two lines', 'unavailable', 'bearer_token_file')
+    TAP.equal(seen, [], 'is not sent')
+
+    write('bearer', 'secret-1')
+    module = Module('auth_jwt', jwks_url=other.url, ca_file=path('ca.pem'), bearer_token_file=path('bearer'))
+    module.login(token=text)
+    write('bearer', 'secret-2')
+    module.login(token=token('stranger'))
+    TAP.equal(seen, [(other, '/', 'Bearer secret-1'), (other, '/', 'Bearer secret-2')], 'jwks_url gets the current token of the file')
+    module.stop()
+    for each in (service, other, plain):
+        each.stop()
+
+
 def main():
     make_certificates()
     one, two = make_key('rsa', 'RSA'), make_key('two', 'P-256')
@@ -384,6 +432,7 @@ def main():
     check_url(one, two)
     check_stopped_url(one)
     check_removal_at_url(one, two)
+    check_discovery(one)
     TAP.done()
 
 

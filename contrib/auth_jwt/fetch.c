@@ -1,0 +1,196 @@
+/*
+ * fetch.c
+ *	  Fetches the issuer's JWKS over https.
+ *
+ * Without jwks_url, the issuer's discovery document names the URL (OpenID Connect
+ * Discovery 1.0, section 4).  The document is read for each fetch, so nothing is
+ * kept here.
+ *
+ * The bearer token goes only to a host that the operator has named, in jwks_url or
+ * in issuer.  Redirects are not followed (https.h).
+ */
+
+/* system */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/param.h>
+
+/* libraries */
+#include <jansson.h>
+
+#include <claviger/clock.h>
+#include <claviger/file.h>
+#include <claviger/https.h>
+
+/* this module */
+#include "fetch.h"
+
+#define SCHEME "https://"
+#define DISCOVERY_PATH "/.well-known/openid-configuration"
+#define MAX_BEARER_BYTES (32 * 1024)
+
+/* what the requests of one fetch share */
+typedef struct Fetch
+{
+	int64_t		deadline_ms;	/* by clock_now_ms() */
+	size_t		max_bytes;
+	char	   *bearer_token;	/* NULL: none */
+} Fetch;
+
+static bool read_bearer_token(char **token);
+static char *discover(const Fetch *fetch);
+static char *get(const Fetch *fetch, const char *url, size_t *bytes);
+static const char *configured_url(void);
+static bool is_at_configured_host(const char *url);
+static bool is_https(const char *url);
+
+bool
+fetch_check_settings(void)
+{
+	if (is_https(configured_url()))
+		return true;
+	clav_log(CLAV_ERROR, "give jwks_file, or a jwks_url or an issuer that begins with " SCHEME);
+	return false;
+}
+
+char *
+fetch_jwks(size_t max_bytes, size_t *bytes)
+{
+	Fetch		fetch = {
+		.deadline_ms = clock_now_ms() + clav_setting_int("timeout_ms"),
+		.max_bytes = max_bytes,
+	};
+	char	   *discovered = NULL;
+	char	   *text = NULL;
+
+	if (!read_bearer_token(&fetch.bearer_token))
+		return NULL;
+	if (clav_setting("jwks_url")[0] != '\0')
+		text = get(&fetch, clav_setting("jwks_url"), bytes);
+	else if ((discovered = discover(&fetch)) != NULL)
+		text = get(&fetch, discovered, bytes);
+	free(discovered);
+	free(fetch.bearer_token);
+	return text;
+}
+
+/*
+ * Read bearer_token_file anew, because Kubernetes rotates it.  The caller frees
+ * *token, which stays unchanged without the setting.  Returns false after clav_log().
+ */
+static bool
+read_bearer_token(char **token)
+{
+	WatchedFile file = {.path = clav_setting("bearer_token_file")};
+	size_t		bytes;
+	size_t		len;
+	char	   *text;
+
+	if (file.path[0] == '\0')
+		return true;
+	text = file_read(&file, MAX_BEARER_BYTES, &bytes);
+	if (text == NULL)
+		return false;
+	len = strcspn(text, "\r\n");
+	if (len == 0 || len + strspn(text + len, "\r\n") != bytes)
+	{
+		clav_log(CLAV_ERROR, "bearer_token_file must have exactly one line");
+		free(text);
+		return false;
+	}
+	text[len] = '\0';
+	*token = text;
+	return true;
+}
+
+/* The issuer's jwks_uri, which the caller frees; NULL after clav_log(). */
+static char *
+discover(const Fetch *fetch)
+{
+	const char *issuer = clav_setting("issuer");
+	int			len = (int) strlen(issuer);
+	char	   *url;
+	char	   *text;
+	size_t		bytes;
+	json_t	   *document;
+	const char *named_issuer;
+	const char *jwks_uri;
+	char	   *result = NULL;
+
+	if (asprintf(&url, "%.*s" DISCOVERY_PATH, len - (issuer[len - 1] == '/'), issuer) < 0)
+		return NULL;
+	text = get(fetch, url, &bytes);
+	free(url);
+	if (text == NULL)
+		return NULL;
+	document = json_loadb(text, bytes, JSON_REJECT_DUPLICATES, NULL);
+	free(text);
+	named_issuer = json_string_value(json_object_get(document, "issuer"));
+	jwks_uri = json_string_value(json_object_get(document, "jwks_uri"));
+	/* section 4.3 */
+	if (named_issuer == NULL || strcmp(named_issuer, issuer) != 0)
+		clav_log(CLAV_WARNING, "\"issuer\" in the discovery document is not %s", issuer);
+	else if (jwks_uri == NULL || !is_https(jwks_uri))
+		clav_log(CLAV_WARNING, "\"jwks_uri\" in the discovery document is no https URL");
+	else
+		result = strdup(jwks_uri);
+	json_decref(document);
+	return result;
+}
+
+/* The body of an answer with status 200, which the caller frees; NULL after clav_log(). */
+static char *
+get(const Fetch *fetch, const char *url, size_t *bytes)
+{
+	HttpsRequest request = {
+		.url = url,
+		.bearer_token = is_at_configured_host(url) ? fetch->bearer_token : NULL,
+		.ca_file = clav_setting("ca_file"),
+		.cert_file = "",
+		.key_file = "",
+		/* 0 would mean no limit */
+		.timeout_ms = MAX(fetch->deadline_ms - clock_now_ms(), 1),
+		.max_bytes = fetch->max_bytes,
+	};
+	HttpsAnswer answer;
+
+	clav_count("fetches_total", 1);
+	if (!https_ask(&request, &answer))
+		return NULL;
+	*bytes = answer.text_bytes;
+	if (answer.status == 200)
+		return answer.text;
+	clav_log(CLAV_WARNING, "the issuer answers with status %ld%s", answer.status,
+			 request.bearer_token == fetch->bearer_token ? "" :
+			 "; the host in \"jwks_uri\" gets the bearer token only if jwks_url names it");
+	free(answer.text);
+	return NULL;
+}
+
+static const char *
+configured_url(void)
+{
+	return clav_setting(clav_setting("jwks_url")[0] != '\0' ? "jwks_url" : "issuer");
+}
+
+/*
+ * Are both URLs the same up to their paths?  The texts are compared, so no
+ * parser can read another host from one of them.
+ */
+static bool
+is_at_configured_host(const char *url)
+{
+	const char *configured = configured_url();
+	size_t		len = strlen(SCHEME) + strcspn(configured + strlen(SCHEME), "/");
+
+	return strncasecmp(url, configured, len) == 0 && (url[len] == '/' || url[len] == '\0');
+}
+
+/* curl would take the first part of the path for a missing host. */
+static bool
+is_https(const char *url)
+{
+	return strncasecmp(url, SCHEME, strlen(SCHEME)) == 0 && strcspn(url + strlen(SCHEME), "/") > 0;
+}
