@@ -115,7 +115,7 @@ REFUSED = [
      (S.FAILED_PRECONDITION, 'etcdserver: role name not found')),
     ('password too long', auth('UserAdd', name='long', password='x' * 2000),
      (S.INVALID_ARGUMENT, 'claviger: the password is longer than 1024 bytes')),
-    ('new password for a name larger than a mailbox', auth('UserChangePassword', name='n' * 30000, password='x'),
+    ('new password for a name larger than a mailbox', auth('UserChangePassword', name='n' * 40000, password='x'),
      (S.INVALID_ARGUMENT, 'etcdserver: request is too large')),
     ('value over the limit', put(key=b'a', value=b'x' * LIMIT), (S.INVALID_ARGUMENT, 'etcdserver: request is too large')),
     ('message over the limit', put(key=b'a', value=b'x' * (LIMIT + 600000)),

@@ -84,7 +84,7 @@ def check_logins(server):
                                  ('no-password user', 'nopass', 'x'), ('no-password user, empty', 'nopass', ''),
                                  ('empty name', '', 'x'), ('empty password of one who has one', 'alice', ''),
                                  ('a name that no user can have', 'a' * 1025, 'x'),
-                                 ('a name larger than a mailbox', 'a' * 30000, 'x'),
+                                 ('a name larger than a mailbox', 'a' * 40000, 'x'),
                                  ('a name larger than all mailboxes of a slot', 'a' * 1000000, 'x')):
         TAP.equal(error_of(lambda: token_of(server, user, password)), BAD_LOGIN, 'login refused: ' + name)
     TAP.equal(error_of(lambda: get(with_token(server, token_of(server, 'empty', '')))), None, 'an empty password is one')

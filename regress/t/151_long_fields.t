@@ -14,7 +14,7 @@ import jsonclient
 from faults import claviger, error_of, grpc, token_of
 
 TAP = claviger.Tap()
-# beyond a name, a mailbox, a packet for a module, and all mailboxes of a slot
+# beyond a name, nearly a mailbox, beyond it, a packet for a module, and all mailboxes of a slot
 SIZES = (1025, 30000, 40000, 70000, 400000)
 # a transaction, its operation, and the request in it
 MAX_DEPTH = 3
