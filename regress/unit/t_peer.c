@@ -106,9 +106,13 @@ set(const char *name, const char *value)
 static void
 set_members(uint32_t n, uint64_t removed)
 {
-	PeerAddress members[] = {{1, bytes_from_cstr(urls[1])}, {2, bytes_from_cstr(urls[2])}};
+	PeerAddress members[] = {
+		{removed, BYTES_EMPTY, true},
+		{1, bytes_from_cstr(urls[1]), false},
+		{2, bytes_from_cstr(urls[2]), false},
+	};
 
-	peer_set_members(members, n, &removed, 1);
+	peer_set_members(members, n + 1);
 }
 
 static void

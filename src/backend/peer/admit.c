@@ -5,20 +5,32 @@
  * A visitor gets a thread only here, after TLS has checked its certificate.  It
  * needs one because the check of its address may wait for DNS.  A call then
  * stays in that thread.
+ *
+ * A verified certificate limits the ids that its hello may claim.  binding.c
+ * says which members a certificate names.
+ *
+ *	the certificate names		it may claim
+ *	current members				their ids; 0, as a member that joins; an unknown id (*)
+ *	removed members only		nothing
+ *	no member					any id (*)
+ *
+ * (*) A member may have been added or have moved while this one was away.  A
+ * member that has a leader learns of that from the log.  So it refuses these
+ * claims of a certificate with a peer URI.  Other certificates may have been
+ * made without regard to the peer URLs, and have to work at any time.
  */
 #include "server.h"
 
 /* system */
 #include <pthread.h>
 
-/* lib and utils */
-#include "lib/array.h"
-
 /* this layer and below */
 #include "admit.h"
+#include "binding.h"
 #include "call.h"
 #include "handover.h"
 #include "origin.h"
+#include "storage/cow/store.h"
 #include "task.h"
 #include "trouble.h"
 
@@ -27,6 +39,21 @@
 #define MAX_CALLS 16
 /* the caller may have to wait for its disk */
 #define CALL_STEP_MS 60000
+
+typedef struct KnownMember
+{
+	uint64_t	id;
+	bool		is_removed;
+	char	   *urls;
+} KnownMember;
+
+/* how a certificate fits the id in a hello */
+typedef enum Claim
+{
+	CLAIM_VALID,
+	CLAIM_UNPROVEN,				/* the cases with (*) above */
+	CLAIM_INVALID
+} Claim;
 
 static struct
 {
@@ -37,9 +64,8 @@ static struct
 
 	/* protected by lock */
 	bool		has_others;
-	uint64_t   *removed;
-	uint32_t	nremoved;
-	uint32_t	removed_cap;
+	KnownMember *members;
+	uint32_t	nmembers;
 
 	_Atomic bool is_open;
 	_Atomic int nthreads;
@@ -48,9 +74,12 @@ static struct
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
-static bool is_listed(const PeerAddress *members, uint32_t nmembers, uint64_t id);
 static void serve(void *arg);
 static WireVerdict judge(const Visitor *visitor);
+static WireVerdict judge_member(uint64_t id, const Channel *from, bool needs_proof);
+static Claim check_claim(uint64_t id, const Conn *conn);
+static void warn_if_unbound(uint64_t id, const Conn *conn);
+static const KnownMember *find_member(uint64_t id);
 static bool send_answer(Visitor *visitor, WireVerdict verdict);
 static void pass_on(Visitor *visitor);
 
@@ -62,7 +91,7 @@ admit_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops)
 	me.own_id = own_id;
 	me.ops = ops;
 	me.is_open = false;
-	admit_set_members(NULL, 0, NULL, 0);
+	admit_set_members(NULL, 0);
 }
 
 void
@@ -71,41 +100,37 @@ admit_open(void)
 	me.is_open = true;
 }
 
-/*
- * Note whether there are other members, and which ids to refuse.  A removed
- * member is admitted while it is still listed.
- */
+/* Copy the list of members, by which hellos are judged from now on. */
 void
-admit_set_members(const PeerAddress *members, uint32_t nmembers,
-				  const uint64_t *removed, uint32_t nremoved)
+admit_set_members(const PeerAddress *members, uint32_t nmembers)
 {
 	pthread_mutex_lock(&lock);
-	me.has_others = nmembers > (is_listed(members, nmembers, me.own_id) ? 1 : 0);
-	array_reserve(NULL, me.removed, me.removed_cap, nremoved);
-	me.nremoved = 0;
-	for (uint32_t i = 0; i < nremoved; i++)
+	while (me.nmembers > 0)
+		free(me.members[--me.nmembers].urls);
+	free(me.members);
+	me.members = xcalloc(nmembers + 1, sizeof(*me.members));
+	me.has_others = false;
+	for (const PeerAddress *m = members; me.nmembers < nmembers; m++)
 	{
-		if (!is_listed(members, nmembers, removed[i]))
-			me.removed[me.nremoved++] = removed[i];
+		char	   *urls = xcalloc(1, m->urls.len + 1);
+
+		if (m->urls.len > 0)
+			memcpy(urls, m->urls.data, m->urls.len);
+		me.members[me.nmembers++] = (KnownMember) {m->id, m->is_removed, urls};
+		me.has_others |= !m->is_removed && m->id != me.own_id;
 	}
 	pthread_mutex_unlock(&lock);
 }
 
-/* Even the last member of a cluster tells a removed one that it was removed. */
-WireVerdict
-admit_judge_member(uint64_t id)
+/*
+ * from is the member's accepted stream, if there is one.  An unproven claim
+ * stays admitted, because that member may be the leader from which this one
+ * is catching up.  Thread: consensus.
+ */
+bool
+admit_allows_link(uint64_t id, const Channel *from)
 {
-	WireVerdict verdict;
-
-	pthread_mutex_lock(&lock);
-	verdict = me.is_open && me.has_others ? WIRE_ACCEPTED : WIRE_ALONE;
-	for (uint32_t i = 0; i < me.nremoved; i++)
-	{
-		if (me.removed[i] == id)
-			verdict = WIRE_REMOVED;
-	}
-	pthread_mutex_unlock(&lock);
-	return verdict;
+	return judge_member(id, from, false) == WIRE_ACCEPTED;
 }
 
 void
@@ -137,17 +162,6 @@ admit_dismiss(Visitor *visitor, const char *reason)
 	free(visitor);
 }
 
-static bool
-is_listed(const PeerAddress *members, uint32_t nmembers, uint64_t id)
-{
-	for (uint32_t i = 0; i < nmembers; i++)
-	{
-		if (members[i].id == id)
-			return true;
-	}
-	return false;
-}
-
 /* Thread: one for each visitor. */
 static void
 serve(void *arg)
@@ -158,6 +172,8 @@ serve(void *arg)
 
 	if (is_call && ++me.ncalls > MAX_CALLS)
 		verdict = WIRE_BUSY;
+	if (verdict == WIRE_ACCEPTED && !is_call)
+		warn_if_unbound(visitor->hello.from, visitor->channel->conn);
 	if (channel_is_still_trusted(visitor->channel) &&
 		send_answer(visitor, verdict) && verdict == WIRE_ACCEPTED)
 		pass_on(visitor);
@@ -187,7 +203,88 @@ judge(const Visitor *visitor)
 		return WIRE_OTHER_CLUSTER;
 	if (hello->from == me.own_id || (!hello->is_call && hello->to != me.own_id))
 		return WIRE_WRONG_MEMBER;
-	return admit_judge_member(hello->from);
+	return judge_member(hello->from, visitor->channel,
+						atomic_load(&store_raft_status()->leader_id) != 0 &&
+						binding_has_peer_uri(visitor->channel->conn));
+}
+
+/* Even the last member of a cluster tells a removed one that it was removed. */
+static WireVerdict
+judge_member(uint64_t id, const Channel *from, bool needs_proof)
+{
+	const KnownMember *member;
+	WireVerdict verdict = WIRE_ACCEPTED;
+	Claim		claim = CLAIM_VALID;
+
+	pthread_mutex_lock(&lock);
+	member = find_member(id);
+	if (member != NULL && member->is_removed)
+		verdict = WIRE_REMOVED;
+	else if (!me.is_open || !me.has_others)
+		verdict = WIRE_ALONE;
+	else if (from != NULL && conn_verified_certificate(from->conn) != NULL)
+		claim = check_claim(id, from->conn);
+	pthread_mutex_unlock(&lock);
+	if (claim == CLAIM_INVALID || (claim == CLAIM_UNPROVEN && needs_proof))
+		return WIRE_WRONG_CERTIFICATE;
+	return verdict;
+}
+
+/* Apply the table in the head of this file.  Needs lock. */
+static Claim
+check_claim(uint64_t id, const Conn *conn)
+{
+	bool		names_current = false;
+	bool		names_removed = false;
+
+	for (const KnownMember *m = me.members; m < me.members + me.nmembers; m++)
+	{
+		if (!binding_names_member(conn, m->urls))
+			continue;
+		if (!m->is_removed && (m->id == id || id == 0))
+			return CLAIM_VALID;
+		names_current |= !m->is_removed;
+		names_removed |= m->is_removed;
+	}
+	if (names_current ? find_member(id) != NULL : names_removed)
+		return CLAIM_INVALID;
+	return CLAIM_UNPROVEN;
+}
+
+/* Tell the operator if the certificate does not set its member apart. */
+static void
+warn_if_unbound(uint64_t id, const Conn *conn)
+{
+	char		reason[64] = "";
+	const KnownMember *member;
+
+	if (conn_verified_certificate(conn) == NULL)
+		return;
+	pthread_mutex_lock(&lock);
+	member = find_member(id);
+	if (member != NULL && !binding_names_member(conn, member->urls))
+		strcpy(reason, "it names none of the member's peer URLs");
+	for (uint32_t i = 0; member != NULL && i < me.nmembers && reason[0] == '\0'; i++)
+	{
+		if (me.members[i].id != id && binding_names_member(conn, me.members[i].urls))
+			snprintf(reason, sizeof(reason), "it also names %smember %" PRIx64,
+					 me.members[i].is_removed ? "the removed " : "", me.members[i].id);
+	}
+	pthread_mutex_unlock(&lock);
+	if (reason[0] != '\0')
+		trouble_report_unbound(id, reason);
+}
+
+/* Needs lock. */
+static const KnownMember *
+find_member(uint64_t id)
+{
+	for (uint32_t i = 0; i < me.nmembers; i++)
+	{
+		if (me.members[i].id == id)
+			return &me.members[i];
+	}
+	return NULL;
 }
 
 /* Also reports a refusal.  False if the answer could not be sent. */

@@ -22,11 +22,10 @@ typedef struct Visitor
 /* Thread: consensus.  Until admit_open() this member counts as alone. */
 extern void admit_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops);
 extern void admit_open(void);
-extern void admit_set_members(const PeerAddress *members, uint32_t nmembers,
-							  const uint64_t *removed, uint32_t nremoved);
+extern void admit_set_members(const PeerAddress *members, uint32_t nmembers);
 
-/* WIRE_ACCEPTED, WIRE_REMOVED or WIRE_ALONE.  Any thread. */
-extern WireVerdict admit_judge_member(uint64_t id);
+/* Does the newest list of members allow this link?  from may be NULL. */
+extern bool admit_allows_link(uint64_t id, const Channel *from);
 
 /* Takes over a visitor whose hello has been read.  Does not wait. */
 extern void admit_visitor(Visitor *visitor);

@@ -16,6 +16,7 @@
 #include "utils/clock.h"
 
 /* this layer and below */
+#include "binding.h"
 #include "comm/listen.h"
 #include "credentials.h"
 #include "dial.h"
@@ -168,6 +169,13 @@ say_hello(Dial *dial, const ListenUrl *url, Channel *channel)
 		!channel_is_still_trusted(channel))
 	{
 		note_failure(dial, url->text, TROUBLE_HANDSHAKE, channel->error);
+		return false;
+	}
+	/* TLS has compared the host, which several members may share */
+	if (binding_has_peer_uri(channel->conn) && !binding_names_member(channel->conn, url->text))
+	{
+		note_failure(dial, url->text, TROUBLE_HANDSHAKE,
+					 "the certificate there is for another peer URL");
 		return false;
 	}
 	if (!wire_get_answer(&frame, &answer))

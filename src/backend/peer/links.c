@@ -138,26 +138,24 @@ links_stop(void)
  * Thread: consensus.
  */
 void
-peer_set_members(const PeerAddress *members, uint32_t nmembers,
-				 const uint64_t *removed, uint32_t nremoved)
+peer_set_members(const PeerAddress *members, uint32_t nmembers)
 {
 	Assert(nmembers == 0 || members != NULL);
-	Assert(nremoved == 0 || removed != NULL);
-	admit_set_members(members, nmembers, removed, nremoved);
+	admit_set_members(members, nmembers);
 	for (Link *link = links; link < links + me.nlinks; link++)
 	{
 		link->is_guest = true;
-		if (link->id != 0 && admit_judge_member(link->id) != WIRE_ACCEPTED)
+		if (link->id != 0 && !admit_allows_link(link->id, link->in.channel))
 			drop_link(link);
 	}
 	for (uint32_t i = 0; i < nmembers; i++)
 	{
-		if (members[i].id == me.hello.from)
+		if (members[i].id == me.hello.from && !members[i].is_removed)
 			wire_copy_urls(me.hello.urls, members[i].urls);
 	}
 	for (uint32_t i = 0; i < nmembers; i++)
 	{
-		if (members[i].id != me.hello.from)
+		if (members[i].id != me.hello.from && !members[i].is_removed)
 			set_member(&members[i]);
 	}
 }
@@ -339,8 +337,10 @@ take_accepted(const Handover *handover)
 	uint64_t	id = handover->member_id;
 	Link	   *link = find_link(id);
 
-	/* the member may have been removed since its hello was answered */
-	if (link == NULL && admit_judge_member(id) == WIRE_ACCEPTED)
+	/* the list of members may have changed since the hello was answered */
+	if (!admit_allows_link(id, handover->channel))
+		link = NULL;
+	else if (link == NULL)
 		link = add_link(id);
 	if (link == NULL || handover->serial < link->in_serial)
 	{

@@ -51,6 +51,8 @@ static const struct
 	[WIRE_WRONG_ADDRESS] = {"the certificate does not name the address that the connection comes from",
 	"Add the address or its name to the certificate, or set --peer-skip-client-san-verification on the dialled member."},
 	[WIRE_BUSY] = {"the dialled member answers too many calls", NULL},
+	[WIRE_WRONG_CERTIFICATE] = {"the certificate is not that of the member",
+	"Compare the certificate with the peer URLs in \"etcdctl member list\", and announce a new member before it starts.  If the dialled member has missed a change of the members, move the leadership to a member that it knows."},
 	[WIRE_REFUSED] = {"refused for a reason that this release does not know",
 	"See the log of the dialled member."},
 };
@@ -88,6 +90,16 @@ trouble_report_refusal(TroubleKind kind, const char *what, const WireHello *hell
 	}
 	trouble_explain(hello, answer, reason, sizeof(reason));
 	write_line(kind, what, reason, refusals[answer->verdict].hint);
+}
+
+void
+trouble_report_unbound(uint64_t id, const char *reason)
+{
+	char		what[128];
+
+	snprintf(what, sizeof(what), "the certificate of member %" PRIx64 " is not bound to it", id);
+	write_line(TROUBLE_UNBOUND, what, reason,
+			   "A removed member with such a certificate can pass for another member until the certificate is revoked.  See \"Members\" in doc/certificates.md.");
 }
 
 /* A report at the same moment may be lost; the next one follows in a second. */

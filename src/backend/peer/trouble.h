@@ -18,6 +18,7 @@ typedef enum TroubleKind
 	TROUBLE_STRANGER,			/* an accepted connection without a hello */
 	TROUBLE_WAS_REFUSED,
 	TROUBLE_HAS_REFUSED,
+	TROUBLE_UNBOUND,			/* a certificate does not identify its member */
 	TROUBLE_KINDS
 } TroubleKind;
 
@@ -29,6 +30,8 @@ extern void trouble_report(TroubleKind kind, const char *what, const char *reaso
 /* The same for a hello that one of the two sides has refused. */
 extern void trouble_report_refusal(TroubleKind kind, const char *what,
 								   const WireHello *hello, const WireAnswer *answer);
+/* Warn that a member's certificate does not set it apart from the others. */
+extern void trouble_report_unbound(uint64_t id, const char *reason);
 /* Stop showing another cluster that has not been heard for a while. */
 extern void trouble_expire(void);
 

@@ -70,6 +70,7 @@ typedef enum WireVerdict
 	WIRE_ALONE = 5,
 	WIRE_WRONG_ADDRESS = 6,
 	WIRE_BUSY = 7,
+	WIRE_WRONG_CERTIFICATE = 8,
 	WIRE_REFUSED				/* any reason of a later release */
 } WireVerdict;
 

@@ -3,6 +3,7 @@
  *	  Prepares the data directories of a cluster, and renews their certificates.
  *
  *	DIR/admin/members           the members, one on each line
+ *	DIR/admin/peer-uris         the peer URIs of all certificates so far
  *	DIR/admin/ca.*              the CA of clients and client ports
  *	DIR/admin/peer-ca.*         the CA of members
  *	DIR/admin/root.*            client certificate with CN=root
@@ -15,6 +16,7 @@
 #include "server.h"
 
 /* system */
+#include <strings.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -29,6 +31,7 @@
 
 /* server's */
 #include "comm/certmake.h"
+#include "peer/peer.h"
 
 /* this program */
 #include "ctl.h"
@@ -59,6 +62,8 @@ static void print_etcdctl(int nmembers);
 static void print_start(const CtlMember *member);
 static void certify_root(void);
 static void certify_member(const CtlMember *member);
+static const char *peer_uri(const CtlMember *member);
+static bool is_certified(const CtlMember *member);
 static void issue(const char *stem, const CertRequest *request, const Pair *ca);
 static Pair read_pair(const char *stem);
 static void replace_pem(const char *path, X509 *cert, EVP_PKEY *key);
@@ -115,6 +120,13 @@ ctl_cluster_add(const CtlOptions *options)
 		return CTL_USAGE;
 	}
 	member = &cluster.members.all[nold];
+	if (is_certified(member))
+	{
+		fprintf(stderr, "clav_ctl: the certificate of an earlier member would be valid for this one; "
+				"choose another peer port, or revoke that certificate and delete the line %s "
+				"from %s/peer-uris\n", peer_uri(member), cluster.admin);
+		return CTL_FAILED;
+	}
 	prepare_member(member, 0);
 	write_members();
 
@@ -295,9 +307,42 @@ certify_member(const CtlMember *member)
 	replace_pem(path_of(dir, "peer-ca.crt"), cluster.peer_ca.cert, NULL);
 	issue(path_of(dir, "server"),
 		  &(CertRequest) {member->name, names, "serverAuth", CTL_LEAF_DAYS}, &cluster.ca);
+	if (!is_certified(member))
+	{
+		const char *path = path_of(cluster.admin, "peer-uris");
+		FILE	   *file = fopen(path, "ae");
+
+		must(file != NULL && fprintf(file, "%s\n", peer_uri(member)) > 0 && fclose(file) == 0,
+			 "write", path);
+	}
 	issue(path_of(dir, "peer"),
-		  &(CertRequest) {member->name, names, "serverAuth,clientAuth", CTL_LEAF_DAYS},
-		  &cluster.peer_ca);
+		  &(CertRequest) {member->name, mcx_printf(cluster.mcx, "%s,URI:%s", names, peer_uri(member)),
+			  "serverAuth,clientAuth", CTL_LEAF_DAYS}, &cluster.peer_ca);
+}
+
+/* The alternative name that binds a peer certificate to this member. */
+static const char *
+peer_uri(const CtlMember *member)
+{
+	return mcx_printf(cluster.mcx, PEER_URI_SCHEME "://%s:%d", member->url_host, member->peer_port);
+}
+
+/* Has a certificate been made for this member's peer URL? */
+static bool
+is_certified(const CtlMember *member)
+{
+	const char *path = path_of(cluster.admin, "peer-uris");
+	FILE	   *file = fopen(path, "re");
+	char		uri[512];
+	bool		is_found = false;
+
+	must(file != NULL || errno == ENOENT, "read", path);
+	if (file == NULL)
+		return false;
+	while (!is_found && fscanf(file, "%511s", uri) == 1)
+		is_found = strcasecmp(uri, peer_uri(member)) == 0;
+	fclose(file);
+	return is_found;
 }
 
 /* Write STEM.key and STEM.crt.  With an empty ca the certificate signs itself. */

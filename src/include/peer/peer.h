@@ -23,6 +23,9 @@
 #include "lib/buf.h"
 #include "lib/bytes.h"
 
+/* A certificate with the URI claviger-peer://HOST:PORT is for that peer URL only. */
+#define PEER_URI_SCHEME "claviger-peer"
+
 /* these numbers stand on the wire */
 typedef enum PeerFrameKind
 {
@@ -44,6 +47,7 @@ typedef struct PeerAddress
 {
 	uint64_t	id;
 	Bytes		urls;			/* separated by commas */
+	bool		is_removed;
 } PeerAddress;
 
 typedef struct PeerCall PeerCall;
@@ -88,12 +92,11 @@ extern void peer_stop(void);
 extern void peer_reload(void);
 
 /*
- * The members, this one among them, and the ids that were removed; copied.  A
- * member in neither list may have been added while this one was away.  It is
- * let in, and dialled at the URLs that it gives, unless this member is alone.
+ * The members, this one and the removed ones among them; copied.  A member that
+ * is not listed may have been added while this one was away.  It is dialled at
+ * the URLs that it gives, if peer/admit.c lets it in.
  */
-extern void peer_set_members(const PeerAddress *members, uint32_t nmembers,
-							 const uint64_t *removed, uint32_t nremoved);
+extern void peer_set_members(const PeerAddress *members, uint32_t nmembers);
 
 /* Readable when peer_receive() has work.  The same from peer_init() on. */
 extern int	peer_fd(void);

@@ -285,7 +285,6 @@ connect_members(const StoreVersion *v, char *error, size_t error_size)
 	const CowTree *trees[] = {&v->members, &v->removed_members};
 	size_t		most = v->members.nitems + v->removed_members.nitems + newest.n;
 	PeerAddress *members = xcalloc(most, sizeof(*members));
-	uint64_t   *removed = xcalloc(most, sizeof(*removed));
 	uint32_t	nmembers = 0;
 	uint32_t	nremoved = 0;
 
@@ -294,23 +293,21 @@ connect_members(const StoreVersion *v, char *error, size_t error_size)
 		COWTREE_FOREACH(item, trees[t])
 		{
 			MemberInfo	info = member_info(container_of(item, MemberEntry, item));
+			bool		is_removed = info.is_removed && !is_in_raft(info.id);
 
-			if (info.is_removed && !is_in_raft(info.id))
-				removed[nremoved++] = info.id;
-			else
-				members[nmembers++] = (PeerAddress) {info.id, info.peer_urls};
+			members[nmembers++] = (PeerAddress) {info.id, info.peer_urls, is_removed};
+			nremoved += is_removed;
 		}
 	}
 	for (const EngineMember *m = newest.members; m < newest.members + newest.n;
 		 m++)
 	{
 		if (member_find(v, m->id) == NULL && member_find_removed(v, m->id) == NULL)
-			members[nmembers++] = (PeerAddress) {m->id, url_in_log(m)};
+			members[nmembers++] = (PeerAddress) {m->id, url_in_log(m), false};
 	}
-	peer_set_members(members, nmembers, removed, nremoved);
+	peer_set_members(members, nmembers);
 	free(members);
-	free(removed);
-	return peer_start(nmembers > 1, error, error_size);
+	return peer_start(nmembers - nremoved > 1, error, error_size);
 }
 
 /*
