@@ -31,7 +31,8 @@ typedef enum PeerFrameKind
 {
 	PEER_FRAME_RAFT = 1,		/* engine_message_encode() */
 	PEER_FRAME_PROGRESS = 2,	/* how far the leader has brought each member */
-	PEER_FRAME_HASH = 3			/* hashes of the sender's state */
+	PEER_FRAME_HASH = 3,		/* hashes of the sender's state */
+	PEER_FRAME_MATCH = 4		/* the last entry that the receiver has acknowledged */
 } PeerFrameKind;
 
 /* the stream to a member, or why there is none */

@@ -11,6 +11,7 @@
  *	<data>/tables/differs      these tables must not be served (repair.c)
  *	<data>/tables.*            a state from another member (swap.c)
  *	<data>/log/                raft log and vote (raft/log.c, raft/vote.c)
+ *	<data>/log/rolled-back     this log has lost entries (rollback.c)
  *	<data>/archive/            entries that wait for the archive (raft/archive)
  */
 #ifndef DATADIR_H
@@ -24,6 +25,7 @@
 #define RESTORE_FILE "claviger.restore"
 #define FORCE_FILE "claviger.force"
 #define DIFFERS_FILE "differs"
+#define ROLLBACK_FILE "rolled-back"
 
 /*
  * Raise DATA_FORMAT when the last release could not read a log entry or a record

@@ -57,6 +57,8 @@ force_if_asked(const LogOptions *options, const PersistMeta *meta)
 
 	if (!datadir_has(guc_data_dir, FORCE_FILE))
 		return;
+	/* the new cluster relies on nothing that this member has acknowledged */
+	(void) datadir_remove(options->dir, ROLLBACK_FILE);
 	/* first, because this also syncs the log, and the tables must not be ahead */
 	last_index = read_log(options, meta, NULL);
 	if (last_index == meta->applied_index &&

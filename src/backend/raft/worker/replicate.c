@@ -156,6 +156,8 @@ on_frame(uint64_t from, PeerFrameKind kind, Bytes frame)
 			return take_message(from, frame);
 		case PEER_FRAME_PROGRESS:
 			return roster_take_progress(from, frame);
+		case PEER_FRAME_MATCH:
+			return rollback_take_match(from, frame);
 		case PEER_FRAME_HASH:
 			return comparison_on_frame(from, frame);
 		default:

@@ -268,8 +268,11 @@ send_progress(void)
 		if (newest.members[i].id == consensus->own_id)
 			(void) roster_take_progress(consensus->own_id, buf_bytes(&frame));
 		else
+		{
 			(void) peer_send(newest.members[i].id, PEER_FRAME_PROGRESS,
 							 buf_bytes(&frame));
+			rollback_send_match(newest.members[i].id);
+		}
 	}
 }
 

@@ -146,6 +146,7 @@ worker_engine_start(const char *vote_dir, const PersistMeta *meta,
 		.first_index = last_index + 1,
 	};
 
+	rollback_check_mark(vote_dir);
 	if (!vote_load(vote_dir, &engine.term, &engine.voted_for, error,
 				   sizeof(error)))
 		elog_fatal("%s", error);

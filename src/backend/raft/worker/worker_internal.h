@@ -114,6 +114,12 @@ extern bool roster_is_disputed(void);
 /* Begin to hand leadership over.  False: not leader, or no other voter is up. */
 extern bool roster_hand_over(void);
 
+/* ---- rollback.c.  Thread: consensus. ---- */
+
+extern void rollback_check_mark(const char *log_dir);
+extern void rollback_send_match(uint64_t id);
+extern bool rollback_take_match(uint64_t from, Bytes frame);
+
 /* ---- overload.c.  Thread: consensus. ---- */
 
 extern void overload_turn(void);
