@@ -227,7 +227,7 @@ def test_before_any_watch(server, _):
 
     connection = claviger.open_connection(server)
     chunk = lambda text: b'%x\r\n%s\r\n' % (len(text), text)
-    connection.sendall(b'POST /v3/watch HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n' +
+    connection.sendall(b'POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n' +
                        chunk(b'{"progress_request":{}}'))
     # gives a server that fails the time to do so
     time.sleep(0.2)

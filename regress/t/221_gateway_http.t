@@ -117,7 +117,7 @@ def errors(server):
     got, answer = post(server, '/v3/kv/put', big)
     TAP.equal((got, answer['message']), (400, 'etcdserver: request is too large'), 'one of 1.7 MB')
     big = '{"key":"%s","value":"%s"}' % (b64('big'), b64(b'x' * 4000000))
-    reply = raw(server, b'POST /v3/kv/put HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s' % (len(big), big.encode()))
+    reply = raw(server, b'POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s' % (len(big), big.encode()))
     TAP.ok(reply.startswith(b'HTTP/1.1 429 ') and b'Connection: close' in reply, 'one of 4 MB', reply[:300])
     TAP.equal(post(server, '/v3/kv/range', {'key': b64('big'), 'count_only': True})[1]['count'], '1', 'the first is kept')
 
@@ -130,9 +130,9 @@ def keep_alive_and_pipelining(server):
         served_by.add(claviger.backend_of(server, connection.http.sock))
     TAP.equal(len(served_by), 1, 'twenty requests, one connection')
     connection.close()
-    one = b'POST /v3/kv/range HTTP/1.1\r\nHost: h\r\nContent-Length: 15\r\n\r\n{"key":"%s"}' % b64('k1')[:4].encode()
-    health = b'GET /readyz HTTP/1.1\r\nHost: h\r\n\r\n'
-    last = b'GET /version HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n'
+    one = b'POST /v3/kv/range HTTP/1.1\r\nHost: localhost\r\nContent-Length: 15\r\n\r\n{"key":"%s"}' % b64('k1')[:4].encode()
+    health = b'GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n'
+    last = b'GET /version HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n'
     TAP.equal(len(one.split(b'\r\n\r\n')[1]), 14, 'the request is as long as it should be but one')
     one = one.replace(b'Content-Length: 15', b'Content-Length: 14')
     reply = raw(server, (one + health) * 100 + last)
@@ -154,7 +154,7 @@ def streams(server):
 
     # full duplex: an answer for each message as it comes
     with socket.create_connection(('127.0.0.1', server.port)) as s:
-        s.sendall(b'POST /v3/lease/keepalive HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n')
+        s.sendall(b'POST /v3/lease/keepalive HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n')
         seen = 0
         for i in range(3):
             s.sendall(b'b\r\n{"ID":1234}\r\n')
@@ -181,15 +181,15 @@ def gone_clients(server):
     pids = []
     for i in range(20):
         # a first request, so that there is a backend
-        s, pid = claviger.connect(server, first=b'GET /version HTTP/1.1\r\nHost: h\r\n\r\n')
+        s, pid = claviger.connect(server, first=b'GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n')
         s.recv(65536)
         pids.append(pid)
         if i % 4 == 0:
-            s.sendall(b'POST /v3/maintenance/snapshot HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\n\r\n{}')
+            s.sendall(b'POST /v3/maintenance/snapshot HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2\r\n\r\n{}')
         elif i % 4 == 1:
-            s.sendall(b'POST /v3/kv/put HTTP/1.1\r\nHost: h\r\nContent-Length: 200\r\n\r\n{"key":"YQ==","val')
+            s.sendall(b'POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 200\r\n\r\n{"key":"YQ==","val')
         elif i % 4 == 2:
-            s.sendall(b'POST /v3/lease/keepalive HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\nb\r\n{"ID":1234}\r\n')
+            s.sendall(b'POST /v3/lease/keepalive HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\nb\r\n{"ID":1234}\r\n')
             s.recv(100)
         else:
             s.sendall(b'GET /readyz HT')
@@ -215,7 +215,7 @@ def gone_while_waiting(server):
                        ('/v3/watch', {'create_request': {'key': b64('gone/')}})):
         text = json.dumps(body).encode()
         s = socket.create_connection(('127.0.0.1', server.port))
-        s.sendall(b'POST %s HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s' % (path.encode(), len(text), text))
+        s.sendall(b'POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s' % (path.encode(), len(text), text))
         waiting.append(s)
     TAP.ok(wait_until(lambda: keys() == ['gone/15', 'gone/16', 'gone/17'] and count('claviger_watch_ranges') >= 4),
            'a lock, an election, an observer and a watch wait', (keys(), count('claviger_watch_ranges')))
@@ -230,7 +230,7 @@ def gone_while_waiting(server):
 def rude_clients():
     server = claviger.Server(args=['--http-header-timeout', '500ms', '--http-idle-timeout', '1s',
                                    '--client-send-timeout', '1s']).start()
-    host = b'Host: h\r\n'
+    host = b'Host: localhost\r\n'
     for name, data, want in (
             ('both lengths', b'POST /v3/kv/put HTTP/1.1\r\n' + host + b'Content-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n', 400),
             ('a bad chunk', b'POST /v3/kv/put HTTP/1.1\r\n' + host + b'Transfer-Encoding: chunked\r\n\r\nzz\r\n', 400),
@@ -238,7 +238,7 @@ def rude_clients():
             ('no Host', b'GET /health HTTP/1.1\r\n\r\n', 400),
             ('two tokens', b'GET /health HTTP/1.1\r\n' + host + b'Authorization: a\r\nAuthorization: b\r\n\r\n', 400),
             ('a folded field', b'GET /health HTTP/1.1\r\n' + host + b'X: a\r\n b\r\n\r\n', 400),
-            ('bare line ends', b'GET /health HTTP/1.1\nHost: h\n\n\r\n\r\n', 400),
+            ('bare line ends', b'GET /health HTTP/1.1\nHost: localhost\n\n\r\n\r\n', 400),
             ('a huge header', b'GET /health HTTP/1.1\r\n' + host + b'X: ' + b'x' * 100000 + b'\r\n\r\n', 431),
             ('300 headers', b'GET /health HTTP/1.1\r\n' + host + b'X: x\r\n' * 300 + b'\r\n', 431),
             ('HTTP/3', b'GET /health HTTP/3.0\r\n' + host + b'\r\n', 505),
@@ -415,7 +415,7 @@ def dashboards():
     TAP.ok(0 < read_one('claviger_store_used_bytes') < 1e6, 'memory of the store', read_one('claviger_store_used_bytes'))
     TAP.equal(read_one('claviger_store_keys'), 4, 'deleted ones are in the index until they are compacted')
     stream = socket.create_connection(('127.0.0.1', server.port))
-    stream.sendall(b'POST /v3/watch HTTP/1.1\r\nHost: h\r\nContent-Length: 33\r\n\r\n{"create_request":{"key":"YQ=="}}')
+    stream.sendall(b'POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nContent-Length: 33\r\n\r\n{"create_request":{"key":"YQ=="}}')
     stream.recv(100)
     TAP.equal((read_one('etcd_debugging_mvcc_watch_stream_total'), read_one('etcd_debugging_mvcc_watcher_total'),
                streams(read())), (1, 1, 1), 'a stream with a watch')
@@ -505,7 +505,7 @@ def tls_and_stop():
     context.set_alpn_protocols(['h2'])
     with socket.create_connection(('127.0.0.1', server.port)) as s:
         tls = context.wrap_socket(s, server_hostname='127.0.0.1')
-        tls.sendall(b'GET /version HTTP/1.1\r\nHost: h\r\n\r\n')
+        tls.sendall(b'GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n')
         TAP.ok(b'HTTP/1.1 200' not in read_all(tls, 20), 'who agreed on h2 does not get HTTP/1.1')
     TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1, 20), 'those before have gone')
     held = [jsonclient.Connection(server, ca=ca) for _ in range(3)]

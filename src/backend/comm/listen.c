@@ -146,6 +146,14 @@ listen_parse_url(const char *text, size_t len, ListenUrl *url)
 	return url_parse(&job, text, len, url);
 }
 
+bool
+listen_is_loopback(const Listener *listener)
+{
+	return listener->unix_path[0] == '\0' &&
+		(strncmp(listener->address, "127.", 4) == 0 ||
+		 strncmp(listener->address, "[::1]", 5) == 0);
+}
+
 void
 listen_close(Listener *listeners, int n)
 {

@@ -11,8 +11,9 @@
  *
  * Two checks come first, as in etcd (doc/reference/etcd-api.md 12).  Without
  * TLS the Host must be in host_whitelist: otherwise a web page could reach the
- * server under a host name of its own (DNS rebinding).  And CORS fields tell
- * the browser which origins may read the answer.
+ * server under a host name of its own (DNS rebinding).  Unlike in etcd, loopback
+ * listeners check the Host without that setting too.  And CORS fields tell the
+ * browser which origins may read the answer.
  *
  * The common name of a client certificate counts as it does for gRPC, because
  * this gateway runs in the process that made the TLS handshake.  etcd's
@@ -20,6 +21,10 @@
  * requests.
  */
 #include "server.h"
+
+/* system */
+#include <arpa/inet.h>
+#include <strings.h>
 
 /* lib and utils */
 #include "utils/elog.h"
@@ -78,6 +83,8 @@ const HttpHandlerOps gateway_handler = {
 
 static void split_target(HttpExchange *x);
 static bool check_host(HttpExchange *x);
+static bool is_allowed_host(const HttpConn *conn, Bytes host);
+static bool is_own_host(Bytes host);
 static void add_cors_fields(HttpExchange *x);
 static bool is_of_foreign_page(const HttpExchange *x);
 static void route(HttpExchange *x);
@@ -90,6 +97,7 @@ static void answer_written(HttpExchange *x, const char *content_type,
 static void answer_not_found(HttpExchange *x);
 static Bytes find_field(const HttpHead *head, const char *name);
 static bool list_has(const char *list, Bytes word);
+static bool urls_have_host(const char *urls, const char *host);
 static Bytes host_name(Bytes host);
 
 /* ---- what the carrier calls ---- */
@@ -227,11 +235,45 @@ check_host(HttpExchange *x)
 		"claviger: this Host is not in host_whitelist; a web page may be trying "
 		"to reach the server under a name of its own (DNS rebinding)\n";
 
-	if (x->carrier->conn->is_tls || list_has(guc_host_whitelist, BYTES_LITERAL("*")) ||
-		list_has(guc_host_whitelist, host_name(x->head->host)))
+	if (is_allowed_host(x->carrier->conn, host_name(x->head->host)))
 		return true;
 	exchange_answer(x, 421, CONTENT_TEXT, BYTES_LITERAL(text));
 	return false;
+}
+
+/*
+ * With TLS the browser compares the host with the certificate.  Only the operator
+ * knows all names of an address other than loopback.
+ */
+static bool
+is_allowed_host(const HttpConn *conn, Bytes host)
+{
+	if (conn->is_tls || list_has(guc_host_whitelist, BYTES_LITERAL("*")))
+		return true;
+	if (guc_host_whitelist[0] != '\0')
+		return list_has(guc_host_whitelist, host);
+	return !conn->is_loopback || is_own_host(host);
+}
+
+/* True if no foreign DNS server decides on this host.  Browsers always send one. */
+static bool
+is_own_host(Bytes host)
+{
+	char		name[256] = "";
+	struct in6_addr address;
+
+	if (host.len == 0)
+		return true;
+	if (host.len >= sizeof(name))
+		return false;
+	memcpy(name, host.data, host.len);
+	return strcasecmp(name, "localhost") == 0 ||
+		inet_pton(AF_INET, name, &address) == 1 ||
+		inet_pton(AF_INET6, name, &address) == 1 ||
+		urls_have_host(guc_advertise_client_urls, name) ||
+		urls_have_host(guc_listen_client_urls, name) ||
+		urls_have_host(guc_listen_client_http_urls, name) ||
+		urls_have_host(guc_listen_metrics_urls, name);
 }
 
 /*
@@ -422,6 +464,21 @@ list_has(const char *list, Bytes word)
 		if (word.len > 0 && bytes_equal(one, word))
 			return true;
 		list += n + (list[n] == ',');
+	}
+	return false;
+}
+
+/* Does a list of URLs of the form SCHEME://HOST:PORT have this host name? */
+static bool
+urls_have_host(const char *urls, const char *host)
+{
+	size_t		len = strlen(host);
+
+	while ((urls = strstr(urls, "://")) != NULL)
+	{
+		urls += strlen("://");
+		if (strncasecmp(urls, host, len) == 0 && urls[len] == ':')
+			return true;
 	}
 	return false;
 }

@@ -387,6 +387,7 @@ open_session(const BackendStart *start, SessionProtocol protocol)
 		.common_name = buf_bytes(&backend.user),
 		.is_tls = conn_is_tls(backend.conn),
 		.has_certificate = conn_has_certificate(backend.conn),
+		.is_loopback = start->is_loopback,
 		.is_for_metrics = start->use == LISTENER_FOR_METRICS,
 		.refuse_with = start->is_refused ? ERR_TOO_MANY_CONNECTIONS : ERR_NONE,
 	};

@@ -21,6 +21,7 @@ typedef struct BackendStart
 	int			death_fd;		/* its end of file: the postmaster is gone */
 	TlsContext *tls;			/* NULL: plain */
 	bool		is_plain_too;	/* with tls: the client may do without */
+	bool		is_loopback;	/* the address of the listener */
 	uint64_t	reload_generation;	/* of the settings */
 	uint64_t	certificate_generation; /* of tls */
 	ListenerUse use;

@@ -882,6 +882,7 @@ fork_backend(const Listener *listener, int fd, const Child *child)
 		.reload_generation = control_reload_generation(),
 		.certificate_generation = control_certificate_generation(),
 		.is_plain_too = listener->is_plain_too,
+		.is_loopback = listen_is_loopback(listener),
 		.use = listener->use,
 	};
 	pid_t		pid;

@@ -73,7 +73,5 @@ is_public(const Listener *listener)
 {
 	if (listener->is_tls && !listener->is_plain_too && guc_trusted_ca_file[0] != '\0')
 		return false;
-	return listener->unix_path[0] == '\0' &&
-		strncmp(listener->address, "127.", 4) != 0 &&
-		strncmp(listener->address, "[::1]", 5) != 0;
+	return listener->unix_path[0] == '\0' && !listen_is_loopback(listener);
 }

@@ -67,6 +67,7 @@ session_create(MemContext *mcx, SessionProtocol protocol, const HttpConn *conn,
 		.is_stranger = stranger_is_limited() ? stranger_is_limited : NULL,
 		.is_tls = conn->is_tls,
 		.has_certificate = conn->has_certificate,
+		.is_loopback = conn->is_loopback,
 	};
 
 	Assert(protocol == PROTOCOL_HTTP2 || protocol == PROTOCOL_HTTP1);

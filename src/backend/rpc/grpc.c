@@ -113,6 +113,7 @@ grpc_session_create(MemContext *mcx, const GrpcOptions *options)
 		.common_name = session->common_name,
 		.is_tls = options->is_tls,
 		.has_certificate = options->has_certificate,
+		.is_loopback = options->is_loopback,
 		.refuse_with = options->refuse_with,
 	};
 	buf_init(&session->out, NULL);

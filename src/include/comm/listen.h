@@ -83,6 +83,9 @@ extern int	listen_probe(const char *urls, ListenerUse use, Listener *listeners,
 extern char *listen_fill_in_ports(const char *urls, const Listener *listeners,
 								  int n);
 
+/* Is the listener bound to a loopback address?  False for a Unix socket. */
+extern bool listen_is_loopback(const Listener *listener);
+
 /*
  * Close all listeners.  Only the process that opened a Unix socket removes its
  * file, so a child may call this for its copies.

@@ -32,6 +32,7 @@ typedef struct GrpcOptions
 	/* for the handler only */
 	bool		is_tls;
 	bool		has_certificate;
+	bool		is_loopback;
 } GrpcOptions;
 
 /* mcx is for the requests: a cancelled one may live longer than the session */

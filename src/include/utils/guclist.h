@@ -165,7 +165,7 @@ GUC_ALIAS(experimental_watch_progress_notify_interval, watch_progress_notify_int
 GUC_GROUP("HTTP")
 GUC_BOOL(enable_grpc_gateway, true, GUC_RELOAD, "Serve the API in JSON under /v3/.")
 GUC_STRING(cors, "", GUC_RELOAD, "Foreign origins whose web pages may use the HTTP API, separated by commas; * means any, but not where clients show certificates.")
-GUC_STRING(host_whitelist, "*", GUC_RELOAD, "Host names under which plain HTTP requests are answered, separated by commas; * means any.")
+GUC_STRING(host_whitelist, "", GUC_RELOAD, "Host names under which plain HTTP requests are answered, separated by commas; * means any.  If it is empty, a loopback listener answers to localhost, IP addresses and the hosts of the server's URLs, and other listeners to any.")
 GUC_STRING(metrics, "basic", GUC_START, "Metrics: basic, or extensive for times of each RPC as well.")
 GUC_INT(warning_apply_duration, 100, 1, 86400000, "ms", GUC_RELOAD, "Time after which an applied operation or a range counts as slow in the metrics.")
 GUC_ALIAS(experimental_warning_apply_duration, warning_apply_duration)
