@@ -124,7 +124,7 @@ def check_log():
     TAP.equal(sound(server)[0], after[0], 'and after one more kill -9')
     server.kill9()
 
-    restore = 'restore the log from a backup, or remove the data directory'
+    restore = 'in a cluster, remove this member and add it again'
     for where, path in (('the last segment', last), ('an earlier segment', first)):
         copy.restore()
         entries = records(path)
@@ -197,7 +197,8 @@ def check_tables(server, before):
             except RuntimeError:
                 server.kill9()
                 text = log_since(server, position)
-                TAP.ok(re.search(r'(table "%s"|tables/%s)' % (name[:-3], name), text) and 'HINT' in text,
+                TAP.ok(re.search(r'(table "%s"|tables/%s)' % (name[:-3], name), text) and
+                       re.search('HINT: .*in a cluster, remove this member', text),
                        'a flipped bit in page %d of %s: refused, and named' % (number, name), text)
                 continue
             # a page that nothing refers to

@@ -15,8 +15,8 @@ import grpc
 P = claviger.load_protos()
 E = P['etcdserverpb']
 TAP = claviger.Tap()
-# "restore ... from a backup", "remove the data directory", "remove this member"
-DANGEROUS = re.compile(r'restore (it|the)|remove (it|the|this)', re.I)
+# "restore a snapshot", "remove the data directory", "remove this member"
+DANGEROUS = re.compile(r'restore (it|the|a)|remove (it|the|this)', re.I)
 
 
 def start(server):

@@ -493,8 +493,7 @@ list_dir(RaftLog *log, char *error, size_t error_size)
 	if (log->nsegments == 0)
 	{
 		snprintf(error, error_size, "log directory \"%s\" holds no segment; "
-				 "restore it from a backup, or remove the data directory and "
-				 "let the member join again", log->dir);
+				 DAMAGE_ADVICE, log->dir);
 		return false;
 	}
 	qsort(log->segments, log->nsegments, sizeof(*log->segments),
@@ -535,8 +534,7 @@ read_headers(RaftLog *log, char *error, size_t error_size)
 		{
 			segment_path(log, log->segments[i - 1].number + 1, path);
 			snprintf(error, error_size, "log segment \"%s\" is missing; "
-					 "restore the log from a backup, or remove the data "
-					 "directory and let the member join again", path);
+					 DAMAGE_ADVICE, path);
 			return false;
 		}
 		fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -557,8 +555,7 @@ read_headers(RaftLog *log, char *error, size_t error_size)
 		if (!is_sound)
 		{
 			snprintf(error, error_size, "log segment \"%s\" is damaged: %s; "
-					 "restore the log from a backup, or remove the data "
-					 "directory and let the member join again", path, why);
+					 DAMAGE_ADVICE, path, why);
 			return false;
 		}
 		info->first_index = header.first_index;
@@ -634,9 +631,7 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 		segment_path(log, log->segments[i - 1].number, before);
 		snprintf(error, error_size, "log segment \"%s\" is damaged: it ends "
 				 "before index %" PRIu64 ", but \"%s\" begins at index %" PRIu64
-				 "; restore the log from a backup, or remove the data "
-				 "directory and let the member join again", before,
-				 log->next_index, path, info->first_index);
+				 "; " DAMAGE_ADVICE, before, log->next_index, path, info->first_index);
 		buf_free(&data);
 		return false;
 	}
@@ -652,10 +647,8 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 	if (scan.end == SEGMENT_DAMAGED && scan.next_index <= loader->limit)
 	{
 		snprintf(error, error_size, "log segment \"%s\" is damaged at offset %"
-				 PRIu64 ", index %" PRIu64 ": %s; restore the log from a "
-				 "backup, or remove the data directory and let the member "
-				 "join again", path, scan.chain.offset, scan.next_index,
-				 scan.why);
+				 PRIu64 ", index %" PRIu64 ": %s; " DAMAGE_ADVICE, path,
+				 scan.chain.offset, scan.next_index, scan.why);
 		return false;
 	}
 	log->next_index = scan.next_index;
@@ -696,8 +689,7 @@ check_bounds(const RaftLog *log, uint64_t min_index, char *error,
 	{
 		snprintf(error, error_size, "the log in \"%s\" ends at index %" PRIu64
 				 ", but the tables hold everything up to index %" PRIu64
-				 "; part of the log is gone: restore both from one backup, or "
-				 "remove the data directory and let the member join again",
+				 "; part of the log is gone; " DAMAGE_ADVICE,
 				 log->dir, log->next_index - 1, min_index);
 		return false;
 	}
@@ -705,9 +697,7 @@ check_bounds(const RaftLog *log, uint64_t min_index, char *error,
 	{
 		snprintf(error, error_size, "the log in \"%s\" begins at index %" PRIu64
 				 ", but the tables end at index %" PRIu64 "; what lies between "
-				 "is gone: restore both from one backup, or remove the data "
-				 "directory and let the member join again",
-				 log->dir, first, min_index);
+				 "is gone; " DAMAGE_ADVICE, log->dir, first, min_index);
 		return false;
 	}
 	return true;

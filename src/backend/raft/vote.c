@@ -106,16 +106,14 @@ vote_load(const char *dir, uint64_t *term, uint64_t *voted_for, char *error,
 	if (rc == ENOENT)
 	{
 		snprintf(error, error_size, "vote file \"%s\" is missing; a member must "
-				 "not forget how it voted: restore the data directory from a "
-				 "backup, or remove it and let the member join again", path);
+				 "not forget how it voted; " DAMAGE_ADVICE, path);
 		return false;
 	}
 	if (nsound == 0)
 	{
 		snprintf(error, error_size, "vote file \"%s\" is damaged: neither of "
 				 "its two copies is sound; a member must not forget how it "
-				 "voted: restore the data directory from a backup, or remove "
-				 "it and let the member join again", path);
+				 "voted; " DAMAGE_ADVICE, path);
 		return false;
 	}
 	if (nsound == 1)

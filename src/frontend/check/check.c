@@ -32,9 +32,9 @@
 #define WALK_DESCRIPTORS 4
 
 #define REPLACE_ADVICE \
-	"Keep a copy of the directory.  If the other members of its cluster work,\n" \
-	"remove this member and add it again with an empty directory.  Otherwise\n" \
-	"restore a snapshot with clav_restore."
+	"Keep a copy of the directory.  In a cluster, remove this member and add it\n" \
+	"again with an empty directory.  Restore a snapshot with clav_restore only for\n" \
+	"a single server, or for all members together."
 
 typedef struct Options
 {

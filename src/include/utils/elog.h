@@ -108,6 +108,12 @@ typedef void (*ElogObserver) (LogLevel level, int64_t at_ms, const char *process
 							  const char *message);
 extern void elog_set_observer(ElogObserver fn);
 
+/* What to do about a damaged data directory: as the end of a message, and as a hint. */
+#define DAMAGE_ADVICE "in a cluster, remove this member and add it again with an empty " \
+	"data directory; restore a snapshot (clav_restore) only for a single server, or " \
+	"for all members together"
+#define DAMAGE_HINT "The data cannot be repaired: " DAMAGE_ADVICE "."
+
 /* The hint for an errno, or NULL if there is no general advice. */
 extern const char *elog_errno_hint(int errnum);
 

@@ -135,9 +135,7 @@ consensus_init(const ConsensusStart *start)
 	open_descriptors();
 	if (!node_start(state.node, &start->options, now_ms(), &update, error,
 					sizeof(error)))
-		elog_fatal_hint(NULL, "Restore the data directory from a backup, or "
-						"remove it and let the member join again.",
-						"could not start the raft engine: %s", error);
+		elog_fatal_hint(NULL, DAMAGE_HINT, "could not start the raft engine: %s", error);
 	roster_init(start->options.engine.configuration);
 	follow(&update);
 	submission_init();

@@ -180,7 +180,7 @@ datadir_read_format(const char *data_dir)
 						"could not read \"%s\": %s", path, strerror(errno));
 	close(fd);
 	if (sscanf(text, "format %d\n", &format) != 1)
-		elog_fatal_hint(NULL, "Restore the data directory from a backup.",
+		elog_fatal_hint(NULL, DAMAGE_HINT,
 						"\"%s\" is damaged: it does not tell the format of the "
 						"data directory", path);
 	if (format < OLDEST_DATA_FORMAT || format > DATA_FORMAT)

@@ -151,7 +151,7 @@ check_not_table(const char *path)
 
 		if (strncmp(name, table_name((TableId) i), len) == 0 &&
 			strcmp(name + len, ".db") == 0)
-			elog_fatal_hint(NULL, TABLES_HINT,
+			elog_fatal_hint(NULL, DAMAGE_HINT,
 							"the log of the tables is damaged: recovery would "
 							"remove table \"%s\"", table_name((TableId) i));
 	}

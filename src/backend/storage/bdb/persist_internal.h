@@ -21,17 +21,13 @@
 #define META_CONFIGURATION BYTES_LITERAL("configuration")
 #define META_CONFIGURATION_INDEX BYTES_LITERAL("configurationIndex")
 
-/* what an administrator can do about tables that are not sound */
-#define TABLES_HINT "Restore the data directory from a backup, or remove " \
-	"this member from the cluster and let it join again with an empty one."
-
-/* the same for a failed operation: a full disk is no damage */
+/* the hint for a failed operation: a full disk is no damage */
 static inline const char *
 tables_hint(int rc)
 {
 	const char *hint = elog_errno_hint(rc);
 
-	return hint != NULL ? hint : TABLES_HINT;
+	return hint != NULL ? hint : DAMAGE_HINT;
 }
 
 /* version byte and a u64 big-endian */

@@ -91,7 +91,7 @@ table_refuse(TableId table, Bytes key, const char *fmt,...)
 	va_end(args);
 	buf_init(&text, NULL);
 	show_key(key, &text);
-	elog_fatal_hint(NULL, TABLES_HINT,
+	elog_fatal_hint(NULL, DAMAGE_HINT,
 					"table \"%s\" is not sound at key %s: %s",
 					table_name(table), (char *) text.data, reason);
 }
