@@ -12,6 +12,10 @@
  *
  * There are two CAs, so that no client's certificate is good for a member.  The
  * server creates tables and log at its first start, on its own host.
+ *
+ * While a CA is being changed, its .crt file has two certificates, and its .key
+ * file decides which of them signs.  A member's files of trusted CAs are written
+ * once, with its directory.  After that only the operator changes them.
  */
 #include "server.h"
 
@@ -40,6 +44,7 @@ typedef struct Pair
 {
 	X509	   *cert;
 	EVP_PKEY   *key;
+	STACK_OF(X509) *trusted;	/* all certificates in the file of a CA */
 } Pair;
 
 /* lives until the program ends */
@@ -55,6 +60,7 @@ static struct
 
 static void find_directory(const CtlOptions *options);
 static void open_cluster(const CtlOptions *options);
+static void check_trust(const CtlMember *member, const char *name, const Pair *ca);
 static void prepare_member(const CtlMember *member, uint64_t token);
 static void print_settings(FILE *out, const CtlMember *member, uint64_t token);
 static void write_members(void);
@@ -66,6 +72,8 @@ static const char *peer_uri(const CtlMember *member);
 static bool is_certified(const CtlMember *member);
 static void issue(const char *stem, const CertRequest *request, const Pair *ca);
 static Pair read_pair(const char *stem);
+static STACK_OF(X509) *read_certificates(const char *path);
+static void write_trust(const char *path, const Pair *ca);
 static void replace_pem(const char *path, X509 *cert, EVP_PKEY *key);
 static const char *path_of(const char *dir, const char *name);
 static void must(bool is_done, const char *verb, const char *path);
@@ -152,7 +160,7 @@ ctl_cluster_renew(const CtlOptions *options)
 		must(mkdir(dir, 0700) == 0 || errno == EEXIST, "create", dir);
 		certify_member(member);
 		if (!member->is_loopback)
-			printf("copy %s/tls to %s\n", dir, member->host);
+			printf("copy server.* and peer.* from %s/tls to %s\n", dir, member->host);
 	}
 	printf("the new certificates last %d days; running members take them by themselves\n",
 		   CTL_LEAF_DAYS);
@@ -186,6 +194,41 @@ open_cluster(const CtlOptions *options)
 		exit(CTL_FAILED);
 	cluster.ca = read_pair(path_of(cluster.admin, "ca"));
 	cluster.peer_ca = read_pair(path_of(cluster.admin, "peer-ca"));
+	for (int i = 0; i < cluster.members.n; i++)
+	{
+		check_trust(&cluster.members.all[i], "ca.crt", &cluster.ca);
+		check_trust(&cluster.members.all[i], "peer-ca.crt", &cluster.peer_ca);
+	}
+}
+
+/*
+ * End the program if the admin directory has a CA that this member does not
+ * trust.  The member's directory may have been moved to its host.
+ */
+static void
+check_trust(const CtlMember *member, const char *name, const Pair *ca)
+{
+	const char *path = mcx_printf(cluster.mcx, "%s/%s/tls/%s", cluster.dir, member->name, name);
+	STACK_OF(X509) *trusted;
+	int			nfound = 0;
+
+	if (access(path, F_OK) != 0 && errno == ENOENT)
+		return;
+	trusted = read_certificates(path);
+	for (int i = 0; i < sk_X509_num(ca->trusted); i++)
+	{
+		bool		is_found = false;
+
+		for (int k = 0; k < sk_X509_num(trusted); k++)
+			is_found |= X509_cmp(sk_X509_value(ca->trusted, i), sk_X509_value(trusted, k)) == 0;
+		nfound += is_found;
+	}
+	sk_X509_pop_free(trusted, X509_free);
+	if (nfound == sk_X509_num(ca->trusted))
+		return;
+	fprintf(stderr, "clav_ctl: %s/%s has a CA that %s lacks; after a change of the CA, put "
+			"the new certificate and its key into %s\n", cluster.admin, name, path, cluster.admin);
+	exit(CTL_FAILED);
 }
 
 /* ---- settings ---- */
@@ -200,6 +243,8 @@ prepare_member(const CtlMember *member, uint64_t token)
 
 	must(mkdir(dir, 0700) == 0, "create", dir);
 	certify_member(member);
+	write_trust(path_of(dir, "tls/ca.crt"), &cluster.ca);
+	write_trust(path_of(dir, "tls/peer-ca.crt"), &cluster.peer_ca);
 	file = fopen(path, "wxe");
 	must(file != NULL, "create", path);
 	guc_init_defaults();
@@ -303,8 +348,6 @@ certify_member(const CtlMember *member)
 
 	must(certmake_alternative_names(hosts, names, sizeof(names)), "certify", hosts);
 	must(mkdir(dir, 0700) == 0 || errno == EEXIST, "create", dir);
-	replace_pem(path_of(dir, "ca.crt"), cluster.ca.cert, NULL);
-	replace_pem(path_of(dir, "peer-ca.crt"), cluster.peer_ca.cert, NULL);
 	issue(path_of(dir, "server"),
 		  &(CertRequest) {member->name, names, "serverAuth", CTL_LEAF_DAYS}, &cluster.ca);
 	if (!is_certified(member))
@@ -358,21 +401,53 @@ issue(const char *stem, const CertRequest *request, const Pair *ca)
 	EVP_PKEY_free(new.key);
 }
 
+/* Read STEM.key, and find its certificate among those of STEM.crt. */
 static Pair
 read_pair(const char *stem)
 {
-	const char *path = mcx_printf(cluster.mcx, "%s.crt", stem);
+	const char *path = mcx_printf(cluster.mcx, "%s.key", stem);
+	Pair		pair = {.trusted = read_certificates(mcx_printf(cluster.mcx, "%s.crt", stem))};
 	FILE	   *file = fopen(path, "re");
-	Pair		pair = {0};
 
-	must(file != NULL && PEM_read_X509(file, &pair.cert, NULL, NULL) != NULL, "read", path);
+	must(file != NULL && PEM_read_PrivateKey(file, &pair.key, NULL, NULL) != NULL, "read", path);
 	fclose(file);
-	path = mcx_printf(cluster.mcx, "%s.key", stem);
-	file = fopen(path, "re");
-	must(file != NULL && PEM_read_PrivateKey(file, &pair.key, NULL, NULL) != NULL &&
-		 X509_check_private_key(pair.cert, pair.key) == 1, "read", path);
-	fclose(file);
+	for (int i = 0; i < sk_X509_num(pair.trusted); i++)
+	{
+		if (X509_check_private_key(sk_X509_value(pair.trusted, i), pair.key) == 1)
+			pair.cert = sk_X509_value(pair.trusted, i);
+	}
+	must(pair.cert != NULL, "find the certificate of", path);
+	ERR_clear_error();
 	return pair;
+}
+
+/* At least one; the caller frees them. */
+static STACK_OF(X509) *
+read_certificates(const char *path)
+{
+	STACK_OF(X509) *certs = sk_X509_new_null();
+	FILE	   *file = fopen(path, "re");
+	X509	   *cert;
+
+	must(file != NULL, "read", path);
+	while ((cert = PEM_read_X509(file, NULL, NULL, NULL)) != NULL)
+		must(sk_X509_push(certs, cert) > 0, "read", path);
+	must(sk_X509_num(certs) > 0, "read", path);
+	ERR_clear_error();
+	fclose(file);
+	return certs;
+}
+
+/* Create a member's file of trusted CAs. */
+static void
+write_trust(const char *path, const Pair *ca)
+{
+	FILE	   *file = fopen(path, "wxe");
+
+	must(file != NULL, "create", path);
+	for (int i = 0; i < sk_X509_num(ca->trusted); i++)
+		must(PEM_write_X509(file, sk_X509_value(ca->trusted, i)) == 1, "write", path);
+	must(fflush(file) == 0 && fsync(fileno(file)) == 0 && fclose(file) == 0, "write", path);
 }
 
 /* A running member sees the old file or the new one. */
