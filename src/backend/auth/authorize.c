@@ -67,9 +67,12 @@ typedef struct Caller
 	RoleTrees	roles;
 } Caller;
 
+static ErrCode check_list(const StoreVersion *v, const Identity *identity,
+						  const Bytes *roles, const AccessList *list);
 static ErrCode check_list_is_sound(const AccessList *list, bool is_internal);
 static void caller_find(Caller *caller, const Identity *identity);
 static void caller_set_user(Caller *caller, const UserEntry *user);
+static void caller_set_roles(Caller *caller, Bytes roles);
 static void caller_fini(Caller *caller);
 static ErrCode check_op(Caller *caller, const AccessOp *op);
 static ErrCode check_user_op(Caller *caller, const AccessOp *op);
@@ -85,14 +88,28 @@ static PermReach furthest_reach(const PermTree *const *trees, uint32_t n,
 								Bytes key);
 static ErrCode allowed_if(bool condition);
 
-/*
- * Check the needs in their order and return the first error.  The server itself
- * passes, and so does every client while authentication is off, if the list is
- * sound.
- */
 ErrCode
 authorize(const StoreVersion *v, const Identity *identity,
 		  const AccessList *list)
+{
+	return check_list(v, identity, NULL, list);
+}
+
+ErrCode
+authorize_with_roles(const StoreVersion *v, const Identity *identity,
+					 Bytes roles, const AccessList *list)
+{
+	return check_list(v, identity, &roles, list);
+}
+
+/*
+ * Check the needs in their order and return the first error.  The server itself
+ * passes, and so does every client while authentication is off, if the list is
+ * sound.  Unless roles is NULL, they replace those of the identity.
+ */
+static ErrCode
+check_list(const StoreVersion *v, const Identity *identity, const Bytes *roles,
+		   const AccessList *list)
 {
 	bool		is_internal = identity->kind == IDENTITY_INTERNAL;
 	ErrCode		error = check_list_is_sound(list, is_internal);
@@ -107,6 +124,8 @@ authorize(const StoreVersion *v, const Identity *identity,
 	caller.v = v;
 	caller.roles.collected = false;
 	caller_find(&caller, identity);
+	if (roles != NULL)
+		caller_set_roles(&caller, *roles);
 	for (uint32_t i = 0; i < list->n && error == ERR_NONE; i++)
 		error = check_op(&caller, &list->ops[i]);
 	caller_fini(&caller);
@@ -177,10 +196,7 @@ caller_find(Caller *caller, const Identity *identity)
 				break;
 			caller->error = ERR_NONE;
 			caller->name = identity->user;
-			caller->role_names = (RoleNameCursor) {
-				identity->roles.data, identity->roles.data + identity->roles.len};
-			caller->is_admin = role_names_contain(caller->role_names,
-												  BYTES_LITERAL(AUTH_ROOT_ROLE));
+			caller_set_roles(caller, identity->roles);
 			break;
 		case IDENTITY_NONE:
 		case IDENTITY_INTERNAL:
@@ -195,6 +211,13 @@ caller_set_user(Caller *caller, const UserEntry *user)
 	caller->name = cowitem_key(&user->item);
 	caller->is_admin = user->is_admin;
 	caller->role_names = user_roles(user);
+}
+
+static void
+caller_set_roles(Caller *caller, Bytes roles)
+{
+	caller->role_names = (RoleNameCursor) {roles.data, roles.data + roles.len};
+	caller->is_admin = role_names_contain(caller->role_names, BYTES_LITERAL(AUTH_ROOT_ROLE));
 }
 
 static void

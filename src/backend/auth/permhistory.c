@@ -103,7 +103,6 @@ permhistory_was_readable(const StoreVersion *v, uint64_t since,
 {
 	uint64_t	first_be = htobe64(since + 1);
 	AccessOp	read = {.need = NEED_READ,.range = *range};
-	Identity	stable = *identity;
 	RoleNameCursor names = {NULL, NULL};
 	Buf			roles;
 	CowCursor	cursor;
@@ -130,9 +129,7 @@ permhistory_was_readable(const StoreVersion *v, uint64_t since,
 		else if (is_revoked)
 			remove_role(&roles, change->role);
 	}
-	stable.kind = IDENTITY_GRANT;
-	stable.roles = buf_bytes(&roles);
-	error = authorize(v, &stable, &(AccessList) {.ops = &read,.n = 1});
+	error = authorize_with_roles(v, identity, buf_bytes(&roles), &(AccessList) {.ops = &read,.n = 1});
 	buf_free(&roles);
 	return error == ERR_NONE;
 }

@@ -79,6 +79,9 @@ extern void access_add_logop(AccessList *list, const LogOp *op);
  */
 extern ErrCode authorize(const StoreVersion *v, const Identity *identity,
 						 const AccessList *list);
+/* The same, as if the identity had these roles; see role_names_add(). */
+extern ErrCode authorize_with_roles(const StoreVersion *v, const Identity *identity,
+									Bytes roles, const AccessList *list);
 
 /* a permission of a role */
 typedef struct AccessGrant
