@@ -35,7 +35,7 @@ def receive(sock):
 def ask(caller, kind=ASK_STATE, ticket=1, position=0, index=0):
     """The frames of the answer.  All numbers here fit into one byte."""
     with socket.create_connection(('127.0.0.1', first.peer_port)) as sock:
-        send(sock, b'CLVP' + struct.pack('<HHBQQQB', 2, 2, 1, cluster_id if caller else 0, caller, 0, 0), HELLO)
+        send(sock, b'CLVP' + struct.pack('<HHBQQQB', 3, 3, 1, cluster_id if caller else 0, caller, 0, 0), HELLO)
         receive(sock)
         send(sock, seal(bytes([kind, 0, 0, ticket, position, index]) + bytes(5)))
         frame = receive(sock)

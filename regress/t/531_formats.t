@@ -25,7 +25,7 @@ def refusal(member):
 def test_numbers():
     member = Cluster(1).start()[0]
     member.put('k', 'v')
-    TAP.equal(peerwire.greet(peerwire.connect(member), (1, 1)), 'other version', 'a member with format 1 is refused')
+    TAP.equal(peerwire.greet(peerwire.connect(member), (1, 2)), 'other version', 'a member with format 2 is refused')
     member.stop()
     marker = pathlib.Path(member.data, 'claviger.version')
     for number, age in (0, 'older'), (99, 'newer'):
@@ -39,7 +39,7 @@ def test_numbers():
     TAP.ok('could not create' in refusal(member), 'no start if the format cannot be raised')
     obstacle.rmdir()
     TAP.equal(member.start().get('k'), b'v', 'format 1 is read')
-    TAP.ok(marker.read_text().startswith('format 2\n'), 'and raised, so that the older release refuses it')
+    TAP.ok(marker.read_text().startswith('format 3\n'), 'and raised, so that the older release refuses it')
     member.stop()
 
 
@@ -60,7 +60,7 @@ def install(bindir, member):
 
 
 def put_as_user(member, key):
-    """Only the entries of ordinary users differ between the formats 1 and 2."""
+    """The entries of ordinary users have more fields than those of root."""
     member.put(key, 'v', token=member.login('alice', 'pw'))
 
 
@@ -84,7 +84,7 @@ def test_old_build(size):
     shell = document.Shell()
     shell.run('etcdctl --endpoints %s --user root:%s snapshot save last.db' % (cluster[0].url, ROOT_PASSWORD))
     for member in cluster:
-        TAP.ok('has format 2' in refusal(install(OLD, member)), 'the old build refuses the directory')
+        TAP.ok('has format 3' in refusal(install(OLD, member)), 'the old build refuses the directory')
         member.wipe()
         shell.run('%s/clav_restore last.db -D %s --name %s --initial-advertise-peer-urls %s --initial-cluster %s'
                   % (OLD, member.data, member.name, member.peer_url, cluster.initial_cluster()))

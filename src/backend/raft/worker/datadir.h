@@ -32,7 +32,7 @@
  * of this one, or would apply an entry differently.  Raise both versions in
  * peer/wire.h with it, and add a row to doc/upgrade.md.
  */
-#define DATA_FORMAT 2
+#define DATA_FORMAT 3
 #define OLDEST_DATA_FORMAT 1
 
 /* from the marker; FATAL unless this release reads that format */
