@@ -28,6 +28,7 @@ typedef struct Login
 
 static Login logins[20 * FLOOD];
 static int	nlogins;
+static LoginQueue *queue;
 
 /* A login on a new connection.  Each has another address in its IPv6 network. */
 static LoginTicket *
@@ -51,7 +52,7 @@ static void
 flood(int network, int nnetworks, const char *name)
 {
 	for (int i = 0; i < FLOOD; i++)
-		loginqueue_add(make(network + i % nnetworks, name));
+		loginqueue_add(queue, make(network + i % nnetworks, name));
 }
 
 /* Add the ticket, empty the queue, and return the ticket's turn, from 1. */
@@ -60,10 +61,10 @@ turn_of(LoginTicket *ticket)
 {
 	int			turn = 0;
 
-	loginqueue_add(ticket);
-	for (int i = 1; loginqueue_count() > 0; i++)
-		turn = loginqueue_take() == ticket ? i : turn;
-	assert_null(loginqueue_take());
+	loginqueue_add(queue, ticket);
+	for (int i = 1; loginqueue_count(queue) > 0; i++)
+		turn = loginqueue_take(queue) == ticket ? i : turn;
+	assert_null(loginqueue_take(queue));
 	return turn;
 }
 
@@ -103,11 +104,11 @@ test_failed_connections(void **state)
 		LoginTicket *guess = make(7, "root");
 
 		loginqueue_note(guess, false);
-		loginqueue_add(guess);
+		loginqueue_add(queue, guess);
 		if (i == FLOOD / 2)
-			loginqueue_add(honest);
+			loginqueue_add(queue, honest);
 	}
-	while (loginqueue_take() != honest)
+	while (loginqueue_take(queue) != honest)
 		turns++;
 	assert_in_range(turns, 1, 4);
 	(void) turn_of(honest);
@@ -129,10 +130,10 @@ test_latest_turn(void **state)
 	int			turns = 1;
 
 	flood(6, 1, "eve");
-	loginqueue_add(last);
+	loginqueue_add(queue, last);
 	flood(6, 1, "eve");
-	for (; loginqueue_take() != last; turns++)
-		loginqueue_add(make(2000 + turns, "root"));
+	for (; loginqueue_take(queue) != last; turns++)
+		loginqueue_add(queue, make(2000 + turns, "root"));
 	assert_in_range(turns, FLOOD, 2 * FLOOD + 2);
 	(void) turn_of(last);
 }
@@ -148,5 +149,6 @@ main(void)
 		cmocka_unit_test(test_latest_turn),
 	};
 
+	queue = loginqueue_create();
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,6 @@
 /*
  * loginqueue.c
- *	  The order in which waiting passwords are hashed.
+ *	  The order in which waiting logins get a hashing thread or a module's process.
  *
  * Every second turn goes to the oldest ticket.  The other turns go down a tree
  * of groups, in which the children of each group take turns:
@@ -47,6 +47,13 @@ typedef struct LoginGroup
 	TAILQ_ENTRY(LoginGroup) link;
 } LoginGroup;
 
+struct LoginQueue
+{
+	LoginGroup	all;
+	TAILQ_HEAD(, LoginTicket) by_age;
+	uint64_t	nturns;
+};
+
 /* hashes of a ticket's origin and name */
 typedef struct TicketKeys
 {
@@ -59,10 +66,6 @@ typedef struct TicketKeys
 /* a host chooses the rest of its IPv6 address freely */
 #define IPV6_NETWORK_BYTES 8
 
-static LoginGroup all = {.children = TAILQ_HEAD_INITIALIZER(all.children)};
-static TAILQ_HEAD(, LoginTicket) by_age = TAILQ_HEAD_INITIALIZER(by_age);
-static uint64_t nturns;
-
 /* keys of successful logins; a new key replaces the one in its place */
 static uint64_t known_pairs[KNOWN_PLACES];
 
@@ -72,14 +75,31 @@ static uint32_t nfailed;
 static uint32_t cap_failed;
 
 static LoginGroup *enter_group(LoginGroup *parent, uint64_t key);
-static LoginTicket *rotate(void);
+static LoginTicket *rotate(LoginQueue *queue);
 static Standing standing_of(const LoginTicket *ticket, const TicketKeys *keys);
 static uint64_t *failed_generation(int slot);
 static TicketKeys keys_of(const LoginTicket *ticket);
 static uint64_t hash_of(const void *data, size_t len);
 
+LoginQueue *
+loginqueue_create(void)
+{
+	LoginQueue *queue = xcalloc(1, sizeof(*queue));
+
+	TAILQ_INIT(&queue->all.children);
+	TAILQ_INIT(&queue->by_age);
+	return queue;
+}
+
 void
-loginqueue_add(LoginTicket *ticket)
+loginqueue_destroy(LoginQueue *queue)
+{
+	Assert(queue->all.ntickets == 0);
+	free(queue);
+}
+
+void
+loginqueue_add(LoginQueue *queue, LoginTicket *ticket)
 {
 	TicketKeys	keys = keys_of(ticket);
 	uint64_t	path[] = {
@@ -91,25 +111,25 @@ loginqueue_add(LoginTicket *ticket)
 	};
 
 	Assert(ticket->group == NULL);
-	all.ntickets++;
-	ticket->group = &all;
+	queue->all.ntickets++;
+	ticket->group = &queue->all;
 	for (size_t i = 0; i < lengthof(path); i++)
 		ticket->group = enter_group(ticket->group, path[i]);
 	ticket->group->ticket = ticket;
 	/* The newest of equal tickets comes first, so that it can pass a burst. */
 	TAILQ_REMOVE(&ticket->group->parent->children, ticket->group, link);
 	TAILQ_INSERT_HEAD(&ticket->group->parent->children, ticket->group, link);
-	TAILQ_INSERT_TAIL(&by_age, ticket, link);
+	TAILQ_INSERT_TAIL(&queue->by_age, ticket, link);
 }
 
 /* Also frees the groups that become empty. */
 void
-loginqueue_remove(LoginTicket *ticket)
+loginqueue_remove(LoginQueue *queue, LoginTicket *ticket)
 {
 	LoginGroup *parent;
 
 	Assert(ticket->group != NULL);
-	for (LoginGroup *group = ticket->group; group != &all; group = parent)
+	for (LoginGroup *group = ticket->group; group != &queue->all; group = parent)
 	{
 		parent = group->parent;
 		if (--group->ntickets > 0)
@@ -117,31 +137,31 @@ loginqueue_remove(LoginTicket *ticket)
 		TAILQ_REMOVE(&parent->children, group, link);
 		free(group);
 	}
-	all.ntickets--;
+	queue->all.ntickets--;
 	ticket->group = NULL;
-	TAILQ_REMOVE(&by_age, ticket, link);
+	TAILQ_REMOVE(&queue->by_age, ticket, link);
 }
 
 LoginTicket *
-loginqueue_take(void)
+loginqueue_take(LoginQueue *queue)
 {
 	LoginTicket *ticket;
 
-	if (all.ntickets == 0)
+	if (queue->all.ntickets == 0)
 		return NULL;
-	ticket = nturns++ % 2 == 0 ? TAILQ_FIRST(&by_age) : rotate();
-	loginqueue_remove(ticket);
+	ticket = queue->nturns++ % 2 == 0 ? TAILQ_FIRST(&queue->by_age) : rotate(queue);
+	loginqueue_remove(queue, ticket);
 	return ticket;
 }
 
 /* Of equally large groups, the one whose turn is last loses a ticket. */
 LoginTicket *
-loginqueue_displace(void)
+loginqueue_displace(LoginQueue *queue)
 {
-	LoginGroup *group = &all;
+	LoginGroup *group = &queue->all;
 	LoginTicket *ticket;
 
-	Assert(all.ntickets > 0);
+	Assert(queue->all.ntickets > 0);
 	while ((ticket = group->ticket) == NULL)
 	{
 		LoginGroup *largest = TAILQ_FIRST(&group->children);
@@ -154,14 +174,14 @@ loginqueue_displace(void)
 		}
 		group = largest;
 	}
-	loginqueue_remove(ticket);
+	loginqueue_remove(queue, ticket);
 	return ticket;
 }
 
 int64_t
-loginqueue_count(void)
+loginqueue_count(const LoginQueue *queue)
 {
-	return all.ntickets;
+	return queue->all.ntickets;
 }
 
 /*
@@ -206,9 +226,9 @@ enter_group(LoginGroup *parent, uint64_t key)
 
 /* Follow the first children to a ticket, and give each of them the last turn. */
 static LoginTicket *
-rotate(void)
+rotate(LoginQueue *queue)
 {
-	LoginGroup *group = &all;
+	LoginGroup *group = &queue->all;
 
 	while (group->ticket == NULL)
 	{

@@ -105,9 +105,9 @@ work(void)
 	int64_t		next_ms;
 
 	reload_if_asked();
-	next_ms = modules_work();
+	modules_work();
 	note_hooks();
-	next_ms = clock_earlier(next_ms, pulse_work());
+	next_ms = pulse_work();
 	lapses_work();
 	tokens_work();
 	next_ms = clock_earlier(next_ms, idletime_work());
@@ -115,7 +115,9 @@ work(void)
 	next_ms = clock_earlier(next_ms, livegrants_work());
 	next_ms = clock_earlier(next_ms, logins_work());
 	next_ms = clock_earlier(next_ms, audits_work());
-	return clock_earlier(next_ms, rescue_work());
+	next_ms = clock_earlier(next_ms, rescue_work());
+	/* last, because the steps above ask modules */
+	return clock_earlier(next_ms, modules_sleep_ms());
 }
 
 /*

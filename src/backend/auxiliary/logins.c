@@ -93,6 +93,7 @@ typedef struct PasswordWork
 static LIST_HEAD(, PasswordWork) unanswered;
 static int64_t nunanswered;
 static int64_t nthreads;
+static LoginQueue *hash_queue;
 
 static void set_cost(void);
 static int64_t answer_due(void);
@@ -129,6 +130,7 @@ logins_begin(void)
 {
 	set_cost();
 	nthreads = guc_effective_hash_slots();
+	hash_queue = loginqueue_create();
 	hashpool_start((uint32_t) nthreads);
 	hashtime_measure();
 	mailbox_serve(MAILBOX_PASSWORDS);
@@ -216,7 +218,7 @@ drop_work(PasswordWork *work)
 	}
 	else
 	{
-		loginqueue_remove(&work->ticket);
+		loginqueue_remove(hash_queue, &work->ticket);
 		tell_outcome(work, CLAV_UNAVAILABLE);
 	}
 	answer_error(&work->asker, ERR_NOT_CHECKED);
@@ -264,6 +266,14 @@ begin(PasswordWork *work, const Inquiry *inquiry)
 	buf_append(&work->name, inquiry->user.data, inquiry->user.len);
 	buf_init(&work->secret, NULL);
 	buf_append(&work->secret, inquiry->secret.data, inquiry->secret.len);
+	work->ticket = (LoginTicket) {
+		.origin = &work->origin,
+		/* a new password comes from an administrator */
+		.user = work->kind == INQUIRY_LOGIN ? buf_bytes(&work->name) :
+		BYTES_LITERAL(AUTH_ROOT_USER),
+		.slot = work->asker.slot,
+		.generation = work->asker.generation,
+	};
 	return inquiry->kind == INQUIRY_LOGIN ? check_possible() : ERR_NONE;
 }
 
@@ -385,7 +395,7 @@ try_next_rule(PasswordWork *work)
 		begin_hash(work);
 		return;
 	}
-	modules_ask(modules_use(rule->module, rule->settings), &(ModuleQuestion) {
+	modules_ask_for(&work->ticket, modules_use(rule->module, rule->settings), &(ModuleQuestion) {
 		.call = MODULE_AUTHENTICATE,
 		.user = buf_bytes(&work->name),
 		.password = buf_bytes(&work->secret),
@@ -516,22 +526,14 @@ begin_hash(PasswordWork *work)
 	job->password_len = work->secret.len;
 	if (work->secret.len > 0)
 		memcpy(job->password, work->secret.data, work->secret.len);
-	work->ticket = (LoginTicket) {
-		.origin = &work->origin,
-		/* a new password comes from an administrator */
-		.user = work->kind == INQUIRY_LOGIN ? buf_bytes(&work->name) :
-		BYTES_LITERAL(AUTH_ROOT_USER),
-		.slot = work->asker.slot,
-		.generation = work->asker.generation,
-	};
 	work->queued_ms = clock_monotonic_ms();
 	work->max_rounds = nunanswered < nthreads ? 0 : 2 * nunanswered / nthreads;
 	LIST_INSERT_HEAD(&unanswered, work, link);
 	nunanswered++;
-	loginqueue_add(&work->ticket);
+	loginqueue_add(hash_queue, &work->ticket);
 	feed_threads();
-	if (loginqueue_count() > guc_auth_hash_queue)
-		refuse_password(container_of(loginqueue_displace(), PasswordWork, ticket),
+	if (loginqueue_count(hash_queue) > guc_auth_hash_queue)
+		refuse_password(container_of(loginqueue_displace(hash_queue), PasswordWork, ticket),
 						ERR_TOO_MANY_LOGINS);
 }
 
@@ -541,7 +543,7 @@ feed_threads(void)
 {
 	LoginTicket *ticket;
 
-	while (hashpool_count() < nthreads && (ticket = loginqueue_take()) != NULL)
+	while (hashpool_count() < nthreads && (ticket = loginqueue_take(hash_queue)) != NULL)
 		hashpool_submit(&container_of(ticket, PasswordWork, ticket)->job);
 }
 

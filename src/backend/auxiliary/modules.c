@@ -9,6 +9,11 @@
  * Each process has one question at a time, so a module that crashes or hangs
  * fails that question only.  The next one starts another process.
  *
+ * Anybody can have a module check a password or a token, so these questions take
+ * fair turns (auth/loginqueue.c).  All others keep the order of their arrival.
+ * A long queue is no fault of the module: a waiting question fails only when
+ * the module has decided nothing for module_timeout.
+ *
  * The authenticator never waits for a process: a killed one may hang in the
  * kernel for a while, and keeps its place until it is gone.
  */
@@ -34,6 +39,7 @@
 #include "auxiliary/modules.h"
 #include "claviger/module.h"
 #include "moduleprocess.h"
+#include "storage/ipc/control.h"
 #include "storage/ipc/namedcounter.h"
 
 #define MAX_PROCESSES 64		/* setting module_processes */
@@ -45,9 +51,10 @@
 
 typedef struct WaitingQuestion
 {
-	STAILQ_ENTRY(WaitingQuestion) link;
+	TAILQ_ENTRY(WaitingQuestion) link;
+	LoginTicket client;			/* of modules_ask_for(); else its origin is NULL */
 	Buf			text;
-	int64_t		until_ms;
+	int64_t		since_ms;		/* when it was queued; later: given to a process */
 	ModuleAnswerFn done;
 	void	   *arg;
 } WaitingQuestion;
@@ -79,8 +86,11 @@ struct ModuleUse
 	uint64_t	functions;		/* MODULE_HAS_x; all until a process has started */
 	uint32_t	max_processes;	/* of the module; 0: no limit of its own */
 	int64_t		pause_until_ms; /* start no process before */
-	STAILQ_HEAD(, WaitingQuestion) queue;
+	TAILQ_HEAD(, WaitingQuestion) queue;	/* all that wait, the oldest first */
 	uint32_t	nqueued;
+	LoginQueue *turns;			/* those of them that have a client */
+	int64_t		decided_ms;		/* the last answer that was not CLAV_UNAVAILABLE */
+	double		mean_answer_ms; /* of recent questions that had a client */
 	Proc		procs[MAX_PROCESSES];
 };
 
@@ -89,6 +99,7 @@ static int	waitset = -1;
 static void (*on_recheck) (ModuleUse *use);
 
 static void serve_queue(ModuleUse *use);
+static WaitingQuestion *dequeue(ModuleUse *use, WaitingQuestion *question);
 static bool start_process(ModuleUse *use);
 static uint32_t count(const ModuleUse *use, ProcState state);
 static uint32_t limit_of(const ModuleUse *use);
@@ -100,6 +111,8 @@ static void on_started(ModuleUse *use, Proc *proc, const ModuleReport *answer);
 static void end_process(ModuleUse *use, Proc *proc, bool is_expected);
 static void reap(ModuleUse *use, Proc *proc);
 static void look_at_time(ModuleUse *use, int64_t now_ms);
+static void drop_abandoned(ModuleUse *use);
+static int64_t queue_deadline_ms(const ModuleUse *use);
 static void fail_queue(ModuleUse *use, int64_t until_ms);
 static void finish(WaitingQuestion *question, const ModuleReport *answer);
 static void end_if_unused(ModuleUse *use);
@@ -139,7 +152,8 @@ modules_use(const char *module, Bytes settings)
 		buf_init(&use->settings, NULL);
 		buf_append(&use->settings, settings.data, settings.len);
 		use->functions = UINT64_MAX;
-		STAILQ_INIT(&use->queue);
+		TAILQ_INIT(&use->queue);
+		use->turns = loginqueue_create();
 		LIST_INSERT_HEAD(&uses, use, link);
 	}
 	use->is_needed = true;
@@ -175,16 +189,27 @@ modules_have(const ModuleUse *use, ModuleCall call)
 
 /* ---- questions ---- */
 
-/* Queue a question.  It fails at once if it is too large, or the queue is full. */
 void
 modules_ask(ModuleUse *use, const ModuleQuestion *question, ModuleAnswerFn done,
 			void *arg)
 {
+	modules_ask_for(&(LoginTicket) {.origin = NULL}, use, question, done, arg);
+}
+
+/*
+ * Queue a question.  It fails at once if it is too large.  If the queue is full,
+ * this question fails, or one of the largest group of clients.
+ */
+void
+modules_ask_for(const LoginTicket *client, ModuleUse *use, const ModuleQuestion *question,
+				ModuleAnswerFn done, void *arg)
+{
 	WaitingQuestion *waiting = xcalloc(1, sizeof(*waiting));
 
+	waiting->client = *client;
 	buf_init(&waiting->text, NULL);
 	module_question_encode(question, &waiting->text);
-	waiting->until_ms = clock_monotonic_ms() + guc_module_timeout;
+	waiting->since_ms = clock_monotonic_ms();
 	waiting->done = done;
 	waiting->arg = arg;
 	if (waiting->text.len > MODULE_MAX_BYTES)
@@ -194,15 +219,27 @@ modules_ask(ModuleUse *use, const ModuleQuestion *question, ModuleAnswerFn done,
 		finish(waiting, NULL);
 		return;
 	}
-	if (use->nqueued >= MAX_QUEUE)
-	{
-		elog_warning("module %s: too many questions wait for it", use->module);
-		finish(waiting, NULL);
-		return;
-	}
-	STAILQ_INSERT_TAIL(&use->queue, waiting, link);
+	TAILQ_INSERT_TAIL(&use->queue, waiting, link);
 	use->nqueued++;
+	if (client->origin != NULL)
+		loginqueue_add(use->turns, &waiting->client);
 	serve_queue(use);
+	if (use->nqueued <= MAX_QUEUE)
+		return;
+	elog_warning("module %s: too many questions wait for it", use->module);
+	if (client->origin != NULL)
+		waiting = container_of(loginqueue_displace(use->turns), WaitingQuestion, client);
+	finish(dequeue(use, waiting), NULL);
+}
+
+/* Behind n others, a question has its turn after at most 2 n + 2 (loginqueue.h). */
+int64_t
+modules_latest_turn_ms(const ModuleUse *use)
+{
+	int64_t		n = loginqueue_count(use->turns);
+	int64_t		rounds = n == 0 ? 0 : (2 * n + 2) / limit_of(use) + 1;
+
+	return (int64_t) ((double) rounds * use->mean_answer_ms);
 }
 
 int
@@ -211,22 +248,21 @@ modules_fd(void)
 	return waitset;
 }
 
-int64_t
+void
 modules_work(void)
 {
 	int64_t		now_ms;
-	int64_t		next_ms = -1;
 	int			ready[WAITSET_READY];
-	ModuleUse  *use;
 	ModuleUse  *next;
 
 	if (waitset < 0)
-		return -1;
+		return;
 	/* only to empty the set: it costs little to ask each process */
 	(void) waitset_wait(waitset, 0, ready);
 	now_ms = clock_monotonic_ms();
-	for (use = LIST_FIRST(&uses); use != NULL; use = next)
+	for (ModuleUse *use = LIST_FIRST(&uses); use != NULL; use = next)
 	{
+		drop_abandoned(use);
 		for (Proc *proc = use->procs; proc < use->procs + MAX_PROCESSES; proc++)
 		{
 			if (proc->state == PROC_ENDING)
@@ -236,6 +272,20 @@ modules_work(void)
 		}
 		look_at_time(use, now_ms);
 		serve_queue(use);
+		next = LIST_NEXT(use, link);
+		end_if_unused(use);
+	}
+}
+
+int64_t
+modules_sleep_ms(void)
+{
+	int64_t		now_ms = clock_monotonic_ms();
+	int64_t		next_ms = -1;
+	ModuleUse  *use;
+
+	LIST_FOREACH(use, &uses, link)
+	{
 		for (Proc *proc = use->procs; proc < use->procs + MAX_PROCESSES; proc++)
 		{
 			if (proc->state == PROC_STARTING || proc->state == PROC_BUSY)
@@ -246,9 +296,7 @@ modules_work(void)
 		if (use->pause_until_ms > now_ms)
 			next_ms = clock_earlier(next_ms, use->pause_until_ms);
 		if (use->nqueued > 0)
-			next_ms = clock_earlier(next_ms, STAILQ_FIRST(&use->queue)->until_ms);
-		next = LIST_NEXT(use, link);
-		end_if_unused(use);
+			next_ms = clock_earlier(next_ms, queue_deadline_ms(use));
 	}
 	return next_ms < 0 ? -1 : next_ms <= now_ms ? 0 : next_ms - now_ms;
 }
@@ -261,11 +309,11 @@ serve_queue(ModuleUse *use)
 
 	while (use->nqueued > 0 && (idle = find(use, PROC_IDLE)) != NULL)
 	{
-		WaitingQuestion *question = STAILQ_FIRST(&use->queue);
+		WaitingQuestion *question = TAILQ_FIRST(&use->queue);
 
-		STAILQ_REMOVE_HEAD(&use->queue, link);
-		use->nqueued--;
-		give_question(idle, question);
+		if (question->client.origin != NULL)
+			question = container_of(loginqueue_take(use->turns), WaitingQuestion, client);
+		give_question(idle, dequeue(use, question));
 	}
 	if ((use->nqueued > 0 || (use->is_needed && count(use, PROC_IDLE) +
 							  count(use, PROC_BUSY) == 0)) &&
@@ -273,6 +321,17 @@ serve_queue(ModuleUse *use)
 		MAX_PROCESSES - count(use, PROC_NONE) < limit_of(use) &&
 		clock_monotonic_ms() >= use->pause_until_ms && !start_process(use))
 		use->pause_until_ms = clock_monotonic_ms() + START_PAUSE_MS;
+}
+
+/* Take a question out of the queue, and return it. */
+static WaitingQuestion *
+dequeue(ModuleUse *use, WaitingQuestion *question)
+{
+	TAILQ_REMOVE(&use->queue, question, link);
+	use->nqueued--;
+	if (question->client.group != NULL)
+		loginqueue_remove(use->turns, &question->client);
+	return question;
 }
 
 /*
@@ -350,7 +409,8 @@ give_question(Proc *proc, WaitingQuestion *question)
 	secret_wipe(question->text.data, question->text.len);
 	proc->state = PROC_BUSY;
 	proc->question = question;
-	proc->until_ms = question->until_ms;
+	question->since_ms = clock_monotonic_ms();
+	proc->until_ms = question->since_ms + guc_module_timeout;
 }
 
 /* ---- reports ---- */
@@ -401,6 +461,7 @@ static void
 on_answer(ModuleUse *use, Proc *proc, const ModuleReport *answer)
 {
 	WaitingQuestion *question = proc->question;
+	int64_t		now_ms = clock_monotonic_ms();
 
 	if (proc->state == PROC_STARTING)
 	{
@@ -415,6 +476,14 @@ on_answer(ModuleUse *use, Proc *proc, const ModuleReport *answer)
 	}
 	proc->state = PROC_IDLE;
 	proc->question = NULL;
+	if (answer->result != CLAV_UNAVAILABLE)
+		use->decided_ms = now_ms;
+	if (question->client.origin != NULL &&
+		(answer->result == CLAV_OK || answer->result == CLAV_REFUSED))
+	{
+		loginqueue_note(&question->client, answer->result == CLAV_OK);
+		use->mean_answer_ms += ((double) (now_ms - question->since_ms) - use->mean_answer_ms) / 8;
+	}
 	finish(question, answer);
 }
 
@@ -495,18 +564,45 @@ look_at_time(ModuleUse *use, int64_t now_ms)
 	fail_queue(use, now_ms);
 }
 
+/*
+ * End the waiting questions of closed connections.  The next client of the slot
+ * can ask only after that (storage/ipc/mailbox.c).
+ */
+static void
+drop_abandoned(ModuleUse *use)
+{
+	WaitingQuestion *question = loginqueue_count(use->turns) > 0 ? TAILQ_FIRST(&use->queue) : NULL;
+
+	while (question != NULL)
+	{
+		const LoginTicket *client = &question->client;
+
+		if (client->origin == NULL || control_generation(client->slot) == client->generation)
+			question = TAILQ_NEXT(question, link);
+		else
+		{
+			/* the callback may change the queue */
+			finish(dequeue(use, question), NULL);
+			question = TAILQ_FIRST(&use->queue);
+		}
+	}
+}
+
+/* When the oldest waiting question fails, unless the module decides one before. */
+static int64_t
+queue_deadline_ms(const ModuleUse *use)
+{
+	int64_t		since_ms = TAILQ_FIRST(&use->queue)->since_ms;
+
+	return (since_ms > use->decided_ms ? since_ms : use->decided_ms) + guc_module_timeout;
+}
+
 /* End the questions that may not wait longer than until_ms. */
 static void
 fail_queue(ModuleUse *use, int64_t until_ms)
 {
-	while (use->nqueued > 0 && STAILQ_FIRST(&use->queue)->until_ms <= until_ms)
-	{
-		WaitingQuestion *first = STAILQ_FIRST(&use->queue);
-
-		STAILQ_REMOVE_HEAD(&use->queue, link);
-		use->nqueued--;
-		finish(first, NULL);
-	}
+	while (use->nqueued > 0 && queue_deadline_ms(use) <= until_ms)
+		finish(dequeue(use, TAILQ_FIRST(&use->queue)), NULL);
 }
 
 /* answer: NULL if there is none. */
@@ -543,6 +639,7 @@ end_if_unused(ModuleUse *use)
 	LIST_REMOVE(use, link);
 	secret_wipe(use->settings.data, use->settings.len);
 	buf_free(&use->settings);
+	loginqueue_destroy(use->turns);
 	free(use->module);
 	free(use);
 }

@@ -421,6 +421,11 @@ tokens_recheck(const LiveGrant *grant, LiveGrantEntry *entry)
 static void
 ask_next_issuer(TokenWork *work)
 {
+	const LoginTicket client = {
+		.origin = &work->origin,
+		.slot = work->asker.slot,
+		.generation = work->asker.generation,
+	};
 	char		address[ADDRESS_TEXT_BYTES];
 
 	/* if the rules have changed while a module was asked, begin anew */
@@ -439,7 +444,7 @@ ask_next_issuer(TokenWork *work)
 		return;
 	}
 	work->issuer = modules_use(work->rule->module, work->rule->settings);
-	modules_ask(work->issuer, &(ModuleQuestion) {
+	modules_ask_for(&client, work->issuer, &(ModuleQuestion) {
 		.call = MODULE_AUTHENTICATE,
 		.token = work->token,
 		.address = address_text(&work->origin, address),

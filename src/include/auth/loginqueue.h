@@ -1,6 +1,6 @@
 /*
  * loginqueue.h
- *	  The order in which waiting passwords are hashed.
+ *	  The order in which waiting logins get a hashing thread or a module's process.
  *
  * A ticket that finds n others waiting is taken within 2 n + 2 turns, whatever
  * arrives later.  For the main thread of the authenticator.
@@ -26,19 +26,25 @@ typedef struct LoginTicket
 	TAILQ_ENTRY(LoginTicket) link;
 } LoginTicket;
 
+typedef struct LoginQueue LoginQueue;
+
+/* On the heap.  A queue must be empty when it is destroyed. */
+extern LoginQueue *loginqueue_create(void);
+extern void loginqueue_destroy(LoginQueue *queue);
+
 /* The ticket must stay in place until it is taken or removed. */
-extern void loginqueue_add(LoginTicket *ticket);
-extern void loginqueue_remove(LoginTicket *ticket);
+extern void loginqueue_add(LoginQueue *queue, LoginTicket *ticket);
+extern void loginqueue_remove(LoginQueue *queue, LoginTicket *ticket);
 
 /* Remove and return the ticket whose turn it is; NULL: none waits. */
-extern LoginTicket *loginqueue_take(void);
+extern LoginTicket *loginqueue_take(LoginQueue *queue);
 
 /* Remove and return a ticket of the largest group.  One must be waiting. */
-extern LoginTicket *loginqueue_displace(void);
+extern LoginTicket *loginqueue_displace(LoginQueue *queue);
 
-extern int64_t loginqueue_count(void);
+extern int64_t loginqueue_count(const LoginQueue *queue);
 
-/* Remember how a login has ended, for the order of later ones. */
+/* Remember how a login has ended, for the order of later ones in all queues. */
 extern void loginqueue_note(const LoginTicket *ticket, bool has_succeeded);
 
 #endif							/* AUTH_LOGINQUEUE_H */

@@ -6,7 +6,8 @@
  *
  * A ModuleUse is a module with its settings.  It has one process at least, and
  * starts further ones while questions wait, up to module_processes.  A process
- * that does not answer in module_timeout is killed.
+ * that does not answer in module_timeout is killed; the wait in the queue does
+ * not count for that.
  *
  * Thread: the main thread of the authenticator.
  */
@@ -17,14 +18,15 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "auth/loginqueue.h"
 #include "common/modulewire.h"
 
 typedef struct ModuleUse ModuleUse;
 
 /*
  * Receives the answer, which is valid until the function returns.  Its result
- * is CLAV_UNAVAILABLE if the process died, took too long, or too many questions
- * wait.
+ * is CLAV_UNAVAILABLE if the process died, took too long, too many questions
+ * wait, or the client of a waiting question has gone.
  */
 typedef void (*ModuleAnswerFn) (void *arg, const ModuleReport *answer);
 
@@ -49,6 +51,20 @@ extern void modules_on_recheck(void (*recheck) (ModuleUse *use));
 extern void modules_ask(ModuleUse *use, const ModuleQuestion *question,
 						ModuleAnswerFn done, void *arg);
 
+/*
+ * As modules_ask(), for a password or a token that a client has shown.  These
+ * questions take turns as auth/loginqueue.h says.  Copies the ticket, whose
+ * origin and user must stay valid until done is called.
+ */
+extern void modules_ask_for(const LoginTicket *client, ModuleUse *use,
+							const ModuleQuestion *question, ModuleAnswerFn done, void *arg);
+
+/*
+ * In how many ms the module would answer modules_ask_for() at the question's
+ * latest possible turn.  An estimate, which is 0 if no such question waits.
+ */
+extern int64_t modules_latest_turn_ms(const ModuleUse *use);
+
 /* False if its process has said that the module has no function for this call. */
 extern bool modules_have(const ModuleUse *use, ModuleCall call);
 
@@ -58,11 +74,11 @@ extern bool modules_have(const ModuleUse *use, ModuleCall call);
  */
 extern int	modules_fd(void);
 
-/*
- * Take answers and look at the time.  Returns how long to sleep at most; -1:
- * until woken.
- */
-extern int64_t modules_work(void);
+/* Take answers and look at the time. */
+extern void modules_work(void);
+
+/* How long to sleep at most after the last question, in ms; -1: until woken. */
+extern int64_t modules_sleep_ms(void);
 
 /*
  * Postmaster, before the start and at a reload: does the module accept these

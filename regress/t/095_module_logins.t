@@ -1,0 +1,140 @@
+#!/usr/bin/python3
+"""Many logins at one time through modules: the queue of a module, lockouts, and the events of the audit.
+
+The method is auth_http, and the test is its service.  So the test decides when a check ends.
+"""
+import http.client
+import json
+import os
+import select
+import subprocess
+import sys
+import threading
+import time
+
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', name) for name in ('lib', 'fault')]
+import claviger
+import faults
+import webservice
+from claviger import wait_until
+
+TAP = claviger.Tap()
+FAILED = 'etcdserver: authentication failed, invalid user ID or password'
+FLOOD = 30
+
+
+class Directory:
+    """Accepts the password "right".  Names ignore case, and NAME@mail is an alias."""
+
+    def __init__(self):
+        self.asked = []
+        self.seconds = 0
+        self.is_open = threading.Event()
+        self.is_open.set()
+        self.service = webservice.Service(self.answer, certificate=None)
+
+    def answer(self, handler, body):
+        login = json.loads(body)
+        self.asked.append(login['user'])
+        self.is_open.wait()
+        time.sleep(self.seconds)
+        if login['password'] != 'right':
+            return 401, ''
+        return 200, json.dumps({'user': login['user'].lower().strip().split('@')[0], 'roles': ['r']})
+
+    def close(self):
+        self.asked.clear()
+        self.is_open.clear()
+
+
+class Login(http.client.HTTPConnection):
+    """A login on a connection of its own."""
+
+    def __init__(self, name, password, address='127.0.0.1'):
+        super().__init__('127.0.0.1', SERVER.port, timeout=120 * claviger.SLOW, source_address=(address, 0))
+        self.request('POST', '/v3/auth/authenticate', json.dumps({'name': name, 'password': password}))
+
+    def fileno(self):
+        return self.sock.fileno()
+
+    def error(self):
+        answer = json.load(self.getresponse())
+        self.close()
+        return None if 'token' in answer else answer['message']
+
+
+def answered(logins):
+    return select.select(logins, [], [], 0)[0]
+
+
+def wait_until_read():
+    """Each backend has read its request, and has had the time of another request to pass it on."""
+    ports = {'0100007F:%04X' % SERVER.port}
+    def unread():
+        with open('/proc/net/tcp') as file:
+            return [row for row in map(str.split, file) if row[1] in ports and not row[4].endswith(':00000000')]
+    assert wait_until(lambda: not unread(), 60)
+    claviger.metric(SERVER, 'claviger_logins_failed_total')
+
+
+def reload(**settings):
+    with open(os.path.join(SERVER.data, 'claviger.conf'), 'w') as file:
+        file.writelines('%s = %s;\n' % (name, json.dumps(value)) for name, value in settings.items())
+    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', SERVER.data], check=True,
+                   stdout=subprocess.DEVNULL)
+
+
+# ---- the queue of a module ----
+
+def test_fair_turns():
+    reload(module_processes=1, module_timeout=120000)
+    DIRECTORY.close()
+    flood = [Login('eve', 'guess') for _ in range(FLOOD)]
+    wait_until_read()
+    honest = Login('ann', 'right')
+    wait_until_read()
+    DIRECTORY.is_open.set()
+    TAP.equal([honest.error(), {login.error() for login in flood}], [None, {FAILED}], 'a login behind a flood succeeds')
+    TAP.ok(DIRECTORY.asked.index('ann') <= 4, 'and overtakes it', DIRECTORY.asked.index('ann'))
+
+
+def test_abandoned():
+    DIRECTORY.close()
+    flood = [Login('eve', 'guess') for _ in range(10)]
+    wait_until_read()
+    wait_until(lambda: DIRECTORY.asked)
+    for login in flood:
+        login.close()
+    faults.only_worker_left(SERVER)
+    DIRECTORY.is_open.set()
+    TAP.equal([Login('ann', 'right').error(), DIRECTORY.asked], [None, ['eve', 'ann']],
+              'the module is not asked for clients that have gone')
+
+
+def test_long_queue():
+    """The queue takes longer than module_timeout, and each check a small part of it."""
+    timeout = 1.5 * claviger.SLOW
+    reload(module_processes=1, module_timeout=int(timeout * 1000))
+    position = os.path.getsize(SERVER.log)
+    DIRECTORY.seconds = timeout / 20
+    errors = [login.error() for login in [Login('user%d' % i, 'right') for i in range(FLOOD)]]
+    DIRECTORY.seconds = 0
+    TAP.equal(errors, [None] * FLOOD, 'logins wait for longer than module_timeout while the module answers')
+    TAP.equal(claviger.log_since(SERVER, position).count('its process is killed'), 0, 'and no process is killed')
+
+
+def main():
+    faults.set_up_auth(SERVER)
+    with open(os.path.join(SERVER.data, 'claviger_hba.conf'), 'w') as file:
+        file.write('host root all password\nhost alice all password\nhost mallory all reject\n'
+                   'host all all auth_http url=%s timeout_ms=60000\n' % DIRECTORY.service.url)
+    test_fair_turns()
+    test_abandoned()
+    test_long_queue()
+    TAP.equal(SERVER.stop(), 0, 'the server stops cleanly')
+    TAP.done()
+
+
+DIRECTORY = Directory()
+SERVER = claviger.Server(claviger.CHEAP_LOGINS + ['--first-request-timeout=0']).start()
+main()
