@@ -7,6 +7,8 @@ import http.client
 import json
 import os
 import select
+import socket
+import struct
 import subprocess
 import sys
 import threading
@@ -14,13 +16,17 @@ import time
 
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', name) for name in ('lib', 'fault')]
 import claviger
+import console
 import faults
 import webservice
 from claviger import wait_until
 
 TAP = claviger.Tap()
 FAILED = 'etcdserver: authentication failed, invalid user ID or password'
+NOT_AUDITED = 'claviger: the audit is not available, and no request is answered without it'
 FLOOD = 30
+AUDIT = os.path.join(claviger._tmp, 'audit')
+EVENTS = os.path.join(AUDIT, 'events')
 
 
 class Directory:
@@ -68,13 +74,13 @@ def answered(logins):
 
 
 def wait_until_read():
-    """Each backend has read its request, and has had the time of another request to pass it on."""
+    """Each backend has read its request, and the authenticator has answered a later one."""
     ports = {'0100007F:%04X' % SERVER.port}
     def unread():
         with open('/proc/net/tcp') as file:
             return [row for row in map(str.split, file) if row[1] in ports and not row[4].endswith(':00000000')]
     assert wait_until(lambda: not unread(), 60)
-    claviger.metric(SERVER, 'claviger_logins_failed_total')
+    assert Login('root', 'root', '127.0.0.9').error() is None
 
 
 def reload(**settings):
@@ -123,6 +129,53 @@ def test_long_queue():
     TAP.equal(claviger.log_since(SERVER, position).count('its process is killed'), 0, 'and no process is killed')
 
 
+# ---- the audit ----
+
+def events(**members):
+    with open(EVENTS) as file:
+        return [event for event in map(json.loads, file) if members.items() <= event.items()]
+
+
+def test_hang_up():
+    os.mkdir(AUDIT)
+    reload(modules='naughty events=' + EVENTS, audit_required=True, module_timeout=120000)
+    failed = claviger.metric(SERVER, 'claviger_logins_failed_total')
+    DIRECTORY.close()
+    logins = [Login('json', 'guess'), Login('json-right', 'right')]
+    sql = socket.create_connection(('127.0.0.1', SERVER.console_port))
+    startup = struct.pack('!I', 196608) + b'user\0console\0\0'
+    sql.sendall(struct.pack('!I', 4 + len(startup)) + startup)
+    sql.recv(100)
+    sql.sendall(b'p' + struct.pack('!I', 10) + b'guess\0')
+    client = claviger.Client(SERVER)
+    call = client.channel.unary_unary('/etcdserverpb.Auth/Authenticate').future(
+        faults.E.AuthenticateRequest(name='grpc', password='guess').SerializeToString())
+    assert wait_until(lambda: len(DIRECTORY.asked) == 4, 60)
+    waiting = Login('waiting', 'guess')
+    wait_until_read()
+    call.cancel()
+    for connection in logins + [sql, waiting]:
+        connection.close()
+    wait_until(lambda: len(claviger.children(SERVER)) == 2, 60)
+    wait_until_read()
+    DIRECTORY.is_open.set()
+    want = [('console', 'denied'), ('grpc', 'denied'), ('json', 'denied'), ('json-right', 'permitted'), ('waiting', 'denied')]
+    found = lambda: sorted((event['name'], event['decision']) for event in events(rpc='Auth/Authenticate', address='127.0.0.1'))
+    wait_until(lambda: found() == want, 30)
+    TAP.equal(found(), want, 'one event for each login, also if the client has given up')
+    count = lambda: claviger.metric(SERVER, 'claviger_logins_failed_total') - failed
+    TAP.ok(wait_until(lambda: count() == 3, 30) and 'login of user "grpc" from 127.0.0.1:' in claviger.log_since(SERVER, 0),
+           'the wrong passwords are counted and logged', count())
+    client.close()
+
+
+def test_no_event():
+    os.rename(AUDIT, AUDIT + '.away')
+    TAP.equal([Login(*login).error() for login in (('alice', 'alice'), ('alice', 'guess'), ('ann', 'right'), ('ann', 'guess'))],
+              [NOT_AUDITED] * 4, 'without its event, a wrong password gets the answer of a right one')
+    os.rename(AUDIT + '.away', AUDIT)
+
+
 def main():
     faults.set_up_auth(SERVER)
     with open(os.path.join(SERVER.data, 'claviger_hba.conf'), 'w') as file:
@@ -131,10 +184,12 @@ def main():
     test_fair_turns()
     test_abandoned()
     test_long_queue()
+    test_hang_up()
+    test_no_event()
     TAP.equal(SERVER.stop(), 0, 'the server stops cleanly')
     TAP.done()
 
 
 DIRECTORY = Directory()
-SERVER = claviger.Server(claviger.CHEAP_LOGINS + ['--first-request-timeout=0']).start()
+SERVER = console.Server(['--first-request-timeout=0']).start()
 main()

@@ -680,7 +680,6 @@ failed_logins_are_alike(void **state)
 	{
 		const char *log;
 
-		strcpy(world.slot.peer, "10.0.0.1:99");
 		log_begin();
 		send_login(NULL, names[i], PASSWORD);
 		/* everybody's password is hashed: the authenticator decides */
@@ -688,12 +687,11 @@ failed_logins_are_alike(void **state)
 		double_verdict(&auth_failed);
 		expect(AUTH_FAILED);
 		log = log_end();
-		assert_non_null(strstr(log, names[i]));
-		assert_non_null(strstr(log, "10.0.0.1:99"));
 		assert_null(strstr(log, PASSWORD));
 	}
 	assert_int_equal(world.nsubmitted, 0);
-	assert_int_equal(world.counters[COUNTER_LOGINS_FAILED], lengthof(names));
+	/* the authenticator counts and logs them */
+	assert_int_equal(world.counters[COUNTER_LOGINS_FAILED], 0);
 }
 
 static void

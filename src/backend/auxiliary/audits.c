@@ -42,11 +42,14 @@ typedef struct AuditWork
 	bool		is_own;			/* an event of the authenticator: there is no asker */
 	Buf			events;			/* one on each line */
 	uint32_t	next_hook;
+	AuditDoneFn done;			/* of an own event; may be NULL */
+	void	   *arg;
 } AuditWork;
 
 static uint64_t lost_before;	/* events at the last count */
+static bool has_events;			/* since the last report_losses() */
 
-static int64_t report_losses(bool has_events);
+static int64_t report_losses(void);
 static ErrCode keep_usage(const Asker *asker, const Inquiry *inquiry);
 static bool complete_all(const Asker *asker, const Inquiry *inquiry, Buf *events);
 static void begin_event(Buf *event);
@@ -69,14 +72,12 @@ int64_t
 audits_work(void)
 {
 	MailboxQuestion question;
-	bool		has_events = false;
 
 	while (mailbox_next(MAILBOX_AUDIT, &question))
 	{
 		AuditWork  *work = xcalloc(1, sizeof(*work));
 		Inquiry		inquiry = {.kind = 0};
 
-		has_events = true;
 		work->asker = (Asker) {
 			.lane = MAILBOX_AUDIT,
 			.slot = question.slot,
@@ -97,7 +98,7 @@ audits_work(void)
 		}
 		ask_next_sink(work);
 	}
-	return report_losses(has_events);
+	return report_losses();
 }
 
 void
@@ -115,9 +116,32 @@ audits_note_rescue(const char *asker)
 	ask_next_sink(work);
 }
 
+void
+audits_note_login(const HbaOrigin *origin, Bytes name, ErrCode error, AuditDoneFn done, void *arg)
+{
+	AuditWork  *work = xcalloc(1, sizeof(*work));
+	char		address[ADDRESS_TEXT_BYTES];
+
+	*work = (AuditWork) {.is_own = true,.done = done,.arg = arg};
+	buf_init(&work->events, NULL);
+	begin_event(&work->events);
+	buf_printf(&work->events, ",\"address\":");
+	json_put_string(&work->events, address_text(origin, address));
+	buf_printf(&work->events, ",\"class\":\"logins\",\"rpc\":\"Auth/Authenticate\","
+			   "\"decision\":\"%s\",\"name\":", error == ERR_NONE ? "permitted" : "denied");
+	json_put_string(&work->events, name);
+	if (error != ERR_NONE && error != ERR_AUTH_FAILED)
+	{
+		buf_printf(&work->events, ",\"error\":");
+		json_put_string(&work->events, bytes_from_cstr(err_info(error)->text));
+	}
+	buf_put_u8(&work->events, '}');
+	ask_next_sink(work);
+}
+
 /* Backends lose events, too, and only count them.  Returns in how many ms to look again; -1: with the next event. */
 static int64_t
-report_losses(bool has_events)
+report_losses(void)
 {
 	static int64_t due_ms;		/* 0: there was no event since the last count */
 	int64_t		now_ms = clock_monotonic_ms();
@@ -125,6 +149,7 @@ report_losses(bool has_events)
 
 	if (due_ms == 0 && has_events)
 		due_ms = now_ms + COUNT_MS;
+	has_events = false;
 	if (due_ms == 0 || now_ms < due_ms)
 		return due_ms == 0 ? -1 : due_ms - now_ms;
 	due_ms = 0;
@@ -269,6 +294,7 @@ ask_next_sink(AuditWork *work)
 {
 	ModuleUse  *use;
 
+	has_events = true;
 	while ((use = hook_module(work->next_hook)) != NULL)
 	{
 		work->next_hook++;
@@ -299,6 +325,8 @@ finish(AuditWork *work, ErrCode error)
 		answer_error(&work->asker, error);
 	else if (error != ERR_NONE)
 		counter_add(COUNTER_AUDIT_LOST, 1);
+	if (work->done != NULL)
+		work->done(work->arg, error);
 	buf_free(&work->events);
 	free(work);
 }

@@ -121,6 +121,16 @@ extern int64_t pulse_work(void);
 extern void audits_begin(void);
 /* Root has a new password by `clav_ctl rescue`; asker: who has run it. */
 extern void audits_note_rescue(const char *asker);
+
+/* error: ERR_NONE, or ERR_NOT_AUDITED if a module has not kept the event. */
+typedef void (*AuditDoneFn) (void *arg, ErrCode error);
+
+/*
+ * Give the event of a login to the modules.  error: ERR_NONE if the login is
+ * permitted.  done may be NULL, and may be called before this returns.
+ */
+extern void audits_note_login(const HbaOrigin *origin, Bytes name, ErrCode error,
+							  AuditDoneFn done, void *arg);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t audits_work(void);
 

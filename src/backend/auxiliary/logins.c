@@ -8,6 +8,8 @@
  *	                |            |
  *	              hash, compare  module's answer
  *	                |            |
+ *	              decision: event for the audit ---> refusal, when it is due
+ *	                |
  *	              log entry that makes the token known to all members, or a signed JWT
  *
  *	new password  is it good enough?                 (modules with check_password)
@@ -26,6 +28,10 @@
  * users.  So a refusal also waits until the login's latest possible turn.  That
  * time follows from the number of unanswered logins at its arrival alone.  It
  * also slows down a flood that waits for its answers.
+ *
+ * Each login that was taken from a mailbox passes decide() once, also if its
+ * client has gone.  Right and wrong passwords take the same steps from there
+ * until the audit has the event.
  *
  * If the hash was made by etcd (bcrypt), or with a lower cost than hashes have
  * now, the user gets a new hash of the same password.
@@ -52,25 +58,33 @@
 #include "auth/token.h"
 #include "authenticator.h"
 #include "auxiliary/auxiliary.h"
+#include "request/status.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
 
 /* the second part of a simple token: a point, and the log index in decimal */
 #define TOKEN_INDEX_CHARS 22
 
+/* well below the time for which a backend waits (request/consult.c) */
+#define MAX_MODULE_TURN_MS 30000
+
 /* an inquiry about a password, until it is answered; on the heap */
 typedef struct PasswordWork
 {
+	TAILQ_ENTRY(PasswordWork) link;
+	MemContext *mcx;
 	Asker		asker;
 	InquiryKind kind;
 	Buf			name;			/* of the user; may be a token */
 	Buf			secret;
 	HashJob		job;
+	LoginTicket ticket;
 	uint32_t	next_hook;		/* of the setting `modules`, */
 	uint64_t	hooks_serial;	/* as it was at this rules_serial() */
 
 	/* LOGIN */
 	HbaOrigin	origin;
+	const char *peer;			/* address and port, for the log */
 	bool		is_locked_out;	/* a module has not admitted it */
 	bool		is_barred;		/* it fails, whatever the password */
 	bool		is_trusted;		/* it succeeds, whatever the password */
@@ -79,25 +93,31 @@ typedef struct PasswordWork
 	uint64_t	cred_rev;		/* credential revision of the user, */
 	uint64_t	auth_revision;	/* and auth revision, when the hash was read */
 	char		random[TOKEN_RANDOM_CHARS + 1]; /* first part of the new token */
-	Buf			user;			/* whose token it will be */
+	Identity	identity;		/* whose token it will be; in mcx */
+	ModuleProof proof;
+	int64_t		expires_s;		/* of a module's grant; 0: it has no end */
+	int64_t		module_turn_ms; /* its latest possible turn at a module */
 
 	/* from begin_hash() on */
-	LoginTicket ticket;
-	int64_t		queued_ms;		/* 0: not in the list `unanswered` */
+	int64_t		queued_ms;		/* 0: it is not counted in nunanswered */
 	int64_t		max_rounds;		/* hashes of each thread that may come first */
-	bool		is_held_back;	/* the password is wrong, and the refusal waits */
-	LIST_ENTRY(PasswordWork) link;
+	bool		is_hashed;
+
+	/* from decide() on */
+	ErrCode		error;
+	bool		is_refused;		/* answer_due() sends the error */
 } PasswordWork;
 
-/* all work between begin_hash() and its answer */
-static LIST_HEAD(, PasswordWork) unanswered;
-static int64_t nunanswered;
+static TAILQ_HEAD(, PasswordWork) works = TAILQ_HEAD_INITIALIZER(works);	/* oldest first */
+static bool has_new_work;		/* for answer_due(), since it began */
+static int64_t nunanswered;		/* works between begin_hash() and their answer */
 static int64_t nthreads;
 static LoginQueue *hash_queue;
 
 static void set_cost(void);
 static int64_t answer_due(void);
-static void drop_work(PasswordWork *work);
+static int64_t refusal_ms(const PasswordWork *work);
+static void send_refusal(PasswordWork *work);
 static void take_passwords(void);
 static ErrCode begin(PasswordWork *work, const Inquiry *inquiry);
 static ErrCode check_possible(void);
@@ -107,7 +127,6 @@ static void try_next_rule(PasswordWork *work);
 static Identity shown_user(const PasswordWork *work);
 static bool is_stored(Bytes name);
 static void on_method(void *arg, const ModuleReport *answer);
-static void return_token(PasswordWork *work, Bytes user, Bytes token);
 static bool may_name(const PasswordWork *work, const Identity *identity);
 static int64_t end_of_login(const ModuleReport *grant);
 static void begin_hash(PasswordWork *work);
@@ -116,11 +135,16 @@ static void feed_threads(void);
 static void finish_hashes(void);
 static void finish_hash(PasswordWork *work);
 static void renew_hash(const PasswordWork *work);
-static void accept_login(PasswordWork *work, const Identity *identity, int64_t expires_s);
+static void decide(PasswordWork *work, ErrCode error);
+static void audit_login(PasswordWork *work);
+static void on_audited(void *arg, ErrCode error);
+static Bytes loggable_name(const PasswordWork *work);
+static void issue_token(PasswordWork *work);
+static void return_token(PasswordWork *work, Bytes token);
 static void answer_jwt(PasswordWork *work, Bytes user);
-static bool propose_login(PasswordWork *work, const Identity *identity, int64_t expires_s);
+static bool propose_login(PasswordWork *work);
 static void on_login(void *arg, const Completion *done);
-static void refuse_password(PasswordWork *work, ErrCode error);
+static void refuse(PasswordWork *work, ErrCode error);
 static void tell_outcome(const PasswordWork *work, ClavResult result);
 static void ignore_answer(void *arg, const ModuleReport *answer);
 static void end_work(PasswordWork *work);
@@ -167,7 +191,7 @@ logins_work(void)
 	/* after the answers, which free mailboxes for their next questions */
 	take_passwords();
 	feed_threads();
-	return next_ms;
+	return has_new_work ? 0 : next_ms;
 }
 
 /*
@@ -181,47 +205,52 @@ answer_due(void)
 	int64_t		next_ms = -1;
 	PasswordWork *next;
 
-	for (PasswordWork *work = LIST_FIRST(&unanswered); work != NULL; work = next)
+	has_new_work = false;
+	for (PasswordWork *work = TAILQ_FIRST(&works); work != NULL; work = next)
 	{
-		int64_t		due_ms = !work->is_held_back ? -1 :
-			hashtime_refusal_ms(work->job.begun_ms, work->queued_ms, work->max_rounds);
+		bool		is_gone = control_generation(work->asker.slot) != work->asker.generation;
 
-		next = LIST_NEXT(work, link);
-		if ((work->is_held_back || work->ticket.group != NULL) &&
-			control_generation(work->asker.slot) != work->asker.generation)
-			drop_work(work);
-		else if (due_ms > now_ms)
-			next_ms = clock_earlier(next_ms, due_ms - now_ms);
-		else if (due_ms >= 0)
+		next = TAILQ_NEXT(work, link);
+		/* the slot's next client can ask only when this question is answered */
+		if (is_gone && work->ticket.group != NULL)
 		{
-			answer_error(&work->asker, ERR_AUTH_FAILED);
-			end_work(work);
+			loginqueue_remove(hash_queue, &work->ticket);
+			decide(work, ERR_NOT_CHECKED);
+		}
+		else if (work->is_refused)
+		{
+			int64_t		due_ms = is_gone ? 0 : refusal_ms(work);
+
+			if (due_ms > now_ms)
+				next_ms = clock_earlier(next_ms, due_ms - now_ms);
+			else if (due_ms >= 0)
+				send_refusal(work);
 		}
 	}
 	return next_ms;
 }
 
-/*
- * The client has gone.  The slot's next client can ask only when this question
- * is answered.  No backend is left to log a wrong password.
- */
-static void
-drop_work(PasswordWork *work)
+/* When a refusal may be sent; -1: that is not yet known. */
+static int64_t
+refusal_ms(const PasswordWork *work)
 {
-	char		address[ADDRESS_TEXT_BYTES];
+	int64_t		due_ms = !work->is_hashed ? 0 :
+		hashtime_refusal_ms(work->job.begun_ms, work->queued_ms, work->max_rounds);
 
-	if (work->is_held_back)
+	return due_ms < 0 || due_ms > work->module_turn_ms ? due_ms : work->module_turn_ms;
+}
+
+static void
+send_refusal(PasswordWork *work)
+{
+	if (work->error == ERR_AUTH_FAILED)
 	{
-		(void) address_text(&work->origin, address);
 		counter_add(COUNTER_LOGINS_FAILED, 1);
-		elog_warning("a login from %s failed, and its client has gone", address);
+		/* quoted, so that a name cannot imitate the rest of the line */
+		elog_warning("login of user %s from %s failed",
+					 status_quote(work->mcx, loggable_name(work)), work->peer);
 	}
-	else
-	{
-		loginqueue_remove(hash_queue, &work->ticket);
-		tell_outcome(work, CLAV_UNAVAILABLE);
-	}
-	answer_error(&work->asker, ERR_NOT_CHECKED);
+	answer_error(&work->asker, work->error);
 	end_work(work);
 }
 
@@ -237,6 +266,8 @@ take_passwords(void)
 		Inquiry		inquiry;
 		ErrCode		error = ERR_INTERNAL;
 
+		TAILQ_INSERT_TAIL(&works, work, link);
+		work->mcx = mcx_create(NULL, "password");
 		work->asker = (Asker) {
 			.lane = MAILBOX_PASSWORDS,
 			.slot = question.slot,
@@ -247,12 +278,9 @@ take_passwords(void)
 			(inquiry.kind == INQUIRY_LOGIN || inquiry.kind == INQUIRY_HASH))
 			error = begin(work, &inquiry);
 		if (error == ERR_NONE)
-		{
 			ask_next_hook(work);
-			continue;
-		}
-		answer_error(&work->asker, error);
-		end_work(work);
+		else
+			decide(work, error);
 	}
 }
 
@@ -262,6 +290,7 @@ begin(PasswordWork *work, const Inquiry *inquiry)
 {
 	work->kind = inquiry->kind;
 	work->origin = proof_origin(work->asker.slot);
+	work->peer = mcx_printf(work->mcx, "%.*s", SLOT_PEER_BYTES - 1, control_slot(work->asker.slot)->peer);
 	buf_init(&work->name, NULL);
 	buf_append(&work->name, inquiry->user.data, inquiry->user.len);
 	buf_init(&work->secret, NULL);
@@ -354,8 +383,7 @@ on_hook(void *arg, const ModuleReport *answer_of_module)
 	else
 	{
 		/* a module that is there to refuse must not be passed by when it fails */
-		answer_error(&work->asker, ERR_NOT_CHECKED);
-		end_work(work);
+		decide(work, ERR_NOT_CHECKED);
 	}
 }
 
@@ -371,6 +399,7 @@ try_next_rule(PasswordWork *work)
 	const Identity who = shown_user(work);
 	const HbaRule *rule = NULL;
 	char		address[ADDRESS_TEXT_BYTES];
+	ModuleUse  *use;
 
 	if (rules_current() == NULL)
 	{
@@ -395,7 +424,10 @@ try_next_rule(PasswordWork *work)
 		begin_hash(work);
 		return;
 	}
-	modules_ask_for(&work->ticket, modules_use(rule->module, rule->settings), &(ModuleQuestion) {
+	use = modules_use(rule->module, rule->settings);
+	work->module_turn_ms = clock_monotonic_ms() +
+		clock_earlier(modules_latest_turn_ms(use), MAX_MODULE_TURN_MS);
+	modules_ask_for(&work->ticket, use, &(ModuleQuestion) {
 		.call = MODULE_AUTHENTICATE,
 		.user = buf_bytes(&work->name),
 		.password = buf_bytes(&work->secret),
@@ -444,36 +476,20 @@ on_method(void *arg, const ModuleReport *grant)
 	}
 	if (grant->result == CLAV_OK)
 	{
-		error = identity_of_grant(grant, store_pin(), &identity);
+		const StoreVersion *v = store_pin();
+
+		error = identity_of_grant(grant, v, &identity);
 		if (error == ERR_NONE && !may_name(work, &identity))
 			error = ERR_AUTH_FAILED;
+		work->identity = identity_copy(work->mcx, &identity);
+		work->auth_revision = v->auth_revision;
+		work->proof = (ModuleProof) grant->n;
+		work->expires_s = end_of_login(grant);
 		store_unpin();
 	}
 	else if (grant->result == CLAV_UNAVAILABLE)
 		error = ERR_NOT_CHECKED;
-	if (error != ERR_NONE)
-		refuse_password(work, error);
-	else if (grant->n == MODULE_PROOF_TOKEN_AS_PASSWORD)
-		return_token(work, identity.user, buf_bytes(&work->secret));
-	else if (grant->n == MODULE_PROOF_TOKEN_AS_NAME)
-		return_token(work, identity.user, buf_bytes(&work->name));
-	else
-		accept_login(work, &identity, end_of_login(grant));
-}
-
-/*
- * Answer a login with the token of another issuer that it has shown.  A token of the server would stay valid
- * after the issuer has revoked its own.
- */
-static void
-return_token(PasswordWork *work, Bytes user, Bytes token)
-{
-	Verdict		verdict = {.text = token,.revision = store_pin()->kv_revision,.identity.user = user};
-
-	store_unpin();
-	tell_outcome(work, CLAV_OK);
-	answer(&work->asker, &verdict);
-	end_work(work);
+	decide(work, error);
 }
 
 /* The client may have logged in as "token", and the module says that it is root. */
@@ -516,7 +532,7 @@ begin_hash(PasswordWork *work)
 
 	if (work->secret.len > AUTH_MAX_PASSWORD_BYTES)
 	{
-		refuse_password(work, work->kind == INQUIRY_LOGIN ? ERR_AUTH_FAILED : ERR_PASSWORD_TOO_LONG);
+		decide(work, work->kind == INQUIRY_LOGIN ? ERR_AUTH_FAILED : ERR_PASSWORD_TOO_LONG);
 		return;
 	}
 	if (work->kind == INQUIRY_LOGIN)
@@ -528,13 +544,12 @@ begin_hash(PasswordWork *work)
 		memcpy(job->password, work->secret.data, work->secret.len);
 	work->queued_ms = clock_monotonic_ms();
 	work->max_rounds = nunanswered < nthreads ? 0 : 2 * nunanswered / nthreads;
-	LIST_INSERT_HEAD(&unanswered, work, link);
 	nunanswered++;
 	loginqueue_add(hash_queue, &work->ticket);
 	feed_threads();
 	if (loginqueue_count(hash_queue) > guc_auth_hash_queue)
-		refuse_password(container_of(loginqueue_displace(hash_queue), PasswordWork, ticket),
-						ERR_TOO_MANY_LOGINS);
+		decide(container_of(loginqueue_displace(hash_queue), PasswordWork, ticket),
+			   ERR_TOO_MANY_LOGINS);
 }
 
 /* The pool gets a job only for an idle thread, so that the queue decides the order. */
@@ -589,10 +604,7 @@ finish_hashes(void)
 	}
 }
 
-/*
- * Act on a finished hash.  The refusal of a wrong password is held back, so
- * that all refusals take the same time.
- */
+/* Act on a finished hash. */
 static void
 finish_hash(PasswordWork *work)
 {
@@ -603,7 +615,7 @@ finish_hash(PasswordWork *work)
 	if (job->new_phc[0] != '\0')
 		renew_hash(work);
 	if (job->error != ERR_NONE)
-		refuse_password(work, job->error);
+		decide(work, job->error);
 	else if (work->kind == INQUIRY_HASH)
 	{
 		if (guc_password_grace > 0)
@@ -611,16 +623,15 @@ finish_hash(PasswordWork *work)
 		answer(&work->asker, &(Verdict) {.text = bytes_from_cstr(job->phc)});
 		end_work(work);
 	}
-	else if (job->matches || work->is_trusted)
-		accept_login(work, &(Identity) {
+	else
+	{
+		work->is_hashed = true;
+		work->identity = (Identity) {
 			.kind = IDENTITY_TOKEN,
 			.user = buf_bytes(&work->name),
 			.cred_rev = work->cred_rev,
-		}, 0);
-	else
-	{
-		tell_outcome(work, CLAV_REFUSED);
-		work->is_held_back = true;
+		};
+		decide(work, job->matches || work->is_trusted ? ERR_NONE : ERR_AUTH_FAILED);
 	}
 }
 
@@ -641,20 +652,88 @@ renew_hash(const PasswordWork *work)
 
 /* ---- the end of a login ---- */
 
-/* expires_s: of the grant; 0: it has no end. */
+/* The work has its result: ERR_NONE for a login that gets a token. */
 static void
-accept_login(PasswordWork *work, const Identity *identity, int64_t expires_s)
+decide(PasswordWork *work, ErrCode error)
+{
+	if (work->kind != INQUIRY_LOGIN)
+	{
+		refuse(work, error);
+		return;
+	}
+	work->error = error;
+	tell_outcome(work, error == ERR_NONE ? CLAV_OK :
+				 error == ERR_AUTH_FAILED ? CLAV_REFUSED : CLAV_UNAVAILABLE);
+	audit_login(work);
+}
+
+/* With audit_required, the login goes on only when its event is kept. */
+static void
+audit_login(PasswordWork *work)
+{
+	Bytes		name = work->error == ERR_NONE ? work->identity.user : loggable_name(work);
+
+	if (guc_audit_required)
+		audits_note_login(&work->origin, name, work->error, on_audited, work);
+	else
+	{
+		audits_note_login(&work->origin, name, work->error, NULL, NULL);
+		on_audited(work, ERR_NONE);
+	}
+}
+
+/* Without the event, right and wrong passwords get the same error at the same time. */
+static void
+on_audited(void *arg, ErrCode error)
+{
+	PasswordWork *work = arg;
+
+	if (error != ERR_NONE)
+		refuse(work, error);
+	else if (work->error != ERR_NONE)
+		refuse(work, work->error);
+	else
+		issue_token(work);
+}
+
+static Bytes
+loggable_name(const PasswordWork *work)
+{
+	Bytes		name = buf_bytes(&work->name);
+
+	return inquiry_loggable_name(work->mcx, name, is_stored(name));
+}
+
+static void
+issue_token(PasswordWork *work)
 {
 	Assert(work->kind == INQUIRY_LOGIN && !work->is_barred);
+	if (work->proof == MODULE_PROOF_TOKEN_AS_PASSWORD)
+		return_token(work, buf_bytes(&work->secret));
+	else if (work->proof == MODULE_PROOF_TOKEN_AS_NAME)
+		return_token(work, buf_bytes(&work->name));
 	/* a JWT of the server names a stored user, who has the stored rights only */
-	if (own_jwt() != NULL && identity->kind == IDENTITY_TOKEN && expires_s == 0)
+	else if (own_jwt() != NULL && work->identity.kind == IDENTITY_TOKEN && work->expires_s == 0)
 	{
-		tell_outcome(work, CLAV_OK);
-		answer_jwt(work, identity->user);
+		answer_jwt(work, work->identity.user);
 		end_work(work);
 	}
-	else if (!propose_login(work, identity, expires_s))
-		refuse_password(work, ERR_TOO_MANY_REQUESTS);
+	else if (!propose_login(work))
+		refuse(work, ERR_TOO_MANY_REQUESTS);
+}
+
+/*
+ * Answer a login with the token of another issuer that it has shown.  A token
+ * of the server would stay valid after the issuer has revoked its own.
+ */
+static void
+return_token(PasswordWork *work, Bytes token)
+{
+	Verdict		verdict = {.text = token,.revision = store_pin()->kv_revision,.identity.user = work->identity.user};
+
+	store_unpin();
+	answer(&work->asker, &verdict);
+	end_work(work);
 }
 
 /* A JWT needs no log entry: each member can check it. */
@@ -689,8 +768,9 @@ answer_jwt(PasswordWork *work, Bytes user)
 
 /* Returns false if the log does not take the entry now. */
 static bool
-propose_login(PasswordWork *work, const Identity *identity, int64_t expires_s)
+propose_login(PasswordWork *work)
 {
+	const Identity *identity = &work->identity;
 	LogOp		op = {
 		.kind = LOGOP_LOGIN,
 		.authenticate.user = identity->user,
@@ -698,13 +778,12 @@ propose_login(PasswordWork *work, const Identity *identity, int64_t expires_s)
 		.authenticate.ttl_sec = (uint32_t) guc_auth_token_ttl,
 		.authenticate.is_stored = identity->kind == IDENTITY_TOKEN,
 		.authenticate.roles = identity->roles,
-		.authenticate.expires_s = expires_s,
+		.authenticate.expires_s = work->expires_s,
 		.authenticate.issued_ms = clock_realtime_ms(),
 		.authenticate.max_logins = (uint32_t) guc_token_cache_size,
 		.authenticate.max_per_user = (uint32_t) guc_token_max_per_user,
 	};
 
-	buf_append(&work->user, identity->user.data, identity->user.len);
 	token_make_random(work->random, op.authenticate.token_hash);
 	return auxiliary_propose(&op, on_login, work);
 }
@@ -721,28 +800,32 @@ on_login(void *arg, const Completion *done)
 
 	if (done->error != ERR_NONE)
 	{
-		refuse_password(work, done->error);
+		refuse(work, done->error);
 		return;
 	}
 	(void) INJECTION_POINT("login-applied");
 	/* "<random>.<index>", as in etcd */
 	snprintf(token, sizeof(token), "%s.%" PRIu64, work->random, done->index);
-	tell_outcome(work, CLAV_OK);
 	answer(&work->asker, &(Verdict) {
 		.text = bytes_from_cstr(token),
 		.revision = done->revision,
-		.identity.user = buf_bytes(&work->user),
+		.identity.user = work->identity.user,
 	});
 	secret_wipe(token, sizeof(token));
 	end_work(work);
 }
 
+/*
+ * The work stays until answer_due() sends the error.  So one work may refuse
+ * another, also within that function's loop.
+ */
 static void
-refuse_password(PasswordWork *work, ErrCode error)
+refuse(PasswordWork *work, ErrCode error)
 {
-	tell_outcome(work, error == ERR_AUTH_FAILED ? CLAV_REFUSED : CLAV_UNAVAILABLE);
-	answer_error(&work->asker, error);
-	end_work(work);
+	Assert(error != ERR_NONE && !work->is_refused);
+	work->error = error;
+	work->is_refused = true;
+	has_new_work = true;
 }
 
 /*
@@ -778,17 +861,15 @@ static void
 end_work(PasswordWork *work)
 {
 	Assert(work->ticket.group == NULL);
+	TAILQ_REMOVE(&works, work, link);
 	if (work->queued_ms != 0)
-	{
-		LIST_REMOVE(work, link);
 		nunanswered--;
-	}
 	secret_wipe(work->secret.data, work->secret.len);
 	buf_free(&work->secret);
 	/* it may be a token */
 	secret_wipe(work->name.data, work->name.len);
 	buf_free(&work->name);
-	buf_free(&work->user);
+	mcx_destroy(work->mcx);
 	secret_wipe(work, sizeof(*work));
 	free(work);
 }

@@ -17,23 +17,17 @@
 
 /* lib and utils */
 #include "lib/pbwire.h"
-#include "utils/elog.h"
 
 /* this layer and below */
 #include "auth/authstate.h"
+#include "auth/denials.h"
 #include "auth/rules.h"
 #include "command/command.h"
-#include "common/modulewire.h"
 #include "request/handler.h"
-#include "request/status.h"
 #include "secret.h"
 #include "storage/ipc/control.h"
 
 #define RESPONSE_TOKEN 2
-
-/* see loggable_name() */
-#define MAX_LOGGED_BYTES 128
-#define BEGIN_BYTES 8
 
 typedef struct Login
 {
@@ -44,8 +38,6 @@ typedef struct Login
 static ReqResult ask(Request *req);
 static ErrCode check_login(Request *req, const StoreVersion *v);
 static ReqResult on_verdict(Request *req, const Verdict *verdict);
-static Bytes loggable_name(Request *req, Bytes name);
-static ReqResult fail_login(Request *req, Bytes name);
 
 /* Authenticate.  The read barrier makes the login see the newest password. */
 ReqResult
@@ -109,60 +101,26 @@ check_login(Request *req, const StoreVersion *v)
 }
 
 /*
- * The authenticator has decided: tell the audit, and answer with the token or
- * the error.
+ * Answer with the token or the error.  The authenticator has told the audit and
+ * the log.
  */
 static ReqResult
 on_verdict(Request *req, const Verdict *verdict)
 {
 	const Login *login = req->handler_state;
-	Bytes		name = verdict->error == ERR_NONE ? verdict->identity.user :
-		loggable_name(req, login->name);
 
-	request_audit_login(req, name, verdict->error);
-	if (verdict->error == ERR_AUTH_FAILED)
-		return fail_login(req, name);
 	if (verdict->error != ERR_NONE)
+	{
+		bool		is_stored = auth_user(store_pin(), login->name) != NULL;
+
+		store_unpin();
+		denials_note((uint16_t) req->rpc->id, inquiry_loggable_name(req->mcx, login->name, is_stored),
+					 NULL, verdict->error);
 		return request_fail(req, verdict->error);
+	}
 	counter_add(COUNTER_LOGINS, 1);
 	request_note_identity();
 	req->header_revision = verdict->revision;
 	pbwire_put_bytes(&req->body, RESPONSE_TOKEN, verdict->text);
 	return REQ_DONE;
-}
-
-/*
- * A client may give a token as user name, for a module.  So only the beginning
- * of a name that no stored user has is logged, unless it is short, or contains
- * a space or an @, which no token does.
- */
-static Bytes
-loggable_name(Request *req, Bytes name)
-{
-	bool		is_user = auth_user(store_pin(), name) != NULL;
-	size_t		n = BEGIN_BYTES;
-
-	store_unpin();
-	if (is_user || name.len < MODULE_MIN_TOKEN_CHARS ||
-		(name.len <= MAX_LOGGED_BYTES &&
-		 (memchr(name.data, ' ', name.len) != NULL || memchr(name.data, '@', name.len) != NULL)))
-		return name;
-	/* not within a character */
-	while ((name.data[n] & 0xc0) == 0x80)
-		n--;
-	return bytes_from_cstr(mcx_printf(req->mcx, "%.*s...", (int) n, name.data));
-}
-
-/* Log the failed login, without the password, and fail the request. */
-static ReqResult
-fail_login(Request *req, Bytes name)
-{
-	const ProcSlot *self = control_self();
-
-	counter_add(COUNTER_LOGINS_FAILED, 1);
-	/* quoted, so that a name cannot imitate the rest of the line */
-	elog_warning("login of user %s from %s failed", status_quote(req->mcx, name),
-				 self != NULL && self->peer[0] != '\0' ? self->peer
-				 : "an unknown address");
-	return request_fail(req, ERR_AUTH_FAILED);
 }

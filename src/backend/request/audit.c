@@ -3,8 +3,8 @@
  *	  Tells modules with an audit sink what clients ask for, and what is decided.
  *
  * An event is sent when the decision falls, before anything is carried out, so
- * that it is not lost with a client that goes away.  Only for a login it is
- * sent when the result is known.
+ * that it is not lost with a client that goes away.  The authenticator writes
+ * the events of logins (auxiliary/logins.c).
  *
  * The backend writes what was asked and decided.  The authenticator adds the
  * user and the address, because it knows them better (auxiliary/audits.c).
@@ -79,7 +79,7 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 		(void) authorize_report(v, &req->identity, access, &report);
 		denials_note((uint16_t) req->rpc->id, req->identity.user, report.failed, error);
 	}
-	if (!is_on(req) || req->rpc->id == RPC_AUTH_AUTHENTICATE)
+	if (!is_on(req))
 		return;
 	if (error == ERR_NONE)
 		(void) authorize_report(v, &req->identity, access, &report);
@@ -103,22 +103,6 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 	if (!request_is_stream(req) && bytes_equal(buf_bytes(&text), req->last_event))
 		return;
 	req->last_event = buf_bytes(&text);
-	add_event(req, buf_bytes(&text));
-}
-
-void
-request_audit_login(Request *req, Bytes name, ErrCode error)
-{
-	Buf			text;
-
-	if (error != ERR_NONE)
-		denials_note((uint16_t) req->rpc->id, name, NULL, error);
-	if (!is_on(req))
-		return;
-	buf_init(&text, req->mcx);
-	buf_printf(&text, "\"class\":\"logins\",\"rpc\":\"Auth/Authenticate\",\"decision\":\"%s\","
-			   "\"name\":", error == ERR_NONE ? "permitted" : "denied");
-	json_put_string(&text, name);
 	add_event(req, buf_bytes(&text));
 }
 
@@ -152,14 +136,13 @@ audit_pending(void)
 }
 
 /*
- * Of the RPCs without a user, only logins count: health checks come every
- * second, and read nothing.
+ * RPCs without a user do not count: health checks come every second, and read
+ * nothing.
  */
 static bool
 is_on(const Request *req)
 {
-	return control_hooks_have(MODULE_AUDIT) &&
-		((req->rpc->flags & RPC_FLAG_OPEN) == 0 || req->rpc->id == RPC_AUTH_AUTHENTICATE);
+	return control_hooks_have(MODULE_AUDIT) && (req->rpc->flags & RPC_FLAG_OPEN) == 0;
 }
 
 /* The class of an audit event: denied, auth, writes or reads. */

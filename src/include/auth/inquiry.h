@@ -80,6 +80,12 @@ extern void inquiry_encode(const Inquiry *inquiry, Buf *out);
 /* Returns false if the text is malformed.  The inquiry borrows from it. */
 extern bool inquiry_decode(Bytes text, Inquiry *inquiry);
 
+/*
+ * The name of a failed login as logs may show it.  is_stored: a user has this
+ * name.  The result borrows from name, or is in mcx.
+ */
+extern Bytes inquiry_loggable_name(MemContext *mcx, Bytes name, bool is_stored);
+
 extern void verdict_encode(const Verdict *verdict, Buf *out);
 extern bool verdict_decode(Bytes text, Verdict *verdict);
 

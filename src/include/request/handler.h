@@ -35,9 +35,6 @@ extern ErrCode request_authorize(Request *req, const StoreVersion *v,
  */
 extern void request_note_identity(void);
 
-/* For the audit: how a login with this name, of at most 1024 bytes, has ended. */
-extern void request_audit_login(Request *req, Bytes name, ErrCode error);
-
 /*
  * May the client have this log operation executed?  Checks its rights on the
  * current version, then alarms and quota.  request_propose() does this too.  A
