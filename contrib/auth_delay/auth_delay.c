@@ -15,10 +15,14 @@
  * With many thousands of addresses it is possible, but the attacker gains more
  * by guessing from each of them.
  *
- * Many logins at the same time are all admitted before the first wrong password
- * is known.  After a lock this no longer works: a login of this user from this
- * address then counts as soon as it is admitted, until one succeeds or the lock
- * is forgotten (max_lock_seconds).
+ * A login that was admitted may turn out to be a wrong password.  So no more
+ * logins are pending than wrong passwords are left before a lock.  Further ones
+ * are deferred: they go on after a success, and are refused after a lock.
+ *
+ * Directories ignore case and spaces in names, so the counts ignore them too.
+ * Only the authentication method knows other aliases.  A login therefore counts
+ * for the name that the client gave and for the canonical one, and fails if
+ * either is locked.
  *
  * Root is never locked out on the local socket, which the file system protects,
  * so that there is always a way in.  Root on a loopback address is locked out
@@ -26,6 +30,7 @@
  */
 /* system */
 #include <arpa/inet.h>
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -41,15 +46,19 @@
 #define MAX_USER_BYTES 1024
 /* of a name that may be a token; module.h says which ones */
 #define SHOWN_TOKEN_BYTES 8
+/* an outcome that has not come after this time is lost */
+#define PENDING_MS 60000
 
-/* Where a login comes from, and what is known about that. */
+/* the network, a space, and a user's name without case and spaces */
+#define PAIR_CHARS (NETWORK_CHARS + 1 + MAX_USER_BYTES + 1)
+
+/* The names under which a login is counted. */
 typedef struct Origin
 {
 	char		network[NETWORK_CHARS];
-	char		pair[NETWORK_CHARS + 1 + MAX_USER_BYTES + 1];	/* network and user */
+	char		pair[PAIR_CHARS];
+	char		canonical_pair[PAIR_CHARS];
 	int64_t		now_ms;
-	bool		is_locked;
-	bool		was_locked;		/* the pair: and no login has succeeded since */
 } Origin;
 
 static const ClavSetting settings[] = {
@@ -75,10 +84,16 @@ static const ClavMetric metrics[] = {
 static bool is_local_root(const ClavLogin *login);
 static void find_origin(const ClavLogin *login, Origin *origin);
 static void name_network(const char *address, char network[NETWORK_CHARS]);
+static void name_pair(const char *network, const char *user, char pair[PAIR_CHARS]);
 static Suspect *find_current(const char *name, int64_t now_ms);
+static bool is_locked(const char *name, int64_t now_ms);
+static bool is_full(const char *name, int64_t limit, int64_t now_ms);
+static void begin_pending(const char *name, int64_t now_ms);
+static void end_pending(const char *name);
+static void clear_pair(const char *pair, const char *user);
+static void count_pair(const ClavLogin *login, const Origin *origin, const char *pair, const char *user);
 static int64_t count(const char *name, int64_t limit, int64_t now_ms);
-static void count_pair(const ClavLogin *login, const Origin *origin);
-static void show_user(const ClavLogin *login, char shown[MAX_USER_BYTES]);
+static void show_user(const ClavLogin *login, const char *user, char shown[MAX_USER_BYTES]);
 
 static bool
 start(void)
@@ -89,10 +104,7 @@ start(void)
 	return false;
 }
 
-/*
- * Refuse a locked client before its password is checked.  After an earlier
- * lock, the attempt is counted in advance.
- */
+/* Refuse a locked client, and defer one whose pending logins may lead to a lock. */
 static ClavResult
 admit(const ClavLogin *login)
 {
@@ -101,46 +113,53 @@ admit(const ClavLogin *login)
 	if (is_local_root(login))
 		return CLAV_OK;
 	find_origin(login, &origin);
-	if (origin.is_locked)
+	if (is_locked(origin.pair, origin.now_ms) || is_locked(origin.network, origin.now_ms))
 		return CLAV_REFUSED;
-	if (origin.was_locked)
-		count_pair(login, &origin);
+	if (is_full(origin.pair, clav_setting_int("attempts"), origin.now_ms) ||
+		is_full(origin.network, clav_setting_int("address_attempts"), origin.now_ms))
+		return CLAV_DEFER;
+	begin_pending(origin.pair, origin.now_ms);
+	begin_pending(origin.network, origin.now_ms);
 	return CLAV_OK;
 }
 
 /*
  * Count a wrong password against the user at this address, and against the
- * address alone.  A successful login clears only the first count.
+ * address alone.  A successful login clears only the first count.  The right
+ * password of a locked user counts as a wrong one, so that it does not show.
  */
-static void
+static ClavResult
 outcome(const ClavLogin *login, ClavResult result)
 {
 	int64_t		address_attempts = clav_setting_int("address_attempts");
+	const char *user = clav_login_canonical_user(login);
 	Origin		origin;
-	int64_t		seconds;
+	bool		is_alias;
+	int64_t		seconds = 0;
 
 	if (is_local_root(login))
-		return;
+		return CLAV_OK;
 	find_origin(login, &origin);
-	if (result == CLAV_OK)
+	is_alias = strcmp(origin.pair, origin.canonical_pair) != 0;
+	end_pending(origin.pair);
+	end_pending(origin.network);
+	if (result == CLAV_UNAVAILABLE)
+		return CLAV_OK;
+	if (result == CLAV_OK && !is_locked(origin.canonical_pair, origin.now_ms))
 	{
-		Suspect    *pair = suspects_find(origin.pair);
-
-		if (pair != NULL)
-			suspects_forget(pair);
-		return;
+		clear_pair(origin.canonical_pair, user);
+		clear_pair(origin.pair, clav_login_user(login));
+		return CLAV_OK;
 	}
-	/* a login that admit() has refused says nothing about the password */
-	if (result != CLAV_REFUSED || origin.is_locked)
-		return;
-	if (!origin.was_locked)
-		count_pair(login, &origin);
-	if (address_attempts == 0)
-		return;
-	seconds = count(origin.network, address_attempts, origin.now_ms);
+	count_pair(login, &origin, origin.canonical_pair, user);
+	if (is_alias)
+		count_pair(login, &origin, origin.pair, clav_login_user(login));
+	if (address_attempts > 0)
+		seconds = count(origin.network, address_attempts, origin.now_ms);
 	if (seconds > 0)
 		clav_log(CLAV_WARNING, "all users are locked out from %s for %d s", origin.network,
 				 (int) seconds);
+	return CLAV_REFUSED;
 }
 
 /* ---- where a login comes from ---- */
@@ -152,23 +171,13 @@ is_local_root(const ClavLogin *login)
 		strcmp(clav_login_address(login), "local") == 0;
 }
 
-/* Compute the names under which a login is counted, and look up their locks. */
 static void
 find_origin(const ClavLogin *login, Origin *origin)
 {
-	const Suspect *pair;
-	const Suspect *network;
-
 	origin->now_ms = clock_now_ms();
 	name_network(clav_login_address(login), origin->network);
-	/* no address has a space */
-	snprintf(origin->pair, sizeof(origin->pair), "%s %s", origin->network,
-			 clav_login_user(login));
-	pair = find_current(origin->pair, origin->now_ms);
-	network = find_current(origin->network, origin->now_ms);
-	origin->was_locked = pair != NULL && pair->locks > 0;
-	origin->is_locked = (pair != NULL && pair->locked_until_ms > origin->now_ms) ||
-		(network != NULL && network->locked_until_ms > origin->now_ms);
+	name_pair(origin->network, clav_login_user(login), origin->pair);
+	name_pair(origin->network, clav_login_canonical_user(login), origin->canonical_pair);
 }
 
 /*
@@ -193,27 +202,115 @@ name_network(const char *address, char network[NETWORK_CHARS])
 	strcat(network, "/64");
 }
 
+static void
+name_pair(const char *network, const char *user, char pair[PAIR_CHARS])
+{
+	/* no address has a space */
+	int			len = snprintf(pair, PAIR_CHARS, "%s ", network);
+
+	for (; *user != '\0' && len < PAIR_CHARS - 1; user++)
+	{
+		if (!isspace((unsigned char) *user))
+			pair[len++] = (char) tolower((unsigned char) *user);
+	}
+	pair[len] = '\0';
+}
+
 /* ---- counting ---- */
 
-/*
- * NULL if there is no entry, or if its last lock ended so long ago that it does
- * not matter.
- */
+/* The entry without the counts that are too old to matter; NULL if there is none. */
 static Suspect *
 find_current(const char *name, int64_t now_ms)
 {
 	Suspect    *suspect = suspects_find(name);
 
-	if (suspect == NULL || suspect->locks == 0 ||
-		now_ms < suspect->locked_until_ms + clav_setting_int("max_lock_seconds") * 1000)
-		return suspect;
-	suspects_forget(suspect);
-	return NULL;
+	if (suspect == NULL)
+		return NULL;
+	if (now_ms - suspect->since_ms >= clav_setting_int("window_seconds") * 1000)
+		suspect->failures = 0;
+	if (now_ms - suspect->locked_until_ms >= clav_setting_int("max_lock_seconds") * 1000)
+		suspect->locks = 0;
+	if (now_ms - suspect->admitted_ms >= PENDING_MS)
+		suspect->pending = 0;
+	return suspect;
+}
+
+static bool
+is_locked(const char *name, int64_t now_ms)
+{
+	const Suspect *suspect = find_current(name, now_ms);
+
+	return suspect != NULL && suspect->locked_until_ms > now_ms;
+}
+
+/* Would the name be locked if all of its pending logins failed?  limit 0: never. */
+static bool
+is_full(const char *name, int64_t limit, int64_t now_ms)
+{
+	const Suspect *suspect = find_current(name, now_ms);
+
+	return limit > 0 && suspect != NULL && suspect->failures + suspect->pending >= limit;
+}
+
+static void
+begin_pending(const char *name, int64_t now_ms)
+{
+	Suspect    *suspect = suspects_find_or_add(name);
+
+	suspect->pending++;
+	suspect->admitted_ms = now_ms;
+}
+
+/* An entry without counts is freed, so that it does not push out one with counts. */
+static void
+end_pending(const char *name)
+{
+	Suspect    *suspect = suspects_find(name);
+
+	if (suspect == NULL || suspect->pending == 0)
+		return;
+	if (--suspect->pending == 0 && suspect->failures == 0 && suspect->locks == 0)
+		suspects_forget(suspect);
 }
 
 /*
- * Count a wrong password.  Returns for how many seconds this name is locked
- * from now on, or 0.
+ * Forget the wrong passwords of a user.  "Root" may be another user than "root",
+ * so the failures of other spellings stay.
+ */
+static void
+clear_pair(const char *pair, const char *user)
+{
+	Suspect    *suspect = suspects_find(pair);
+
+	if (suspect == NULL || suspect->spelling != suspects_hash(user))
+		return;
+	suspect->failures = 0;
+	suspect->locks = 0;
+	if (suspect->pending == 0)
+		suspects_forget(suspect);
+}
+
+static void
+count_pair(const ClavLogin *login, const Origin *origin, const char *pair, const char *user)
+{
+	uint32_t	spelling = suspects_hash(user);
+	const Suspect *before = find_current(pair, origin->now_ms);
+	bool		is_mixed = before != NULL && before->spelling != spelling &&
+		(before->failures > 0 || before->locks > 0);
+	int64_t		seconds = count(pair, clav_setting_int("attempts"), origin->now_ms);
+	char		shown[MAX_USER_BYTES];
+
+	suspects_find_or_add(pair)->spelling = is_mixed ? 0 : spelling;
+	if (seconds == 0)
+		return;
+	show_user(login, user, shown);
+	clav_log(CLAV_WARNING, "user \"%s\" is locked out from %s for %d s", shown, origin->network,
+			 (int) seconds);
+}
+
+/*
+ * Count a wrong password, unless the name is locked already.  Returns for how
+ * many seconds a new lock lasts, or 0.
  */
 static int64_t
 count(const char *name, int64_t limit, int64_t now_ms)
@@ -222,12 +319,10 @@ count(const char *name, int64_t limit, int64_t now_ms)
 	int64_t		seconds = clav_setting_int("lock_seconds");
 	int64_t		max_seconds = clav_setting_int("max_lock_seconds");
 
-	if (suspect->failures == 0 ||
-		now_ms - suspect->since_ms >= clav_setting_int("window_seconds") * 1000)
-	{
-		suspect->failures = 0;
+	if (is_locked(name, now_ms))
+		return 0;
+	if (suspect->failures == 0)
 		suspect->since_ms = now_ms;
-	}
 	suspect->failures++;
 	if (suspect->failures < limit)
 		return 0;
@@ -243,27 +338,13 @@ count(const char *name, int64_t limit, int64_t now_ms)
 	return seconds;
 }
 
-static void
-count_pair(const ClavLogin *login, const Origin *origin)
-{
-	char		user[MAX_USER_BYTES];
-	int64_t		seconds = count(origin->pair, clav_setting_int("attempts"), origin->now_ms);
-
-	if (seconds == 0)
-		return;
-	show_user(login, user);
-	clav_log(CLAV_WARNING, "user \"%s\" is locked out from %s for %d s", user, origin->network,
-			 (int) seconds);
-}
-
 /*
  * Write the user's name for the log: only its beginning if it may be a token, and a
  * question mark for each byte that could end the line, or the name in it.
  */
 static void
-show_user(const ClavLogin *login, char shown[MAX_USER_BYTES])
+show_user(const ClavLogin *login, const char *user, char shown[MAX_USER_BYTES])
 {
-	const char *user = clav_login_user(login);
 	const char *token = clav_login_token(login);
 
 	if (token != NULL && strcmp(token, user) == 0)

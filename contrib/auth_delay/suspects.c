@@ -144,6 +144,17 @@ suspects_forget(Suspect *suspect)
 	TAILQ_INSERT_HEAD(&passing, suspect, age);
 }
 
+uint32_t
+suspects_hash(const char *text)
+{
+	uint8_t		key[SUSPECT_KEY_BYTES];
+	uint32_t	hash;
+
+	make_key(text, key);
+	memcpy(&hash, key, sizeof(hash));
+	return hash | 1;
+}
+
 static void
 leave_queue(Suspect *suspect)
 {

@@ -20,6 +20,9 @@ typedef struct Suspect
 	uint32_t	locks;			/* one after the other */
 	int64_t		since_ms;
 	int64_t		locked_until_ms;
+	uint32_t	pending;		/* logins that were admitted and have no outcome yet */
+	uint32_t	spelling;		/* suspects_hash() of the name in all failures; 0: several */
+	int64_t		admitted_ms;	/* the last of the pending logins */
 
 	/* private */
 	uint8_t		key[SUSPECT_KEY_BYTES];
@@ -40,5 +43,8 @@ extern Suspect *suspects_find_or_add(const char *name);
 /* Keep this entry when others are forgotten.  It is now the newest of those that are kept. */
 extern void suspects_keep(Suspect *suspect);
 extern void suspects_forget(Suspect *suspect);
+
+/* A keyed hash that is never 0. */
+extern uint32_t suspects_hash(const char *text);
 
 #endif							/* AUTH_DELAY_SUSPECTS_H */

@@ -14,7 +14,7 @@ import claviger
 
 # in the order of ModuleCall and ClavResult; the names are those of the module's functions
 CALLS = 'start', 'authenticate', 'check_password', 'admit', 'outcome', 'limit', 'audit'
-RESULTS = 'ok', 'refused', 'not mine', 'unavailable'
+RESULTS = 'ok', 'refused', 'not mine', 'unavailable', 'defer'
 ANSWER, LOG, COUNT, RECHECK_ALL = 1, 2, 3, 4
 
 
@@ -113,11 +113,11 @@ class Module:
         self.started = self.ask('start', settings=settings).result == 'ok'
 
     def ask(self, call, user='', password='', token='', address='192.0.2.7', settings=b'', roles=(), event='',
-            result='ok', seconds=15):
+            result='ok', canonical_user='', seconds=15):
         """The answer.  TimeoutError if there is none; EOFError if the process has ended."""
         names = b''.join(struct.pack('<I', len(role.encode())) + role.encode() for role in sorted(roles))
         self.socket.send(bytes([CALLS.index(call) + 1, RESULTS.index(result)]) +
-                         b''.join(map(packed, (user, password, token, address, settings, names, event))))
+                         b''.join(map(packed, (user, password, token, address, settings, names, event, canonical_user))))
         while (report := self.receive(seconds * claviger.SLOW)).kind != ANSWER:
             pass
         return report

@@ -129,6 +129,32 @@ def test_long_queue():
     TAP.equal(claviger.log_since(SERVER, position).count('its process is killed'), 0, 'and no process is killed')
 
 
+# ---- lockouts ----
+
+def test_simultaneous():
+    reload(modules='auth_delay attempts=5', module_timeout=120000)
+    DIRECTORY.close()
+    guesses = [Login('bob', 'guess%d' % i) for i in range(FLOOD)]
+    wait_until_read()
+    guesses.append(Login('bob', 'right'))
+    wait_until_read()
+    DIRECTORY.is_open.set()
+    TAP.equal([{login.error() for login in guesses}, len(DIRECTORY.asked)], [{FAILED}, 5],
+              'of many guesses at one time, five are checked')
+    for name, password in ('carol', 'right'), ('alice', 'alice'):
+        DIRECTORY.close()
+        logins = [Login(name, password) for _ in range(FLOOD)]
+        wait_until_read()
+        DIRECTORY.is_open.set()
+        TAP.equal({login.error() for login in logins}, {None}, 'many right passwords at one time all succeed: ' + name)
+
+
+def test_names():
+    TAP.equal([Login(name, 'right').error() for name in ('Bob', 'bob ', 'bob@mail', 'Carol@mail')], [FAILED] * 3 + [None],
+              'a lock holds for other spellings and aliases')
+    TAP.equal([Login(name, 'right').error() for name in ('Mallory', 'mallory@mail')], [FAILED] * 2, 'and so does a host rule')
+
+
 # ---- the audit ----
 
 def events(**members):
@@ -184,6 +210,8 @@ def main():
     test_fair_turns()
     test_abandoned()
     test_long_queue()
+    test_simultaneous()
+    test_names()
     test_hang_up()
     test_no_event()
     TAP.equal(SERVER.stop(), 0, 'the server stops cleanly')

@@ -3,7 +3,7 @@
  *	  The messages between the server and the processes of its modules, as bytes.
  *
  *	question  call u8, result u8, user, password, token, address, settings,
- *	          roles, event
+ *	          roles, event, canonical_user
  *	report    kind u8, result u8, is_stored u8, user, roles, limits, expires_s u64,
  *	          recheck_s u64, text, n u64, max_processes u32
  *
@@ -30,6 +30,7 @@ module_question_encode(const ModuleQuestion *question, Buf *out)
 	buf_put_bytes(out, question->settings);
 	buf_put_bytes(out, question->roles);
 	buf_put_bytes(out, question->event);
+	buf_put_bytes(out, question->canonical_user);
 }
 
 bool
@@ -46,7 +47,8 @@ module_question_decode(Bytes text, ModuleQuestion *question)
 		!cursor_get_bytes(&cur, &question->address) ||
 		!cursor_get_bytes(&cur, &question->settings) ||
 		!cursor_get_bytes(&cur, &question->roles) ||
-		!cursor_get_bytes(&cur, &question->event) || cursor_left(&cur) != 0)
+		!cursor_get_bytes(&cur, &question->event) ||
+		!cursor_get_bytes(&cur, &question->canonical_user) || cursor_left(&cur) != 0)
 		return false;
 	question->call = (ModuleCall) call;
 	return true;

@@ -12,22 +12,25 @@ TAP = claviger.Tap()
 HERE, THERE = '192.0.2.7', '192.0.2.8'
 
 
+def tell(module, result, user='alice', address=HERE, **more):
+    return module.ask('outcome', user, address=address, result=result, **more).result
+
+
+def log_in(module, result, user='alice', address=HERE, **more):
+    """A whole login whose check has this result.  True if it is admitted."""
+    is_admitted = module.ask('admit', user, address=address).result == 'ok'
+    if is_admitted:
+        tell(module, result, user, address, **more)
+    return is_admitted
+
+
 def admits(module, user='alice', address=HERE):
-    return module.ask('admit', user, address=address).result == 'ok'
+    return log_in(module, 'unavailable', user, address)
 
 
-def tell(module, result, user='alice', address=HERE):
-    module.ask('outcome', user, address=address, result=result)
-
-
-def guess(module, times, user='alice', address=HERE):
-    """Log in with wrong passwords, as often as admitted; returns how often that was."""
-    admitted = 0
-    for _ in range(times):
-        admitted += admits(module, user, address)
-        # also if the module has refused the login
-        tell(module, 'refused', user, address)
-    return admitted
+def guess(module, times, user='alice', address=HERE, **more):
+    """Log in with wrong passwords; returns how many were admitted."""
+    return sum(log_in(module, 'refused', user, address, **more) for _ in range(times))
 
 
 def test_locks():
@@ -39,11 +42,10 @@ def test_locks():
               'once, and the log says so')
     TAP.ok(admits(module, address=THERE) and admits(module, 'bob'), 'neither other addresses nor other users')
     TAP.ok(module.wait_for(lambda: admits(module)), 'the lock ends')
-    # this login has counted
-    TAP.equal(guess(module, 20), 4, 'the next five wrong passwords')
+    TAP.equal(guess(module, 20), 5, 'the next five wrong passwords')
     TAP.ok('for 2 s' in module.log, 'lock twice as long', module.log)
     TAP.ok(module.wait_for(lambda: admits(module)), 'which ends, too')
-    tell(module, 'ok')
+    log_in(module, 'ok')
     TAP.equal(guess(module, 20), 5, 'a success forgets all that was')
     TAP.ok(module.log.endswith('for 1 s\n'), 'the locks before as well', module.log)
     module.stop()
@@ -54,7 +56,6 @@ def test_locks():
     TAP.equal(guess(module, 4), 4, 'wrong passwords count within window_seconds only')
     for _ in range(20):
         admits(module, 'bob')
-        tell(module, 'unavailable', 'bob')
     TAP.ok(admits(module, 'bob'), 'a service that is down is no wrong password')
     module.stop()
 
@@ -97,15 +98,32 @@ def test_floods():
 
 
 def test_parallel():
-    module = Module('auth_delay', lock_seconds=1, max_lock_seconds=60)
-    TAP.equal(sum(admits(module) for _ in range(100)), 100, 'a hundred logins at one time are admitted')
-    for _ in range(100):
-        tell(module, 'refused')
-    TAP.ok(not admits(module) and module.counts['lockouts_total'] == 1, 'and lead to one lock')
-    module.wait_for(lambda: admits(module))
-    TAP.equal(sum(admits(module) for _ in range(100)), 4, 'after it, five are admitted at one time')
+    module = Module('auth_delay', address_attempts=10)
+    begin = lambda n, user='alice': [module.ask('admit', user.replace('#', str(i))).result for i in range(n)]
+    TAP.equal(begin(60), ['ok'] * 5 + ['defer'] * 55, 'of 60 logins at one time, five are checked')
     tell(module, 'ok')
-    TAP.equal(sum(admits(module) for _ in range(100)), 100, 'until one has the right password')
+    TAP.equal(begin(2), ['ok', 'defer'], 'a success makes room for one more')
+    tell(module, 'refused')
+    TAP.equal(begin(1), ['defer'], 'a wrong password does not')
+    for _ in range(4):
+        tell(module, 'refused')
+    TAP.equal([begin(1), module.counts['lockouts_total']], [['refused'], 1], 'five wrong ones lock the others out')
+    TAP.equal(begin(9, 'user #'), ['ok'] * 5 + ['defer'] * 4, 'the same for the attempts that the address has left')
+    module.stop()
+
+
+def test_spellings():
+    module = Module('auth_delay')
+    TAP.equal([guess(module, 2, user) for user in ('mallory', 'Mallory', ' mallory ', 'MALLORY')], [2, 2, 1, 0],
+              'case and spaces give no further attempts')
+    guess(module, 4, 'root')
+    log_in(module, 'ok', 'Root')
+    TAP.equal(guess(module, 9, 'root'), 1, 'the success of another spelling forgets nothing')
+    for i in range(5):
+        guess(module, 1, 'alias %d' % i, canonical_user='bob')
+    TAP.ok(not admits(module, 'bob'), 'wrong passwords count for the name that the method has found')
+    TAP.equal(tell(module, 'ok', 'bob@mail', canonical_user='bob'), 'refused', 'whose lock holds for a new alias')
+    TAP.equal(guess(module, 9, 'bob@mail', canonical_user='bob'), 4, 'and the alias is locked itself')
     module.stop()
 
 
@@ -127,5 +145,6 @@ test_locks()
 test_addresses()
 test_floods()
 test_parallel()
+test_spellings()
 test_strange_names()
 TAP.done()

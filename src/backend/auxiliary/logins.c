@@ -8,7 +8,9 @@
  *	                |            |
  *	              hash, compare  module's answer
  *	                |            |
- *	              decision: event for the audit ---> refusal, when it is due
+ *	              outcome: may it still succeed?     (modules with outcome)
+ *	                |
+ *	              event for the audit ---> refusal, when it is due
  *	                |
  *	              log entry that makes the token known to all members, or a signed JWT
  *
@@ -67,6 +69,10 @@
 
 /* well below the time for which a backend waits (request/consult.c) */
 #define MAX_MODULE_TURN_MS 30000
+/* after CLAV_DEFER, unless another login ends before */
+#define DEFER_MS 1000
+/* as retry_ms */
+#define RETRY_NOW 1
 
 /* an inquiry about a password, until it is answered; on the heap */
 typedef struct PasswordWork
@@ -85,6 +91,9 @@ typedef struct PasswordWork
 	/* LOGIN */
 	HbaOrigin	origin;
 	const char *peer;			/* address and port, for the log */
+	uint32_t	nadmitted;		/* the first so many modules have admitted it */
+	int64_t		retry_ms;		/* a module has deferred it until then; 0: none has */
+	bool		was_deferred;
 	bool		is_locked_out;	/* a module has not admitted it */
 	bool		is_barred;		/* it fails, whatever the password */
 	bool		is_trusted;		/* it succeeds, whatever the password */
@@ -94,6 +103,7 @@ typedef struct PasswordWork
 	uint64_t	auth_revision;	/* and auth revision, when the hash was read */
 	char		random[TOKEN_RANDOM_CHARS + 1]; /* first part of the new token */
 	Identity	identity;		/* whose token it will be; in mcx */
+	Bytes		canonical_user; /* as a module has named it; in mcx */
 	ModuleProof proof;
 	int64_t		expires_s;		/* of a module's grant; 0: it has no end */
 	int64_t		module_turn_ms; /* its latest possible turn at a module */
@@ -123,6 +133,7 @@ static ErrCode begin(PasswordWork *work, const Inquiry *inquiry);
 static ErrCode check_possible(void);
 static void ask_next_hook(PasswordWork *work);
 static void on_hook(void *arg, const ModuleReport *answer);
+static void resume_deferred(const PasswordWork *other);
 static void try_next_rule(PasswordWork *work);
 static Identity shown_user(const PasswordWork *work);
 static bool is_stored(Bytes name);
@@ -136,6 +147,8 @@ static void finish_hashes(void);
 static void finish_hash(PasswordWork *work);
 static void renew_hash(const PasswordWork *work);
 static void decide(PasswordWork *work, ErrCode error);
+static void tell_next_outcome(PasswordWork *work);
+static void on_outcome(void *arg, const ModuleReport *report);
 static void audit_login(PasswordWork *work);
 static void on_audited(void *arg, ErrCode error);
 static Bytes loggable_name(const PasswordWork *work);
@@ -145,8 +158,6 @@ static void answer_jwt(PasswordWork *work, Bytes user);
 static bool propose_login(PasswordWork *work);
 static void on_login(void *arg, const Completion *done);
 static void refuse(PasswordWork *work, ErrCode error);
-static void tell_outcome(const PasswordWork *work, ClavResult result);
-static void ignore_answer(void *arg, const ModuleReport *answer);
 static void end_work(PasswordWork *work);
 
 void
@@ -195,8 +206,8 @@ logins_work(void)
 }
 
 /*
- * Send the refusals that are due, and drop the work of closed connections.
- * Returns the time until the next refusal, or -1.
+ * Send the refusals and resume the deferred logins that are due, and drop the
+ * work of closed connections.  Returns the time until the next is due, or -1.
  */
 static int64_t
 answer_due(void)
@@ -216,6 +227,16 @@ answer_due(void)
 		{
 			loginqueue_remove(hash_queue, &work->ticket);
 			decide(work, ERR_NOT_CHECKED);
+		}
+		else if (work->retry_ms > now_ms && !is_gone)
+			next_ms = clock_earlier(next_ms, work->retry_ms - now_ms);
+		else if (work->retry_ms != 0)
+		{
+			work->retry_ms = 0;
+			if (is_gone)
+				decide(work, ERR_NOT_CHECKED);
+			else
+				ask_next_hook(work);
 		}
 		else if (work->is_refused)
 		{
@@ -340,9 +361,9 @@ ask_next_hook(PasswordWork *work)
 	if (work->hooks_serial != rules_serial())
 		work->next_hook = 0;
 	work->hooks_serial = rules_serial();
-	while ((use = hook_module(work->next_hook)) != NULL)
+	for (; (use = hook_module(work->next_hook)) != NULL; work->next_hook++)
 	{
-		work->next_hook++;
+		work->nadmitted = work->next_hook;
 		if (!modules_have(use, call))
 			continue;
 		modules_ask(use, &(ModuleQuestion) {
@@ -353,8 +374,8 @@ ask_next_hook(PasswordWork *work)
 		}, on_hook, work);
 		return;
 	}
-	work->is_barred = work->is_locked_out;
-	if (is_login && !work->is_barred)
+	work->nadmitted = UINT32_MAX;
+	if (is_login)
 		try_next_rule(work);
 	else
 		begin_hash(work);
@@ -366,6 +387,15 @@ on_hook(void *arg, const ModuleReport *answer_of_module)
 {
 	PasswordWork *work = arg;
 
+	if (answer_of_module->result == CLAV_DEFER && work->kind == INQUIRY_LOGIN)
+	{
+		work->retry_ms = clock_monotonic_ms() + DEFER_MS;
+		work->was_deferred = true;
+		return;
+	}
+	/* the next one may have the same answer now */
+	if (work->was_deferred)
+		resume_deferred(work);
 	if (answer_of_module->result == CLAV_REFUSED && work->kind == INQUIRY_HASH)
 	{
 		answer(&work->asker, &(Verdict) {
@@ -374,10 +404,14 @@ on_hook(void *arg, const ModuleReport *answer_of_module)
 		});
 		end_work(work);
 	}
-	else if (answer_of_module->result == CLAV_OK ||
-			 answer_of_module->result == CLAV_REFUSED)
+	else if (answer_of_module->result == CLAV_REFUSED)
 	{
-		work->is_locked_out |= answer_of_module->result == CLAV_REFUSED;
+		work->is_locked_out = work->is_barred = true;
+		begin_hash(work);
+	}
+	else if (answer_of_module->result == CLAV_OK)
+	{
+		work->next_hook++;
 		ask_next_hook(work);
 	}
 	else
@@ -385,6 +419,36 @@ on_hook(void *arg, const ModuleReport *answer_of_module)
 		/* a module that is there to refuse must not be passed by when it fails */
 		decide(work, ERR_NOT_CHECKED);
 	}
+}
+
+/*
+ * Ask again about one deferred login from the address of another login: the
+ * oldest with the same name, or else the oldest.  Asking about all of them each
+ * time would take the square of their number.
+ */
+static void
+resume_deferred(const PasswordWork *other)
+{
+	PasswordWork *chosen = NULL;
+	PasswordWork *work;
+
+	TAILQ_FOREACH(work, &works, link)
+	{
+		if (work->retry_ms <= RETRY_NOW ||
+			memcmp(work->origin.address, other->origin.address, sizeof(work->origin.address)) != 0)
+			continue;
+		if (bytes_equal(buf_bytes(&work->name), buf_bytes(&other->name)))
+		{
+			chosen = work;
+			break;
+		}
+		if (chosen == NULL)
+			chosen = work;
+	}
+	if (chosen == NULL)
+		return;
+	chosen->retry_ms = RETRY_NOW;
+	has_new_work = true;
 }
 
 /* ---- the rule that decides how the user is authenticated ---- */
@@ -474,6 +538,9 @@ on_method(void *arg, const ModuleReport *grant)
 		try_next_rule(work);
 		return;
 	}
+	/* a token says nothing about the password of its user */
+	if (grant->n == MODULE_PROOF_OTHER)
+		work->canonical_user = mcx_bytes_dup(work->mcx, grant->user);
 	if (grant->result == CLAV_OK)
 	{
 		const StoreVersion *v = store_pin();
@@ -662,9 +729,50 @@ decide(PasswordWork *work, ErrCode error)
 		return;
 	}
 	work->error = error;
-	tell_outcome(work, error == ERR_NONE ? CLAV_OK :
-				 error == ERR_AUTH_FAILED ? CLAV_REFUSED : CLAV_UNAVAILABLE);
+	work->next_hook = 0;
+	tell_next_outcome(work);
+}
+
+/*
+ * Tell the next module that has admitted the login how it went.  After the last
+ * one, go on with the audit.
+ */
+static void
+tell_next_outcome(PasswordWork *work)
+{
+	ClavResult	result = work->error == ERR_NONE ? CLAV_OK :
+		work->error == ERR_AUTH_FAILED && !work->is_locked_out ? CLAV_REFUSED : CLAV_UNAVAILABLE;
+	char		address[ADDRESS_TEXT_BYTES];
+	ModuleUse  *use;
+
+	while (work->next_hook < work->nadmitted && (use = hook_module(work->next_hook++)) != NULL)
+	{
+		if (!modules_have(use, MODULE_OUTCOME))
+			continue;
+		modules_ask(use, &(ModuleQuestion) {
+			.call = MODULE_OUTCOME,
+			.result = (uint8_t) result,
+			.user = buf_bytes(&work->name),
+			.canonical_user = work->canonical_user,
+			.address = address_text(&work->origin, address),
+		}, on_outcome, work);
+		return;
+	}
 	audit_login(work);
+}
+
+/* A guess that the module could not count tells the client nothing. */
+static void
+on_outcome(void *arg, const ModuleReport *report)
+{
+	PasswordWork *work = arg;
+
+	if (report->result != CLAV_OK && report->result != CLAV_REFUSED)
+		work->error = ERR_NOT_CHECKED;
+	else if (report->result == CLAV_REFUSED && work->error == ERR_NONE)
+		work->error = ERR_AUTH_FAILED;
+	resume_deferred(work);
+	tell_next_outcome(work);
 }
 
 /* With audit_required, the login goes on only when its event is kept. */
@@ -826,34 +934,6 @@ refuse(PasswordWork *work, ErrCode error)
 	work->error = error;
 	work->is_refused = true;
 	has_new_work = true;
-}
-
-/*
- * Modules that count failed logins learn how this one went, if they have all
- * admitted it.
- */
-static void
-tell_outcome(const PasswordWork *work, ClavResult result)
-{
-	char		address[ADDRESS_TEXT_BYTES];
-	ModuleUse  *use;
-
-	for (uint32_t i = 0; work->kind == INQUIRY_LOGIN && !work->is_locked_out &&
-		 (use = hook_module(i)) != NULL; i++)
-	{
-		if (modules_have(use, MODULE_OUTCOME))
-			modules_ask(use, &(ModuleQuestion) {
-				.call = MODULE_OUTCOME,
-				.result = (uint8_t) result,
-				.user = buf_bytes(&work->name),
-				.address = address_text(&work->origin, address),
-			}, ignore_answer, NULL);
-	}
-}
-
-static void
-ignore_answer(void *arg, const ModuleReport *answer_of_module)
-{
 }
 
 /* Wipe the secrets, and free work. */

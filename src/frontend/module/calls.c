@@ -30,6 +30,7 @@
 struct ClavLogin
 {
 	char	   *user;
+	char	   *canonical_user; /* "": the same */
 	char	   *password;
 	char	   *token;			/* from the metadata; "": none */
 	char	   *address;
@@ -105,6 +106,7 @@ host_answer(const ClavModule *module, const ModuleQuestion *question)
 	}
 	login = (ClavLogin) {
 		.user = text_of(question->user),
+		.canonical_user = text_of(question->canonical_user),
 		.password = text_of(question->password),
 		.token = text_of(question->token),
 		.address = text_of(question->address),
@@ -133,6 +135,8 @@ host_answer(const ClavModule *module, const ModuleQuestion *question)
 		else if (grant.is_by_token && clav_login_token(&login) == login.user)
 			report.n = MODULE_PROOF_TOKEN_AS_NAME;
 	}
+	else if (result == CLAV_REFUSED && grant.user != NULL && strlen(grant.user) <= MAX_NAME_BYTES)
+		report.user = bytes_from_cstr(grant.user);
 	report.text = bytes_from_cstr(explanation);
 	send_report(&report);
 	secret_wipe(login.password, strlen(login.password));
@@ -161,9 +165,8 @@ call(const ClavModule *module, const ModuleQuestion *question,
 		case MODULE_ADMIT:
 			return module->admit == NULL ? CLAV_OK : module->admit(login);
 		case MODULE_OUTCOME:
-			if (module->outcome != NULL)
+			return module->outcome == NULL ? CLAV_OK :
 				module->outcome(login, (ClavResult) question->result);
-			return CLAV_OK;
 		case MODULE_AUDIT:
 			return keep_events(module, text_of(question->event));
 		case MODULE_LIMIT:
@@ -287,6 +290,12 @@ const char *
 clav_login_user(const ClavLogin *login)
 {
 	return login->user;
+}
+
+const char *
+clav_login_canonical_user(const ClavLogin *login)
+{
+	return login->canonical_user[0] != '\0' ? login->canonical_user : login->user;
 }
 
 const char *

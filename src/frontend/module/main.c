@@ -349,7 +349,7 @@ report_to_person(const ModuleReport *report)
 			printf("%s", results[report->result % lengthof(results)]);
 			if (report->text.len > 0)
 				printf(": %.*s", (int) report->text.len, report->text.data);
-			if (report->user.len > 0)
+			if (last_result == CLAV_OK && report->user.len > 0)
 				print_grant(report);
 			print_limits(report->limits);
 			printf("\n");

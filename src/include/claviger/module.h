@@ -26,7 +26,7 @@
 #include <stdint.h>
 
 /* Changes when a module must be built anew. */
-#define CLAV_MODULE_API 1
+#define CLAV_MODULE_API 2
 
 typedef enum ClavResult
 {
@@ -34,7 +34,8 @@ typedef enum ClavResult
 	CLAV_REFUSED = 1,			/* the credentials are wrong, or the wish is denied */
 	CLAV_NOT_MINE = 2,			/* authenticate only: credentials of another kind; the
 								 * next rule that matches decides */
-	CLAV_UNAVAILABLE = 3		/* no answer is possible now; the client may try again */
+	CLAV_UNAVAILABLE = 3,		/* no answer is possible now; the client may try again */
+	CLAV_DEFER = 4				/* admit only: the login waits for others */
 } ClavResult;
 
 /* ---- settings ---- */
@@ -114,6 +115,12 @@ typedef struct ClavLogin ClavLogin;
 /* As the client gave them; "" if it has shown a token in the metadata. */
 extern const char *clav_login_user(const ClavLogin *login);
 extern const char *clav_login_password(const ClavLogin *login);
+
+/*
+ * For outcome: the user as the authentication method has named it, which may be
+ * another spelling or the owner of an alias.  Else the same as clav_login_user().
+ */
+extern const char *clav_login_canonical_user(const ClavLogin *login);
 
 /*
  * The token, if this may be one: from the metadata, the password of the user
@@ -250,7 +257,9 @@ typedef struct ClavModule
 	/*
 	 * Authentication method, for rules in claviger_hba.conf that name the
 	 * module.  On CLAV_OK it has called clav_grant_stored_user() or
-	 * clav_grant_user().
+	 * clav_grant_user().  If several names lead to one account, always name it
+	 * in the same way: host rules and policies compare bytes.  Name it also
+	 * before CLAV_REFUSED, so that wrong passwords count for that account.
 	 */
 	ClavResult	(*authenticate) (const ClavLogin *login, ClavGrant *grant);
 
@@ -259,16 +268,20 @@ typedef struct ClavModule
 
 	/*
 	 * Called before a name and a password are checked: CLAV_REFUSED lets the
-	 * login fail as a wrong password does.  The password is not told.
+	 * login fail as a wrong password does.  The password is not told.  After
+	 * CLAV_DEFER the server asks again when another login from this address has
+	 * had its outcome, or after a second.
 	 */
 	ClavResult	(*admit) (const ClavLogin *login);
 
 	/*
-	 * How a login went that all modules have admitted.  Called once for each of
-	 * them: CLAV_OK, CLAV_REFUSED, or CLAV_UNAVAILABLE if it could not be
-	 * checked.
+	 * How a login went that this module has admitted: CLAV_OK, CLAV_REFUSED, or
+	 * CLAV_UNAVAILABLE if its password was not checked.  The client is answered
+	 * afterwards.  Return CLAV_OK, or CLAV_REFUSED to let the login fail as a
+	 * wrong password does.  At a reload or in an overload, a call can be missing
+	 * or come without an admit.
 	 */
-	void		(*outcome) (const ClavLogin *login, ClavResult result);
+	ClavResult	(*outcome) (const ClavLogin *login, ClavResult result);
 
 	/*
 	 * Authorization strategy: what may this user do?  Called when a user shows

@@ -44,6 +44,7 @@ typedef struct ModuleQuestion
 	Bytes		settings;		/* START: module_setting_add() */
 	Bytes		roles;			/* LIMIT: of the user, role_names_add() */
 	Bytes		event;			/* AUDIT: JSON objects, one on each line */
+	Bytes		canonical_user; /* OUTCOME: as the method has named it; empty: as `user` */
 } ModuleQuestion;
 
 typedef enum ModuleReportKind
