@@ -6,6 +6,10 @@
  * or searched for (basedn).  A bind with this name and the password shows
  * whether the password is right.
  *
+ * Many names lead to one entry, because directories ignore case and spaces, and
+ * a filter may match several attributes.  The server compares bytes, so it gets
+ * the name that the entry has in the directory.
+ *
  * With group_basedn, the groups of the user determine the roles.  Otherwise the
  * server stores the user and the roles.
  */
@@ -28,14 +32,14 @@ static const ClavSetting settings[] = {
 	{"starttls", CLAV_BOOL, "off", "Encrypt connections to ldap:// addresses."},
 	{"ca_file", CLAV_FILE, "", "Certificates that sign those of the servers; default: the system's."},
 	{"insecure", CLAV_BOOL, "off", "Allow to send passwords to other machines without encryption."},
-	{"timeout_ms", CLAV_INT, "3000", "How long connecting and each operation may take.", 1, 600000},
-	{"prefix", CLAV_STRING, "", "Text before the user name in the name of his entry."},
+	{"timeout_ms", CLAV_INT, "3000", "Time for connecting and for each operation; divided by the number of servers.", 1, 600000},
+	{"prefix", CLAV_STRING, "", "Text before the user name in the name of the entry, such as uid=."},
 	{"suffix", CLAV_STRING, "", "Text after the user name in the name of his entry."},
 	{"basedn", CLAV_STRING, "", "Search the user below this entry, instead of prefix and suffix."},
 	{"binddn", CLAV_STRING, "", "Search as this entry; default: anonymously."},
 	{"bindpasswd_file", CLAV_FILE, "", "File whose first line is the password of binddn."},
 	{"searchattribute", CLAV_STRING, "uid", "Attribute that holds the user name."},
-	{"searchfilter", CLAV_STRING, "", "Filter with $username, instead of searchattribute."},
+	{"searchfilter", CLAV_STRING, "", "Filter with $username; default: searchattribute has this value."},
 	{"group_basedn", CLAV_STRING, "", "Search groups below this entry; each gives the user a role."},
 	{"group_filter", CLAV_STRING, "(member=$dn)", "Filter for a user's groups, with $dn or $username."},
 	{"group_attribute", CLAV_STRING, "cn", "Attribute that holds the name of the group."},
@@ -58,6 +62,8 @@ static bool make_user_template(void);
 static bool read_bind_password(void);
 static ClavResult ask(const char *uri, const ClavLogin *login, ClavGrant *grant);
 static ClavResult find_entry(LDAP *ld, const char *user, char **dn);
+static bool read_name(LDAP *ld, const char *dn, char **name);
+static ClavResult check_name(LDAP *ld, const char *typed, const char *name, const char *dn);
 static ClavResult grant_groups(LDAP *ld, const char *user, const char *dn, ClavGrant *grant);
 static bool bind_for_search(LDAP *ld);
 static bool is_set(const char *setting);
@@ -65,8 +71,11 @@ static bool is_set(const char *setting);
 static bool
 start(void)
 {
-	directory_init();
-	return settings_fit() && take_uris() && make_user_template() &&
+	if (!settings_fit() || !take_uris())
+		return false;
+	/* silent servers must leave time for the last one before module_timeout */
+	directory_init((clav_setting_int("timeout_ms") + nuris - 1) / nuris);
+	return make_user_template() &&
 		(!is_set("binddn") || read_bind_password());
 }
 
@@ -110,10 +119,14 @@ const ClavModule clav_module = {
 static bool
 settings_fit(void)
 {
+	const char *prefix = clav_setting("prefix");
 	const char *fault = NULL;
 
 	if (is_set("basedn") == (is_set("prefix") || is_set("suffix")))
 		fault = "either basedn, or prefix and suffix, must say where the users are";
+	else if (!is_set("basedn") && (strcmp(prefix + strcspn(prefix, "="), "=") != 0 ||
+								   clav_setting("suffix")[0] != ','))
+		fault = "prefix must be ATTRIBUTE=, and suffix must begin with a comma; or use basedn";
 	else if (is_set("searchfilter") && strstr(clav_setting("searchfilter"), "$username") == NULL)
 		fault = "searchfilter must contain $username";
 	else if (is_set("binddn") != is_set("bindpasswd_file"))
@@ -219,7 +232,7 @@ is_set(const char *setting)
 
 /*
  * Check a login at one server: find the user's entry, bind as that entry, and
- * fill the grant.
+ * fill the grant.  A wrong password names the user too, for the count of failures.
  */
 static ClavResult
 ask(const char *uri, const ClavLogin *login, ClavGrant *grant)
@@ -228,6 +241,7 @@ ask(const char *uri, const ClavLogin *login, ClavGrant *grant)
 	const char *password = clav_login_password(login);
 	LDAP	   *ld = directory_open(uri);
 	char	   *dn = NULL;
+	char	   *name = NULL;
 	ClavResult	result;
 
 	if (ld == NULL)
@@ -241,10 +255,16 @@ ask(const char *uri, const ClavLogin *login, ClavGrant *grant)
 		 * same time.
 		 */
 		directory_bind(ld, clav_setting("basedn"), password);
+	if (result != CLAV_UNAVAILABLE &&
+		!read_name(ld, dn != NULL ? dn : clav_setting("basedn"), &name) && result == CLAV_OK)
+		result = CLAV_UNAVAILABLE;
+	if (result == CLAV_OK)
+		result = check_name(ld, user, name, dn);
 	if (result == CLAV_OK && is_set("group_basedn"))
-		result = grant_groups(ld, user, dn, grant);
-	else if (result == CLAV_OK)
-		clav_grant_stored_user(grant, user);
+		result = grant_groups(ld, name, dn, grant);
+	else if (result != CLAV_UNAVAILABLE && dn != NULL)
+		clav_grant_stored_user(grant, name);
+	free(name);
 	free(dn);
 	directory_close(ld);
 	return result;
@@ -278,6 +298,46 @@ find_entry(LDAP *ld, const char *user, char **dn)
 				 "the login is refused", clav_setting("basedn"));
 	found_free(&found);
 	return CLAV_REFUSED;
+}
+
+/*
+ * Read the user's name from the entry: the value of searchattribute, or the one
+ * between prefix and suffix.  The caller frees *name, which stays NULL unless
+ * there is exactly one.  Returns false if the server fails.
+ */
+static bool
+read_name(LDAP *ld, const char *dn, char **name)
+{
+	const char *attribute = is_set("basedn") ? clav_setting("searchattribute") : NULL;
+	Found		found = {.max = 2};
+
+	if (!bind_for_search(ld) || !directory_read(ld, dn, attribute, &found))
+		return false;
+	if (found.n == 1)
+		*name = attribute != NULL ? strdup(found.texts[0]) : names_first_value(found.texts[0]);
+	found_free(&found);
+	return true;
+}
+
+/*
+ * The entry's name must itself lead to this entry and to no other.  Otherwise
+ * users who may edit their entries could take the name of somebody else.
+ */
+static ClavResult
+check_name(LDAP *ld, const char *typed, const char *name, const char *dn)
+{
+	char	   *other = NULL;
+	ClavResult	result = name == NULL ? CLAV_REFUSED : CLAV_OK;
+
+	if (result == CLAV_OK && is_set("basedn") && strcmp(typed, name) != 0)
+		result = find_entry(ld, name, &other);
+	if (other != NULL && strcmp(other, dn) != 0)
+		result = CLAV_REFUSED;
+	free(other);
+	if (result == CLAV_REFUSED)
+		clav_log(CLAV_WARNING, "the login is refused: the entry \"%s\" must be readable and have "
+				 "one user name, which no other entry has", dn);
+	return result;
 }
 
 /*

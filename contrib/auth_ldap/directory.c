@@ -29,7 +29,10 @@
 
 /* Has directory_open() got as far as TLS? */
 static bool is_connected;
+static int64_t timeout_ms;
 
+static bool search(LDAP *ld, const char *base, int scope, const char *filter,
+				   const char *attribute, Found *found);
 static bool set_options(LDAP *ld);
 static int	limit_connection(LDAP *ld, Sockbuf *sb, LDAPURLDesc *server,
 							 struct sockaddr *address, struct ldap_conncb *self);
@@ -42,8 +45,9 @@ static void log_failure(LDAP *ld, const char *wish, int rc);
 static struct timeval timeval_of(int64_t ms);
 
 void
-directory_init(void)
+directory_init(int64_t limit_ms)
 {
+	timeout_ms = limit_ms;
 	setenv("LDAPNOINIT", "1", 1);
 	/* libldap writes to connections that the server may have closed */
 	signal(SIGPIPE, SIG_IGN);
@@ -111,19 +115,13 @@ bool
 directory_search(LDAP *ld, const char *base, const char *filter,
 				 const char *attribute, Found *found)
 {
-	char	   *attributes[] = {(char *) (attribute == NULL ? LDAP_NO_ATTRS : attribute), NULL};
-	int			id;
-	int			rc = ldap_search_ext(ld, base, LDAP_SCOPE_SUBTREE, filter, attributes, 0,
-									 NULL, NULL, NULL, found->max, &id);
+	return search(ld, base, LDAP_SCOPE_SUBTREE, filter, attribute, found);
+}
 
-	found->n = 0;
-	if (rc == LDAP_SUCCESS)
-		rc = receive(ld, id, attribute, found);
-	if (rc == LDAP_SUCCESS || found->n == found->max)
-		return true;
-	log_failure(ld, "search", rc);
-	found_free(found);
-	return false;
+bool
+directory_read(LDAP *ld, const char *dn, const char *attribute, Found *found)
+{
+	return search(ld, dn, LDAP_SCOPE_BASE, "(objectClass=*)", attribute, found);
 }
 
 void
@@ -131,6 +129,24 @@ found_free(Found *found)
 {
 	while (found->n > 0)
 		free(found->texts[--found->n]);
+}
+
+static bool
+search(LDAP *ld, const char *base, int scope, const char *filter, const char *attribute, Found *found)
+{
+	char	   *attributes[] = {(char *) (attribute == NULL ? LDAP_NO_ATTRS : attribute), NULL};
+	int			id;
+	int			rc = ldap_search_ext(ld, base, scope, filter, attributes, 0,
+									 NULL, NULL, NULL, found->max, &id);
+
+	found->n = 0;
+	if (rc == LDAP_SUCCESS)
+		rc = receive(ld, id, attribute, found);
+	if (rc == LDAP_SUCCESS || found->n == found->max || (scope == LDAP_SCOPE_BASE && is_refusal(rc)))
+		return true;
+	log_failure(ld, "search", rc);
+	found_free(found);
+	return false;
 }
 
 /*
@@ -149,7 +165,7 @@ set_options(LDAP *ld)
 		.lc_del = forget_connection,
 	};
 	const char *ca_file = clav_setting("ca_file");
-	struct timeval timeout = timeval_of(clav_setting_int("timeout_ms"));
+	struct timeval timeout = timeval_of(timeout_ms);
 	const struct
 	{
 		int			option;
@@ -185,7 +201,7 @@ limit_connection(LDAP *ld, Sockbuf *sb, LDAPURLDesc *server, struct sockaddr *ad
 				 struct ldap_conncb *self)
 {
 	ber_len_t	max_bytes = MAX_MESSAGE_BYTES;
-	struct timeval timeout = timeval_of(clav_setting_int("timeout_ms"));
+	struct timeval timeout = timeval_of(timeout_ms);
 	ber_socket_t fd;
 
 	is_connected = true;
@@ -210,7 +226,7 @@ forget_connection(LDAP *ld, Sockbuf *sb, struct ldap_conncb *self)
 static int
 receive(LDAP *ld, int id, const char *attribute, Found *found)
 {
-	int64_t		end_ms = clock_now_ms() + clav_setting_int("timeout_ms");
+	int64_t		end_ms = clock_now_ms() + timeout_ms;
 
 	for (int i = 0; i < MAX_MESSAGES && found->n < found->max; i++)
 	{

@@ -2,7 +2,7 @@
  * directory.h
  *	  Connections to LDAP servers.
  *
- * Each function is done after about the time that the setting timeout_ms allows; only looking
+ * Each function is done after about the time that directory_init() has set; only looking
  * up the address of a host may take longer.  If a server gives no proper answer, the
  * function has called clav_log().
  */
@@ -23,8 +23,8 @@ typedef struct Found
 	char	   *texts[FOUND_LIMIT];
 } Found;
 
-/* Called once, before all others. */
-extern void directory_init(void);
+/* Called once, before all others, with the time for connecting and for each operation. */
+extern void directory_init(int64_t limit_ms);
 
 /* NULL: no connection. */
 extern LDAP *directory_open(const char *uri);
@@ -42,6 +42,12 @@ extern ClavResult directory_bind(LDAP *ld, const char *dn, const char *password)
  */
 extern bool directory_search(LDAP *ld, const char *base, const char *filter,
 							 const char *attribute, Found *found);
+
+/*
+ * Read the values of an attribute of one entry, or its name (attribute is NULL).
+ * Finds nothing if the entry is missing or hidden.  Returns false on a failure.
+ */
+extern bool directory_read(LDAP *ld, const char *dn, const char *attribute, Found *found);
 extern void found_free(Found *found);
 
 #endif							/* AUTH_LDAP_DIRECTORY_H */

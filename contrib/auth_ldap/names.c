@@ -14,6 +14,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <ldap.h>
+
 #include "names.h"
 
 /* ASCII characters that mean nothing special in a name or a filter */
@@ -55,6 +57,23 @@ names_fill(const char *template, const char *username, const char *dn)
 		return text;
 	free(text);
 	return NULL;
+}
+
+char *
+names_first_value(const char *dn)
+{
+	LDAPDN		parts = NULL;
+	char	   *text = NULL;
+
+	if (ldap_str2dn(dn, &parts, LDAP_DN_FORMAT_LDAPV3) == LDAP_SUCCESS && parts != NULL)
+	{
+		const struct berval *value = &parts[0][0]->la_value;
+
+		if (value->bv_len > 0 && memchr(value->bv_val, '\0', value->bv_len) == NULL)
+			text = strndup(value->bv_val, value->bv_len);
+	}
+	ldap_dnfree(parts);
+	return text;
 }
 
 /* Bytes beyond ASCII belong to characters of UTF-8, which mean nothing special. */

@@ -11,4 +11,10 @@
  */
 extern char *names_fill(const char *template, const char *username, const char *dn);
 
+/*
+ * The first value in the name of an entry: "alice" of "uid=alice,dc=org".  The caller frees
+ * the result; NULL if that value is no text.
+ */
+extern char *names_first_value(const char *dn);
+
 #endif							/* AUTH_LDAP_NAMES_H */

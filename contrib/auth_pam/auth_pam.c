@@ -6,6 +6,8 @@
  * hangs, nothing here can stop it; the server kills the process after its time
  * limit.
  */
+#include <errno.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -63,7 +65,8 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 		return CLAV_UNAVAILABLE;
 	rc = check(pam, clav_login_address(login));
 	result = result_of(pam, rc);
-	if (result == CLAV_OK && !grant_user(pam, grant))
+	/* a wrong password names the user too, for the count of failures */
+	if (result != CLAV_UNAVAILABLE && !grant_user(pam, grant))
 		result = CLAV_UNAVAILABLE;
 	pam_end(pam, rc);
 	return result;
@@ -172,17 +175,30 @@ result_of(pam_handle_t *pam, int rc)
 	}
 }
 
-/* PAM modules may replace the name that the client gave by the one of the account. */
+/*
+ * PAM modules may replace the name that the client gave by the one of the
+ * account.  Many do not, although their directory ignores case.  So the system's
+ * user database has the last word, if it knows the account.
+ */
 static bool
 grant_user(pam_handle_t *pam, ClavGrant *grant)
 {
 	const void *user = NULL;
 	int			rc = pam_get_item(pam, PAM_USER, &user);
 	const char *roles = clav_setting("role");
+	const struct passwd *account;
 
 	if (rc != PAM_SUCCESS || user == NULL)
 	{
 		clav_log(CLAV_ERROR, "PAM does not name the user");
+		return false;
+	}
+	errno = 0;
+	if ((account = getpwnam(user)) != NULL)
+		user = account->pw_name;
+	else if (errno != 0 && errno != ENOENT && errno != ESRCH)
+	{
+		clav_log(CLAV_ERROR, "the system's user database fails: %s", strerror(errno));
 		return false;
 	}
 	if (roles[0] == '\0')

@@ -80,6 +80,22 @@ cn: twin
 sn: x
 userPassword: twin-pw
 
+dn: cn=thief,ou=people,dc=test
+objectClass: inetOrgPerson
+uid: twin
+cn: thief
+sn: x
+mail: thief@test
+userPassword: thief-pw
+
+dn: uid=two,ou=people,dc=test
+objectClass: inetOrgPerson
+uid: two
+uid: names
+cn: Two
+sn: x
+userPassword: two-pw
+
 dn: ou=groups,dc=test
 objectClass: organizationalUnit
 ou: groups
@@ -228,18 +244,32 @@ def test_search(plain):
     check('search: special characters are escaped', options, 'a,b (c)*\\', 'strange-pw', stored('a,b (c)*\\'))
     check('search: two entries match', options, 'twin', 'twin-pw', 'refused', 'several entries')
     check('search: with a filter', dict(options, searchfilter='(|(uid=$username)(mail=$username))'),
-          'alice@test', 'alice-pw', stored('alice@test'))
+          'alice@test', 'alice-pw', stored('alice'))
     check('search: a filter that is none', dict(options, searchfilter='(uid=$username'), 'alice', 'alice-pw',
           'unavailable', 'Bad search filter')
     check('search: with an attribute', dict(options, searchattribute='mail'), 'alice@test', 'alice-pw',
           stored('alice@test'))
 
 
+def test_spellings(plain):
+    either = dict(USERS, searchfilter='(|(uid=$username)(mail=$username))')
+    for what, options in ('prefix', NAMES), ('search', either):
+        process = Module('auth_ldap', uri=plain, **options)
+        for password, want in ('alice-pw', 'ok'), ('wrong', 'refused'):
+            answers = [process.login(name, password) for name in ('Alice', 'alice ', '\uff41lice')]
+            TAP.equal({(answer.result, answer.user) for answer in answers}, {(want, 'alice')},
+                      "%s: the directory's spelling, if the result is %s" % (what, want))
+        process.stop()
+    check('an entry with two names', dict(USERS, uri=plain), 'names', 'two-pw', 'refused', 'one user name')
+    check('has one in the name of the entry', dict(NAMES, uri=plain), 'Two', 'two-pw', stored('two'))
+    check('an entry with the name of another', dict(either, uri=plain), 'thief@test', 'thief-pw', 'refused', 'one user name')
+
+
 def test_groups(plain):
     groups = {'uri': plain, 'group_basedn': 'ou=groups,dc=test', 'binddn': 'cn=service,dc=test',
               'bindpasswd_file': write('bindpw', 'service-pw\n')}
     options = dict(USERS, **groups)
-    check('groups are roles', options, 'alice', 'alice-pw', 'ok: user alice, roles: admins readers')
+    check('groups are roles', options, 'Alice', 'alice-pw', 'ok: user alice, roles: admins readers')
     check('with a prefix', dict(options, role_prefix='read'), 'alice', 'alice-pw',
           'ok: user alice, roles: ers')
     check('also with names made from prefix and suffix', dict(NAMES, **groups), 'a,b (c)*\\', 'strange-pw',
@@ -281,11 +311,19 @@ def test_bad_servers(good):
     check('ldaps: a server that says nothing', dict(NAMES, uri=slow.uri.replace('ldap:', 'ldaps:'), timeout_ms=500),
           'alice', 'alice-pw', 'unavailable', 'encrypting')
     answers('a server that stops in a message', lambda *_: b'\x30\x0c\x02', 'bind failed', NAMES)
-    check('the next server is asked', dict(NAMES, uri=slow.uri + '  ' + good, timeout_ms=500), 'alice', 'alice-pw',
+    check('the next server is asked', dict(NAMES, uri=slow.uri + '  ' + good, timeout_ms=1000), 'alice', 'alice-pw',
           stored('alice'), 'Timed out')
-    process = Module('auth_ldap', **dict(NAMES, uri=slow.uri + ' ' + good, timeout_ms=500))
+    process = Module('auth_ldap', **dict(NAMES, uri=slow.uri + ' ' + good, timeout_ms=1000))
     results = [process.login('alice', 'alice-pw').result for _ in range(2)]
     TAP.equal([results, process.log.count('Timed out')], [['ok', 'ok'], 1], 'the next login begins with it')
+    process.stop()
+    silent = [socket.create_server(('127.0.0.1', 0)) for _ in range(2)]
+    uris = ['ldap://127.0.0.1:%d' % each.getsockname()[1] for each in silent] + [good]
+    process = Module('auth_ldap', **dict(NAMES, uri=' '.join(uris), timeout_ms=int(3000 * claviger.SLOW)))
+    start = time.monotonic()
+    answer, took = process.login('alice', 'alice-pw').result, time.monotonic() - start
+    TAP.ok(answer == 'ok' and took < 4 * claviger.SLOW, 'the third server is reached within module_timeout',
+           '%s after %.1f s' % (answer, took))
     process.stop()
     answers('an answer that is not LDAP', lambda *_: b'HTTP/1.1 200 OK\r\n\r\n', 'bind failed', NAMES)
     answers('a message of 1 GB', lambda *_: b'\x30\x84\x40\x00\x00\x00\x02\x01\x01', 'bind failed', NAMES)
@@ -294,7 +332,7 @@ def test_bad_servers(good):
     answers('an error text with the password', lambda _, request: [result(BIND_DONE, 80, request)], 'bind failed',
             NAMES)
     answers('a referral', lambda *_: [result(BIND_DONE, 10)], 'Referral', NAMES)
-    answers('an account that is locked', lambda *_: [result(BIND_DONE, 53)], '', NAMES, 'refused')
+    answers('an account that is locked', lambda operation, _: [result(BIND_DONE if operation == BIND else SEARCH_DONE, 53)], '', NAMES, 'refused')
     fake = answers('an entry without a name', search_finds(entry(b'')), 'search failed')
     TAP.ok(BIND not in fake.requests, 'no password is sent for it')
     answers('a search that is not finished', lambda *_: [entry(b'uid=alice')], 'Timed out')
@@ -305,12 +343,16 @@ def test_bad_servers(good):
     def group(*names):
         return entry(b'cn=x', ber(0x30, ber(4, b'cn'), ber(0x31, *[ber(4, name) for name in names])))
 
-    answers('a role with a zero byte', search_finds(group(b'root\0x')), 'search failed', groups)
-    answers('a name that is too long for a role', search_finds(group(b'x' * 1025, b'y')), '', groups, 'ok: user alice, roles: y')
+    def groups_are(*entries):
+        user, found = search_finds(entry(b'uid=alice,ou=people,dc=test')), search_finds(*entries)
+        return lambda operation, request: (found if b'member' in request else user)(operation, request)
+
+    answers('a role with a zero byte', groups_are(group(b'root\0x')), 'search failed', groups)
+    answers('a name that is too long for a role', groups_are(group(b'x' * 1025, b'y')), '', groups, 'ok: user alice, roles: y')
     names = ['SG-Application-Platform-Team-%03d' % i for i in range(200)]
-    answers('200 groups', search_finds(*[group(name.encode()) for name in names]), '', groups,
+    answers('200 groups', groups_are(*[group(name.encode()) for name in names]), '', groups,
             'ok: user alice, roles: ' + ' '.join(names))
-    answers('1000 groups', search_finds(group(*[b'%d' % i for i in range(1000)])), 'groups or more', groups, 'refused')
+    answers('1000 groups', groups_are(group(*[b'%d' % i for i in range(1000)])), 'groups or more', groups, 'refused')
 
 
 def test_settings():
@@ -320,6 +362,7 @@ def test_settings():
 
     refuses('start: no users', 'where the users are', uri='ldaps://x')
     refuses('start: users in two ways', 'where the users are', uri='ldaps://x', basedn='x', prefix='x')
+    refuses('start: a name that is no entry', 'use basedn', uri='ldaps://x', suffix='@example.org')
     refuses('start: passwords would be readable', 'unencrypted', uri='ldaps://x ldap://127.0.0.1.test', basedn='x')
     refuses('start: another protocol', 'must begin with', uri='ldapi://x', basedn='x')
     refuses('start: an address without a machine', 'machine is missing', uri='ldap:///', basedn='x')
@@ -337,6 +380,7 @@ def main():
     plain = 'ldap://127.0.0.1:%d' % slapd.port
     test_names(plain)
     test_search(plain)
+    test_spellings(plain)
     test_groups(plain)
     test_tls(slapd)
     test_bad_servers(plain)

@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 import time
+import unittest.mock
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
@@ -61,6 +62,22 @@ pam_sm_acct_mgmt(pam_handle_t *pam, int flags, int argc, const char **argv)
 		PAM_SUCCESS : PAM_ACCT_EXPIRED;
 }
 '''
+# A user database that ignores case, as SSSD's does for Active Directory.
+USER_DATABASE = r'''
+#include <errno.h>
+#include <pwd.h>
+#include <stddef.h>
+#include <strings.h>
+
+struct passwd *
+getpwnam(const char *name)
+{
+	static struct passwd alice = {.pw_name = "alice"};
+
+	errno = strcasecmp(name, "broken") == 0 ? EIO : 0;
+	return strcasecmp(name, "alice") == 0 ? &alice : NULL;
+}
+'''
 # of _pam_types.h
 SYSTEM_ERR, PERM_DENIED, AUTHINFO_UNAVAIL, USER_UNKNOWN, AUTHTOK_EXPIRED = 4, 6, 9, 10, 27
 
@@ -108,6 +125,17 @@ def test_roles():
     module.stop()
 
 
+def test_spellings():
+    subprocess.run(['gcc', '-shared', '-fPIC', '-o', path('users.so'), write('users.c', USER_DATABASE)], check=True)
+    options = os.environ.get('ASAN_OPTIONS', '') + ':verify_asan_link_order=0'
+    with unittest.mock.patch.dict(os.environ, LD_PRELOAD=path('users.so'), ASAN_OPTIONS=options):
+        module = start('good')
+    answers = [module.login(*login) for login in (('ALICE', 'right'), ('Alice', 'wrong'), ('Bob', 'right'), ('broken', 'right'))]
+    TAP.equal([(answer.result, answer.user) for answer in answers],
+              [('ok', 'alice'), ('refused', 'alice'), ('ok', 'Bob'), ('unavailable', '')], "the system's spelling of a name")
+    module.stop()
+
+
 def test_broken():
     for name, want, log in ('deny', 'refused', ''), ('missing', 'unavailable', 'Module is unknown'):
         service(name, 'pam_%s.so' % name)
@@ -147,6 +175,7 @@ def main():
     test_logins(module)
     module.stop()
     test_roles()
+    test_spellings()
     test_broken()
     test_hanging()
     TAP.done()
