@@ -202,6 +202,37 @@ def test_no_event():
     os.rename(AUDIT + '.away', AUDIT)
 
 
+def test_backlog():
+    """A client gives up more writes than its backend keeps events for, and hangs up while the module is stuck."""
+    reload(audit_required=False)
+    token = faults.token_of(SERVER, 'root', 'root')
+    pipe = os.path.join(AUDIT, 'pipe')
+    os.mkfifo(pipe)
+    reload(modules='naughty events=' + pipe, audit_required=True, module_timeout=120000)
+    client = claviger.Client(SERVER)
+    put = client.channel.unary_unary('/etcdserverpb.KV/Put')
+    begin = lambda i: put.future(faults.E.PutRequest(key=b'k%d' % i).SerializeToString(), metadata=[('token', token)])
+    applied = lambda: int(claviger.metric(SERVER, 'etcd_debugging_mvcc_keys_total'))
+    before = applied()
+    for first in range(0, 1000, 100):
+        calls = [begin(i) for i in range(first, first + 100)]
+        assert wait_until(lambda: applied() == before + first + 100, 60)
+        for call in calls:
+            call.cancel()
+    TAP.equal(begin(1000).exception(60).details(), NOT_AUDITED, 'a write whose event has no room fails')
+    client.close()
+    # a backend waits 5 s for its other work
+    time.sleep(5.5)
+    lines = []
+    def read():
+        with open(os.open(pipe, os.O_RDWR)) as file:
+            lines.extend(file)
+    threading.Thread(target=read, daemon=True).start()
+    wait_until(lambda: len(lines) == 1000 or len(claviger.children(SERVER)) == 1, 60)
+    wait_until(lambda: len(lines) == 1000, 2)
+    TAP.equal([applied() - before, len(lines)], [1000, 1000], 'each applied write has its event')
+
+
 def main():
     faults.set_up_auth(SERVER)
     with open(os.path.join(SERVER.data, 'claviger_hba.conf'), 'w') as file:
@@ -214,6 +245,7 @@ def main():
     test_names()
     test_hang_up()
     test_no_event()
+    test_backlog()
     TAP.equal(SERVER.stop(), 0, 'the server stops cleanly')
     TAP.done()
 

@@ -851,6 +851,7 @@ end_process(int status)
 	/* a stranger has no cleanup, and a newcomer may wait for its place */
 	if (backend.has_rings && !(backend.is_ending && stranger_is_limited()))
 		say_last_words();
+	requests_count_lost_events();
 	exit(status);
 }
 
@@ -874,17 +875,17 @@ say_last_words(void)
 }
 
 /*
- * A cleanup may wait in its user's queue for any time.  The user gains nothing
- * by the slot that it occupies meanwhile: an open connection would occupy the
- * slot too, and the same signals free it.
+ * A cleanup may wait in its user's queue for any time, and events for a slow
+ * audit.  The user gains nothing by the slot that they occupy meanwhile: an open
+ * connection would occupy the slot too, and the same signals free it.
  */
 static void
 await_cleanups(void)
 {
 	struct pollfd death = {.fd = backend.death_fd,.events = POLLIN};
 
-	while (requests_are_cleaning_up() && !backend.is_ending &&
-		   poll(&death, 1, CLEANUP_POLL_MS) <= 0)
+	while ((requests_are_cleaning_up() || requests_need_audit()) && !backend.is_ending &&
+		   poll(&death, 1, requests_need_audit() ? 1 : CLEANUP_POLL_MS) <= 0)
 	{
 		on_signals();
 		requests_on_completions();

@@ -11,7 +11,7 @@
  *
  * Events that wait go together, and the answers come in their order.  If a sink
  * is slow, MAX_EVENTS wait in this process.  Then further events are lost and
- * counted, or, with audit_required, their requests fail.
+ * counted, or, with audit_required, their requests are not carried out.
  */
 #include "server.h"
 
@@ -31,6 +31,7 @@
 #include "common/modulewire.h"
 #include "consult.h"
 #include "request/handler.h"
+#include "request/lifecycle.h"
 #include "request/request_internal.h"
 #include "storage/ipc/control.h"
 
@@ -68,7 +69,7 @@ static void on_kept(Request *none, const Inquiry *inquiry, const Verdict *verdic
 static void finish_first(bool is_kept);
 
 /* A refusal is noted for the console even if no module keeps an audit. */
-void
+ErrCode
 audit_decision(Request *req, const StoreVersion *v, const AccessList *access, ErrCode error)
 {
 	AccessReport report = {.failed = NULL};
@@ -80,7 +81,7 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 		denials_note((uint16_t) req->rpc->id, req->identity.user, report.failed, error);
 	}
 	if (!is_on(req))
-		return;
+		return error;
 	if (error == ERR_NONE)
 		(void) authorize_report(v, &req->identity, access, &report);
 	buf_init(&text, request_scratch(req));
@@ -101,9 +102,10 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 	 * after that
 	 */
 	if (!request_is_stream(req) && bytes_equal(buf_bytes(&text), req->last_event))
-		return;
+		return error;
 	req->last_event = buf_bytes(&text);
 	add_event(req, buf_bytes(&text));
+	return req->audit_failed && guc_audit_required ? ERR_NOT_AUDITED : error;
 }
 
 bool
@@ -133,6 +135,19 @@ uint32_t
 audit_pending(void)
 {
 	return nevents;
+}
+
+bool
+requests_need_audit(void)
+{
+	return guc_audit_required && nevents > 0;
+}
+
+void
+requests_count_lost_events(void)
+{
+	if (nevents > nsent)
+		counter_add(COUNTER_AUDIT_LOST, nevents - nsent);
 }
 
 /*

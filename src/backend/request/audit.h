@@ -14,9 +14,12 @@
 #include "auth/authorize.h"
 #include "request/request.h"
 
-/* The decision about a request, or about a message of a stream. */
-extern void audit_decision(Request *req, const StoreVersion *v,
-						   const AccessList *access, ErrCode error);
+/*
+ * The decision about a request, or about a message of a stream.  Returns error,
+ * or ERR_NOT_AUDITED if audit_required is set and an event of the request is lost.
+ */
+extern ErrCode audit_decision(Request *req, const StoreVersion *v,
+							  const AccessList *access, ErrCode error);
 
 /*
  * Must the answer of this request wait?  request_settle() is called again when

@@ -157,7 +157,7 @@ request_authorize(Request *req, const StoreVersion *v,
 	if (unlikely(identity_ops != NULL) && req->identity_error == ERR_NONE &&
 		(req->rpc->flags & RPC_FLAG_OPEN) == 0)
 		error = identity_ops->decided(v, &req->identity, error);
-	audit_decision(req, v, access, error);
+	error = audit_decision(req, v, access, error);
 	if (error != ERR_NONE)
 	{
 		counter_add(COUNTER_DENIED, 1);
