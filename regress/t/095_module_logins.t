@@ -7,6 +7,7 @@ import http.client
 import json
 import os
 import select
+import signal
 import socket
 import struct
 import subprocess
@@ -18,6 +19,7 @@ sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', n
 import claviger
 import console
 import faults
+import grpc
 import webservice
 from claviger import wait_until
 
@@ -195,6 +197,29 @@ def test_hang_up():
     client.close()
 
 
+def test_hang_up_early():
+    """The client has gone before the authenticator has seen any of its logins."""
+    authenticator = claviger.auxiliary(SERVER, 'authentica')
+    os.kill(authenticator, signal.SIGSTOP)
+    login = Login('early', 'guess')
+    client = claviger.Client(SERVER)
+    grpc.channel_ready_future(client.channel).result(60)
+    authenticate = client.channel.unary_unary('/etcdserverpb.Auth/Authenticate')
+    request = faults.E.AuthenticateRequest(name='early', password='guess').SerializeToString()
+    calls = [authenticate.future(request) for _ in range(5)]
+    # the answer shows that the backend has read the calls before it
+    claviger.error_of(lambda: authenticate(faults.E.AuthenticateRequest(name='early', password='x' * 20000).SerializeToString()))
+    for call in calls:
+        call.cancel()
+    client.close()
+    login.close()
+    wait_until(lambda: len(claviger.children(SERVER)) == 1, 0.3)
+    os.kill(authenticator, signal.SIGCONT)
+    faults.only_worker_left(SERVER)
+    wait_until(lambda: len(events(name='early')) >= 7, 30)
+    TAP.equal(len(events(name='early')), 7, 'one event for each login whose password was not checked')
+
+
 def test_no_event():
     os.rename(AUDIT, AUDIT + '.away')
     TAP.equal([Login(*login).error() for login in (('alice', 'alice'), ('alice', 'guess'), ('ann', 'right'), ('ann', 'guess'))],
@@ -244,6 +269,7 @@ def main():
     test_simultaneous()
     test_names()
     test_hang_up()
+    test_hang_up_early()
     test_no_event()
     test_backlog()
     TAP.equal(SERVER.stop(), 0, 'the server stops cleanly')

@@ -33,6 +33,7 @@ typedef struct Login
 {
 	Bytes		name;
 	Bytes		password;
+	Bytes		loggable_name;
 } Login;
 
 static ReqResult ask(Request *req);
@@ -48,6 +49,10 @@ command_authenticate(Request *req)
 
 	login->name = bytes_from_cstr(message->name);
 	login->password = secret_take(req, message->password);
+	login->loggable_name = inquiry_loggable_name(req->mcx, login->name,
+												 auth_user(store_pin(), login->name) != NULL);
+	store_unpin();
+	req->login_name = mcx_strndup(req->mcx, login->loggable_name.data, login->loggable_name.len);
 	req->handler_state = login;
 	return request_read_barrier(req, ask);
 }
@@ -111,11 +116,7 @@ on_verdict(Request *req, const Verdict *verdict)
 
 	if (verdict->error != ERR_NONE)
 	{
-		bool		is_stored = auth_user(store_pin(), login->name) != NULL;
-
-		store_unpin();
-		denials_note((uint16_t) req->rpc->id, inquiry_loggable_name(req->mcx, login->name, is_stored),
-					 NULL, verdict->error);
+		denials_note((uint16_t) req->rpc->id, login->loggable_name, NULL, verdict->error);
 		return request_fail(req, verdict->error);
 	}
 	counter_add(COUNTER_LOGINS, 1);

@@ -859,14 +859,15 @@ end_process(int status)
  * A request that ended with the connection may have submitted a cleanup, such
  * as the removal of the key of a lock that it waited for.  The postmaster
  * empties the rings after this process ends, so wait until the raft worker has
- * answered.
+ * answered.  A login gets its audit event only if the authenticator takes it.
  */
 static void
 say_last_words(void)
 {
 	int64_t		until = clock_monotonic_ms() + LAST_WORDS_MS;
 
-	while (requests_outstanding() > 0 && clock_monotonic_ms() < until)
+	while ((requests_outstanding() > 0 || mailbox_is_unread(MAILBOX_PASSWORDS)) &&
+		   clock_monotonic_ms() < until)
 	{
 		nanosleep(&(struct timespec) {.tv_nsec = 1000000}, NULL);
 		requests_on_completions();

@@ -4,7 +4,7 @@
  *
  * An event is sent when the decision falls, before anything is carried out, so
  * that it is not lost with a client that goes away.  The authenticator writes
- * the events of logins (auxiliary/logins.c).
+ * the event of each login that it is asked about (auxiliary/logins.c).
  *
  * The backend writes what was asked and decided.  The authenticator adds the
  * user and the address, because it knows them better (auxiliary/audits.c).
@@ -56,6 +56,7 @@ static STAILQ_HEAD(, AuditEvent) events = STAILQ_HEAD_INITIALIZER(events);
 static uint32_t nevents;
 static uint32_t nsent;			/* of them, the first ones are with the authenticator */
 
+static void add_unchecked_login(Request *req);
 static bool is_on(const Request *req);
 static const char *class_of(const Request *req, const AccessList *access, ErrCode error);
 static void put_change(Buf *out, const LogOp *op);
@@ -121,6 +122,8 @@ audit_forget(Request *req)
 {
 	AuditEvent *event;
 
+	if (req->login_name != NULL && req->error != ERR_AUTH_NOT_ENABLED && control_hooks_have(MODULE_AUDIT))
+		add_unchecked_login(req);
 	if (req->naudits == 0)
 		return;
 	STAILQ_FOREACH(event, &events, link)
@@ -148,6 +151,21 @@ requests_count_lost_events(void)
 {
 	if (nevents > nsent)
 		counter_add(COUNTER_AUDIT_LOST, nevents - nsent);
+}
+
+/* The event of a login that has failed or was cancelled before the authenticator got it. */
+static void
+add_unchecked_login(Request *req)
+{
+	ErrCode		error = req->error != ERR_NONE ? req->error : ERR_NOT_CHECKED;
+	Buf			text;
+
+	buf_init(&text, req->mcx);
+	buf_printf(&text, "\"class\":\"logins\",\"rpc\":\"Auth/Authenticate\",\"decision\":\"denied\",\"name\":");
+	json_put_string(&text, bytes_from_cstr(req->login_name));
+	buf_printf(&text, ",\"error\":");
+	json_put_string(&text, bytes_from_cstr(err_info(error)->text));
+	add_event(req, buf_bytes(&text));
 }
 
 /*

@@ -150,12 +150,15 @@ static void
 send_first(MailboxLane lane)
 {
 	Line	   *line = &lines[lane];
+	Consultation *first;
 
-	while (!STAILQ_EMPTY(&line->waiting) &&
-		   STAILQ_FIRST(&line->waiting)->is_abandoned)
+	while ((first = STAILQ_FIRST(&line->waiting)) != NULL && first->is_abandoned)
 		destroy(remove_first(line));
-	if (!STAILQ_EMPTY(&line->waiting))
-		mailbox_ask(lane, buf_bytes(&STAILQ_FIRST(&line->waiting)->text));
+	if (first == NULL)
+		return;
+	if (first->req != NULL)
+		first->req->login_name = NULL;
+	mailbox_ask(lane, buf_bytes(&first->text));
 }
 
 static Consultation *

@@ -250,6 +250,9 @@ struct Request
 	/* set by the console: further members of its audit events, each after a comma; in mcx */
 	Bytes		audit_members;
 
+	/* of a login, for its audit event; in mcx.  NULL once the authenticator is asked, which writes the event. */
+	const char *login_name;
+
 	/* request/audit.c only */
 	Bytes		last_event;		/* of a unary request, in mcx */
 	uint32_t	naudits;		/* events that are not yet kept */

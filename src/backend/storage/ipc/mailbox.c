@@ -187,6 +187,12 @@ mailbox_look(MailboxLane lane, Bytes *answer)
 	return MAILBOX_LOST;
 }
 
+bool
+mailbox_is_unread(MailboxLane lane)
+{
+	return awaited[lane] != 0 && atomic_load(&mailbox(control_own_slot(), lane)->read) != awaited[lane];
+}
+
 void
 mailbox_wipe(MailboxLane lane)
 {
@@ -375,6 +381,7 @@ take(MailboxLane lane, int slot, MailboxQuestion *question)
 		control_generation(slot) != generation || generation % 2 == 0)
 		return false;
 	taken[lane][slot] = id;
+	atomic_store(&box->read, id);
 	*question = (MailboxQuestion) {
 		.slot = slot,
 		.generation = generation,

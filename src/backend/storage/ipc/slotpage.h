@@ -58,6 +58,7 @@ typedef struct Mailbox
 	/* atomic: written by the service */
 	alignas(CACHE_LINE_BYTES) _Atomic uint64_t answered;
 	_Atomic uint32_t answer_bytes;
+	_Atomic uint64_t read;		/* the last question that it has taken */
 
 	/* atomic: written by the postmaster; the question that a dead service had */
 	_Atomic uint64_t lost;

@@ -65,6 +65,9 @@ typedef enum MailboxState
  */
 extern MailboxState mailbox_look(MailboxLane lane, Bytes *answer);
 
+/* Has the service yet to take the last question?  It would be lost with the asker. */
+extern bool mailbox_is_unread(MailboxLane lane);
+
 /* Overwrite question and answer: they may hold a password or a token. */
 extern void mailbox_wipe(MailboxLane lane);
 
