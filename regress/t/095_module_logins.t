@@ -125,7 +125,12 @@ def test_long_queue():
     reload(module_processes=1, module_timeout=int(timeout * 1000))
     position = os.path.getsize(SERVER.log)
     DIRECTORY.seconds = timeout / 20
-    errors = [login.error() for login in [Login('user%d' % i, 'right') for i in range(FLOOD)]]
+    DIRECTORY.asked.clear()
+    logins = [Login('user%d' % i, 'right') for i in range(FLOOD)]
+    wait_until(lambda: len(DIRECTORY.asked) >= 8, 60)
+    TAP.ok(Login('ann', 'guess').error() == FAILED and len(DIRECTORY.asked) > min(DIRECTORY.asked.index('ann') + 4, FLOOD),
+           'a known user is checked early, but not refused early', DIRECTORY.asked)
+    errors = [login.error() for login in logins]
     DIRECTORY.seconds = 0
     TAP.equal(errors, [None] * FLOOD, 'logins wait for longer than module_timeout while the module answers')
     TAP.equal(claviger.log_since(SERVER, position).count('its process is killed'), 0, 'and no process is killed')
