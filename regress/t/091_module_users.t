@@ -55,19 +55,20 @@ def answer_login(handler, body):
     return 200, json.dumps({'user': 'web', 'roles': ACTIVE_DIRECTORY + ['r']})
 
 
-def read_with(token):
+def read_with(token, server=None):
     """The error of a Range with the token in its metadata."""
-    client = claviger.Client(SERVER, token=token)
+    client = claviger.Client(server or SERVER, token=token)
     try:
         return text_of(lambda: get(client, b'a'))
     finally:
         client.close()
 
 
-def set_rules(text):
-    with open(os.path.join(SERVER.data, 'claviger_hba.conf'), 'w') as file:
+def set_rules(text, server=None):
+    server = server or SERVER
+    with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
         file.write('local root trust\n' + text % {'jwks': path('jwks'), 'url': SERVICE.url})
-    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', SERVER.data], check=True,
+    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True,
                    stdout=subprocess.DEVNULL)
 
 
@@ -145,6 +146,22 @@ def test_groups_that_become_roles():
     TAP.ok(wait_until(lambda: text_of(lambda: get(client, b'z')) == INVALID, 20), 'a new host rule for a group ends the token')
 
 
+def test_rule_about_a_group():
+    """The server forgets a group that is no role, so a module cannot tell who is in it."""
+    write('abac', 'deny read key a for role contractors\n')
+    server = console.Server(['--modules=abac file=' + path('abac')]).start()
+    faults.set_up_auth(server)
+    set_rules(RULES, server)
+
+    def read(*groups):
+        return read_with(sign('carol', 'r', *groups), server)
+    TAP.ok(wait_until(lambda: read('contractors') == DENIED), 'a deny rule about a group that is no role lets nobody in')
+    TAP.ok('"contractors", which does not exist' in claviger.log_since(server, 0), 'the log names the role')
+    console.Client(server, path=server.socket_path).ask('CREATE ROLE contractors')
+    TAP.equal([read('contractors'), read()], [DENIED, None], 'with the role it denies the group only')
+    server.stop()
+
+
 def test_permanent_refusals():
     for role in ENTRA[:30]:
         ROOT.ask('CREATE ROLE "%s"' % role)
@@ -172,5 +189,6 @@ test_user_added()
 test_user_deleted()
 test_many_groups()
 test_groups_that_become_roles()
+test_rule_about_a_group()
 test_permanent_refusals()
 TAP.done()

@@ -10,12 +10,12 @@
 
 /* this layer and below */
 #include "auth/inquiry.h"
+#include "auth/proof.h"
 #include "common/modulewire.h"
 
 /* see inquiry_loggable_name() */
 #define MAX_LOGGED_BYTES 128
 #define BEGIN_BYTES 8
-#include "auth/proof.h"
 
 void
 inquiry_encode(const Inquiry *inquiry, Buf *out)

@@ -247,10 +247,17 @@ identity_of_grant(const ModuleReport *grant, const StoreVersion *v, Identity *id
 	return ERR_AUTH_FAILED;
 }
 
+/* A name that only a host rule has is kept, because the rule may reject it. */
+bool
+grant_keeps_role(const StoreVersion *v, Bytes name)
+{
+	return auth_role_is_known(v, name) ||
+		(rules_name_roles() && hba_names_role(rules_current(), name));
+}
+
 /*
  * Leave out the names that mean nothing here, such as most groups of a directory.
- * A name that only a host rule has stays, because the rule may reject it.  The
- * result is valid until the next call.
+ * The result is valid until the next call.
  */
 static Bytes
 known_roles(const StoreVersion *v, Bytes roles)
@@ -262,8 +269,7 @@ known_roles(const StoreVersion *v, Bytes roles)
 	known.len = 0;
 	while (role_names_next(&names, &name))
 	{
-		if (auth_role_is_known(v, name) ||
-			(rules_name_roles() && hba_names_role(rules_current(), name)))
+		if (grant_keeps_role(v, name))
 			role_names_add(&known, name);
 	}
 	return buf_bytes(&known);

@@ -63,6 +63,8 @@ extern uint64_t rules_serial(void);
  */
 extern ErrCode identity_of_grant(const ModuleReport *grant, const StoreVersion *v,
 								 Identity *identity);
+/* Does identity_of_grant() keep a role of this name? */
+extern bool grant_keeps_role(const StoreVersion *v, Bytes name);
 
 /* The origin of a client as modules are told it: "192.0.2.7", "local". */
 #define ADDRESS_TEXT_BYTES 48

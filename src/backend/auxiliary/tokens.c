@@ -93,6 +93,7 @@ static void on_issuer(void *arg, const ModuleReport *grant);
 static void accept_grant(TokenWork *work, const ModuleReport *grant);
 static void ask_next_limit(TokenWork *work);
 static void on_limit(void *arg, const ModuleReport *policy);
+static bool are_all_kept(Bytes roles);
 static void put_roles(const Identity *identity, Buf *roles);
 static void finish(TokenWork *work);
 static void answer_token(const Asker *asker, const Verdict *verdict);
@@ -549,12 +550,40 @@ on_limit(void *arg, const ModuleReport *policy)
 		finish(work);
 		return;
 	}
+	if (work->verdict.identity.kind == IDENTITY_GRANT && !are_all_kept(policy->roles))
+	{
+		work->verdict.error = ERR_PERMISSION_DENIED;
+		finish(work);
+		return;
+	}
 	limits_join(&work->limits, policy->limits);
 	if (policy->recheck_s != 0 &&
 		(work->recheck_s == 0 || policy->recheck_s < work->recheck_s))
 		work->recheck_s = policy->recheck_s;
 	work->verdict.is_revocable = true;
 	ask_next_limit(work);
+}
+
+/*
+ * A module has found that the user lacks these roles.  Returns false after a log line
+ * if the user may have one of them after all, as a group that was left out.
+ */
+static bool
+are_all_kept(Bytes roles)
+{
+	const StoreVersion *v = store_pin();
+	RoleNameCursor names = {roles.data, roles.data + roles.len};
+	Bytes		name;
+	bool		is_kept = true;
+
+	while (is_kept && role_names_next(&names, &name))
+		is_kept = grant_keeps_role(v, name);
+	store_unpin();
+	if (!is_kept)
+		elog_write(LOG_LEVEL_ERROR, NULL, "Add the role, or remove the module's rule about it.",
+				   "users with roles from a module get no access: a module asks for the role "
+				   "\"%.*s\", which does not exist", (int) name.len, name.data);
+	return is_kept;
 }
 
 /* Of the grant, or of the stored user. */

@@ -54,6 +54,7 @@ struct ClavSubject
 	char	   *user;
 	char	   *address;
 	Bytes		roles;			/* role_names_add() */
+	ClavGrant  *missing;		/* collects the roles that were asked for in vain */
 };
 
 struct ClavPolicy
@@ -198,14 +199,18 @@ keep_events(const ClavModule *module, char *lines)
 static void
 answer_limit(const ClavModule *module, const ModuleQuestion *question)
 {
+	ClavGrant	missing = {.user = NULL};
 	const ClavSubject subject = {
 		.user = text_of(question->user),
 		.address = text_of(question->address),
 		.roles = question->roles,
+		.missing = &missing,
 	};
 	ClavPolicy	policy = {.recheck_s = 0};
 	ModuleReport report = {.kind = MODULE_ANSWER};
+	Buf			roles;
 
+	buf_init(&roles, mcx);
 	buf_init(&policy.limits, mcx);
 	if (module->limit != NULL)
 		report.result = (uint8_t) module->limit(&subject, &policy);
@@ -215,8 +220,17 @@ answer_limit(const ClavModule *module, const ModuleQuestion *question)
 				 MAX_LIMITS_BYTES);
 		report.result = CLAV_REFUSED;
 	}
+	if (missing.roles_bytes > MAX_ROLES_BYTES)
+	{
+		clav_log(CLAV_ERROR, "a user is refused: the module asks for too many roles");
+		report.result = CLAV_REFUSED;
+	}
 	if (report.result == CLAV_OK)
+	{
+		encode_roles(&missing, &roles);
+		report.roles = buf_bytes(&roles);
 		report.limits = buf_bytes(&policy.limits);
+	}
 	report.recheck_s = policy.recheck_s;
 	send_report(&report);
 }
@@ -390,6 +404,12 @@ clav_subject_has_role(const ClavSubject *subject, const char *role)
 		if (bytes_equal_cstr(name, role))
 			return true;
 	}
+	for (uint32_t i = 0; i < subject->missing->nroles; i++)
+	{
+		if (strcmp(subject->missing->roles[i], role) == 0)
+			return false;
+	}
+	clav_grant_role(subject->missing, role);
 	return false;
 }
 

@@ -193,6 +193,12 @@ typedef struct ClavSubject ClavSubject;
 
 extern const char *clav_subject_user(const ClavSubject *subject);
 extern const char *clav_subject_address(const ClavSubject *subject);
+
+/*
+ * The server forgets the groups of a module's user that it does not know as roles
+ * (clav_grant_role()).  If this is asked about such a name, it cannot be answered,
+ * and the server denies that user all access.
+ */
 extern bool clav_subject_has_role(const ClavSubject *subject, const char *role);
 
 /*

@@ -62,7 +62,8 @@ typedef struct ModuleReport
 	uint8_t		result;			/* ANSWER: ClavResult; LOG: ClavLogLevel */
 	bool		is_stored;		/* ANSWER: the user is one of the server's */
 	Bytes		user;
-	Bytes		roles;			/* as role_names_add() writes them, sorted */
+	Bytes		roles;			/* as role_names_add() writes them, sorted; ANSWER to LIMIT:
+								 * those that the module has asked for and the user lacks */
 	Bytes		limits;			/* ANSWER to LIMIT: see common/limits.h */
 	int64_t		expires_s;		/* seconds since 1970; 0: never */
 	int64_t		recheck_s;		/* 0: by default */
