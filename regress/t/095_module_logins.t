@@ -213,7 +213,7 @@ def test_hang_up_early():
     request = faults.E.AuthenticateRequest(name='early', password='guess').SerializeToString()
     calls = [authenticate.future(request) for _ in range(5)]
     # the answer shows that the backend has read the calls before it
-    claviger.error_of(lambda: authenticate(faults.E.AuthenticateRequest(name='early', password='x' * 20000).SerializeToString()))
+    claviger.error_of(lambda: authenticate(faults.E.AuthenticateRequest(name='early', password='x' * 40000).SerializeToString()))
     for call in calls:
         call.cancel()
     client.close()
