@@ -22,6 +22,10 @@
  *
  * Memory above `high` has never been used.  The allocator begins to use it one
  * extent after the other, and only when no free run is long enough.
+ *
+ * With AddressSanitizer, freed pieces are poisoned.  This detects only
+ * accesses by the process that allocates, because each process has its own
+ * shadow memory.
  */
 #include "server.h"
 
@@ -30,25 +34,12 @@
 #include <sys/queue.h>
 
 /* lib and utils */
+#include "lib/poison.h"
 #include "utils/elog.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
 #include "slab.h"
-
-/*
- * With AddressSanitizer, freed pieces are poisoned.  This detects only
- * accesses by the process that allocates, because each process has its own
- * shadow memory.
- */
-#if defined(__SANITIZE_ADDRESS__)
-#include <sanitizer/asan_interface.h>
-#define poison_piece(p, n) ASAN_POISON_MEMORY_REGION(p, n)
-#define unpoison_piece(p, n) ASAN_UNPOISON_MEMORY_REGION(p, n)
-#else
-#define poison_piece(p, n) ((void) 0)
-#define unpoison_piece(p, n) ((void) 0)
-#endif
 
 #define PAGES_PER_EXTENT ((uint32_t) (SLAB_EXTENT_BYTES / SLAB_PAGE_BYTES))
 

@@ -6,6 +6,9 @@
  * the open one.  A piece of more than a quarter of a block gets a block of its
  * own, which becomes the second in the list.  A reset keeps one block, because
  * a context that is reset is used again.
+ *
+ * AddressSanitizer knows only the blocks.  So the bytes of a block that belong
+ * to no piece are poisoned: it then reports the use of a piece after a reset.
  */
 #include "server.h"
 
@@ -14,6 +17,7 @@
 #include <sys/queue.h>
 
 /* lib and utils */
+#include "lib/poison.h"
 #include "utils/elog.h"
 #include "utils/mmgr.h"
 
@@ -89,6 +93,7 @@ mcx_reset(MemContext *mcx)
 	if (keep != NULL)
 	{
 		keep->used = 0;
+		poison_piece(keep->data, keep->size);
 		SLIST_INSERT_HEAD(&mcx->blocks, keep, link);
 	}
 }
@@ -117,9 +122,13 @@ mcx_alloc(MemContext *mcx, size_t size)
 	if (unlikely(need < size))
 		elog_fatal("memory request of %zu bytes is too large", size);
 	if (unlikely(open == NULL || open->size - open->used < need))
-		return alloc_in_new_block(mcx, need);
-	piece = open->data + open->used;
-	open->used += need;
+		piece = alloc_in_new_block(mcx, need);
+	else
+	{
+		piece = open->data + open->used;
+		open->used += need;
+	}
+	unpoison_piece(piece, size);
 	return piece;
 }
 
@@ -306,6 +315,7 @@ block_create(size_t size)
 
 	block->size = size;
 	block->used = 0;
+	poison_piece(block->data, size);
 	return block;
 }
 
