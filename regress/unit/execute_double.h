@@ -300,7 +300,8 @@ execute_forget(Prepared *prepared)
 }
 
 uint32_t
-execute_cursor(const ConsoleSession *session, const char *name, const ConsoleColumn **columns)
+execute_cursor(const ConsoleSession *session, const char *name, MemContext *mcx,
+			   const ConsoleColumn **columns)
 {
 	if (session->cursor == NULL || strcmp(session->cursor_name, name) != 0)
 		return 0;

@@ -15,6 +15,8 @@
 
 #define MAX_CURSORS 64
 
+static bool has_columns_of(const Prepared *fetch, const Statement *query);
+
 /* Run DECLARE: bind the query to a second portal, which the new cursor owns. */
 bool
 cursor_declare(Portal *portal, ConsoleError *error)
@@ -55,6 +57,11 @@ cursor_fetch(Portal *portal, const RowSink *rows, ConsoleError *error)
 		(void) console_fail(error, "34000", "cursor \"%s\" does not exist", s->name);
 		return EXECUTE_FAILED;
 	}
+	if (!has_columns_of(portal->prepared, cursor->portal->prepared->statement))
+	{
+		(void) console_fail(error, "0A000", "cached plan must not change result type");
+		return EXECUTE_FAILED;
+	}
 	before = cursor->portal->nrows;
 	if (s->number > 0)
 		result = execute_run(cursor->portal, s->number > UINT32_MAX ? 0 : (uint32_t) s->number,
@@ -65,6 +72,24 @@ cursor_fetch(Portal *portal, const RowSink *rows, ConsoleError *error)
 	snprintf(portal->tag, sizeof(portal->tag), "FETCH %" PRIu64, portal->nrows);
 	portal->state = PORTAL_DONE;
 	return EXECUTE_DONE;
+}
+
+/*
+ * Do the rows of the query fit the columns that the client was told?  Since the
+ * FETCH was prepared, another cursor may have taken the name.
+ */
+static bool
+has_columns_of(const Prepared *fetch, const Statement *query)
+{
+	if (fetch->ncolumns != query->ncolumns)
+		return false;
+	for (uint32_t i = 0; i < query->ncolumns; i++)
+	{
+		if (fetch->columns[i].type != query->columns[i].type ||
+			strcmp(fetch->columns[i].name, query->columns[i].name) != 0)
+			return false;
+	}
+	return true;
 }
 
 ConsoleCursor *

@@ -97,11 +97,23 @@ execute_transaction(const ConsoleSession *session)
 	return session->transaction;
 }
 
+/*
+ * Fail the transaction, and close its cursors.  The query of a FETCH that was
+ * cancelled would otherwise keep the fiber or its request.
+ */
 void
 execute_note_failure(ConsoleSession *session)
 {
 	if (session->transaction == 'T')
 		session->transaction = 'E';
+	(void) cursor_close(session, NULL);
+}
+
+bool
+session_admits(const ConsoleSession *session, const Statement *s, ConsoleError *error)
+{
+	return session->transaction != 'E' || s->kind == STATEMENT_ROLLBACK || s->kind == STATEMENT_COMMIT ||
+		console_fail(error, "25P02", "current transaction is aborted, commands ignored until end of transaction block");
 }
 
 bool
@@ -320,7 +332,8 @@ execute_prepare(ConsoleSession *session, Bytes text, const PgType *types, uint32
 	Assert(ntypes == 0 || types != NULL);
 	*prepared = (Prepared) {.session = session,.mcx = mcx};
 	prepared->statement = sql_parse(text, types, ntypes, mcx, error);
-	if (prepared->statement == NULL || !describe(prepared, error))
+	if (prepared->statement == NULL || !session_admits(session, prepared->statement, error) ||
+		!describe(prepared, error))
 	{
 		point_at_name(text, error);
 		free_prepared(prepared);
@@ -365,7 +378,7 @@ describe(Prepared *prepared, ConsoleError *error)
 		s->sqlite = settings_key_query(prepared->mcx, &s->keys);
 	if (s->kind == STATEMENT_FETCH)
 	{
-		prepared->ncolumns = execute_cursor(session, s->name, &prepared->columns);
+		prepared->ncolumns = execute_cursor(session, s->name, prepared->mcx, &prepared->columns);
 		return prepared->ncolumns > 0 ||
 			console_fail(error, "34000", "cursor \"%s\" does not exist", s->name);
 	}
@@ -397,19 +410,25 @@ describe_setting(Prepared *prepared)
 }
 
 /*
- * The columns of an open cursor and their number; 0 if there is no such cursor.
+ * Copy the columns of an open cursor into mcx, and return their number; 0 if
+ * there is no such cursor.
  */
 uint32_t
-execute_cursor(const ConsoleSession *session, const char *name, const ConsoleColumn **columns)
+execute_cursor(const ConsoleSession *session, const char *name, MemContext *mcx,
+			   const ConsoleColumn **columns)
 {
 	const ConsoleCursor *cursor = cursor_find(session, name);
 	const Statement *query;
+	ConsoleColumn *copy;
 
 	if (cursor == NULL)
 		return 0;
 	/* execute_columns() of it says 0: DECLARE itself returns no rows */
 	query = cursor->portal->prepared->statement;
-	*columns = query->columns;
+	copy = mcx_alloc(mcx, query->ncolumns * sizeof(*copy));
+	for (uint32_t i = 0; i < query->ncolumns; i++)
+		copy[i] = (ConsoleColumn) {mcx_strdup(mcx, query->columns[i].name), query->columns[i].type};
+	*columns = copy;
 	return query->ncolumns;
 }
 

@@ -5,6 +5,16 @@
  *	execute.c   sessions, login, prepared statements
  *	portal.c    runs a statement
  *	cursor.c    DECLARE, FETCH, CLOSE
+ *
+ * A client frees statements, portals and cursors in any order.  So pointers
+ * between them go in one direction only, and each keeps its target alive:
+ *
+ *	ConsoleCursor --owns--> Portal --counts in nportals--> Prepared
+ *
+ * A Prepared points only to its own memory context, to constants and to the
+ * session.  Nothing points to a cursor: FETCH looks it up by name in each call,
+ * and has a copy of its columns.  The fiber and the session's request belong to
+ * the portal that runs, and an error drops that portal and all cursors.
  */
 #ifndef CONSOLE_EXECUTE_INTERNAL_H
 #define CONSOLE_EXECUTE_INTERNAL_H
@@ -123,6 +133,8 @@ struct ConsoleSession
 /* A request has ended: tell the caller of execute.h, unless he waits for a function to return. */
 extern void session_resume(ConsoleSession *session);
 extern void session_note_admin(ConsoleSession *session, const Identity *identity);
+/* False with the error set: the transaction has failed, and the statement does not end it. */
+extern bool session_admits(const ConsoleSession *session, const Statement *s, ConsoleError *error);
 extern const char *sqlstate_of(ErrCode code);
 
 /* ---- cursor.c ---- */

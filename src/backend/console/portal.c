@@ -60,17 +60,13 @@ Portal *
 execute_bind(Prepared *prepared, const ConsoleValue *values, ConsoleError *error)
 {
 	ConsoleSession *session = prepared->session;
-	StatementKind kind = prepared->statement->kind;
 	uint32_t	n = prepared->statement->nparameters;
 	MemContext *mcx;
 	Portal	   *portal;
 
 	Assert(n == 0 || values != NULL);
-	if (session->transaction == 'E' && kind != STATEMENT_ROLLBACK && kind != STATEMENT_COMMIT)
-	{
-		(void) console_fail(error, "25P02", "current transaction is aborted, commands ignored until end of transaction block");
+	if (!session_admits(session, prepared->statement, error))
 		return NULL;
-	}
 	mcx = mcx_create(session->mcx, "portal");
 	portal = mcx_alloc0(mcx, sizeof(*portal));
 	portal->prepared = prepared;

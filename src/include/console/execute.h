@@ -93,8 +93,8 @@ extern bool execute_is_copy(const Prepared *prepared);	/* COPY (...) TO STDOUT *
 extern bool execute_is_csv(const Prepared *prepared, bool *has_header);
 /* Its portals stay valid, and so do its columns until the last of them is dropped. */
 extern void execute_forget(Prepared *prepared);
-/* The columns of the rows of a cursor (DECLARE); 0: there is no such cursor. */
-extern uint32_t execute_cursor(const ConsoleSession *session, const char *name,
+/* A copy in mcx of the columns of a cursor (DECLARE); 0: there is no such cursor. */
+extern uint32_t execute_cursor(const ConsoleSession *session, const char *name, MemContext *mcx,
 							   const ConsoleColumn **columns);
 
 /* values: as many as the statement has parameters; copied.  NULL with the error set. */
@@ -128,7 +128,7 @@ extern bool execute_is_over(const ConsoleSession *session);
 
 /* 'I': no transaction, 'T': in one, 'E': in a failed one. */
 extern char execute_transaction(const ConsoleSession *session);
-/* An error has ended what ran: a transaction is failed from now on. */
+/* An error has ended what ran: a transaction is failed from now on, and its cursors are closed. */
 extern void execute_note_failure(ConsoleSession *session);
 
 /*

@@ -59,6 +59,7 @@ static bool add_portal(PgQuery *q, const PgBind *bind, Prepared *prepared, size_
 static bool fail_unprepared(const char *name, ConsoleError *error);
 static bool fail_unbound(const char *name, ConsoleError *error);
 static bool handle_describe(PgQuery *q, Cursor body, ConsoleError *error);
+static bool describe_cursor(PgQuery *q, const char *name);
 static void describe_prepared(PgQuery *q, const Prepared *prepared);
 static void describe_columns(PgQuery *q, const ConsoleColumn *columns, uint32_t n,
 							 const bool *is_binary);
@@ -457,7 +458,6 @@ handle_describe(PgQuery *q, Cursor body, ConsoleError *error)
 	const char *name;
 	const PgStatement *statement;
 	const PgPortal *portal;
-	const ConsoleColumn *columns;
 	const PgType *types;
 	uint32_t	n;
 
@@ -480,12 +480,21 @@ handle_describe(PgQuery *q, Cursor body, ConsoleError *error)
 						 portal->is_binary);
 		return true;
 	}
-	/* the cursors of DECLARE are portals, too */
-	n = execute_cursor(q->session, name, &columns);
-	if (n == 0)
-		return fail_unbound(name, error);
-	describe_columns(q, columns, n, NULL);
-	return true;
+	return describe_cursor(q, name) || fail_unbound(name, error);
+}
+
+/* The cursors of DECLARE are portals, too.  Returns false for an unknown name. */
+static bool
+describe_cursor(PgQuery *q, const char *name)
+{
+	MemContext *mcx = mcx_create(NULL, "cursor columns");
+	const ConsoleColumn *columns;
+	uint32_t	n = execute_cursor(q->session, name, mcx, &columns);
+
+	if (n > 0)
+		describe_columns(q, columns, n, NULL);
+	mcx_destroy(mcx);
+	return n > 0;
 }
 
 static void
