@@ -2,8 +2,9 @@
  * fuzz_sql.c
  *	  Any text into the console's grammar.
  *
- * A result is an error if SQLite cannot read the text that was made for it, or if the
- * first statement of a text is longer than the text.
+ * A result is an error if SQLite cannot read the text that was made for it, if that
+ * text has a comment or a second statement, or if the first statement of a text is
+ * longer than the text.
  */
 /* needs: console/console console/sql console/engine/keytext common */
 #include "server.h"
@@ -36,6 +37,21 @@ check_sqlite(const char *sqlite)
 	sqlite3_finalize(prepared);
 }
 
+static void
+check_outside_of_quotes(const char *sqlite)
+{
+	for (const char *c = sqlite; *c != '\0'; c++)
+	{
+		if (*c == '\'' || *c == '"')
+			c = strchr(c + 1, *c);
+		if (c == NULL || *c == ';' || strncmp(c, "--", 2) == 0 || strncmp(c, "/*", 2) == 0)
+		{
+			fprintf(stderr, "not only tokens of one query: %s\n", sqlite);
+			abort();
+		}
+	}
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -51,7 +67,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if ((statement == NULL) != (error.sqlstate[0] != '\0'))
 		abort();
 	if (statement != NULL && statement->sqlite != NULL)
+	{
+		check_outside_of_quotes(statement->sqlite);
 		check_sqlite(statement->sqlite);
+	}
 	mcx_destroy(mcx);
 	return 0;
 }

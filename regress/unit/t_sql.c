@@ -118,7 +118,7 @@ static const struct
 
 	/* parentheses only where they are needed */
 	{"select (1 + 2) * 3, (1 * 2) + 3, 1 - (2 - 3), - -1",
-		"SELECT (1 + 2) * 3 AS \"?column?\", 1 * 2 + 3 AS \"?column?\", 1 - (2 - 3) AS \"?column?\", -(-1) AS \"?column?\"",
+		"SELECT (1 + 2) * 3 AS \"?column?\", 1 * 2 + 3 AS \"?column?\", 1 - (2 - 3) AS \"?column?\", -(- 1) AS \"?column?\"",
 	"?column?:23 ?column?:23 ?column?:23 ?column?:23"},
 	{"select 1 where not (true or false) and a = b is null",
 		"SELECT 1 AS \"?column?\" WHERE NOT (1 OR 0) AND (\"a\" = \"b\") IS NULL",
@@ -133,7 +133,7 @@ static const struct
 		"\"relation\" = pg_regclass_in('keys') AS \"?column?\" FROM \"t\"",
 	"case:25 ?column?:16 ?column?:16"},
 	{"select created > now() - interval '5 min' from keys where created < '2026-01-01'",
-		"SELECT \"created\" > pg_time_add(now(), -pg_interval('5 min')) AS \"?column?\" FROM \"keys\" "
+		"SELECT \"created\" > pg_time_add(now(), - pg_interval('5 min')) AS \"?column?\" FROM \"keys\" "
 		"WHERE \"created\" < pg_timestamptz('2026-01-01')",
 	"?column?:16"},
 
@@ -172,7 +172,7 @@ static const struct
 		"SELECT \"pos\".\"n\" AS \"n\" FROM (SELECT value AS \"n\" FROM json_each(pg_json(generate_series(1, 3)))) AS \"pos\"",
 	"n:23"},
 	{"select name, unnest(roles) from users",
-		"SELECT \"name\" AS \"name\", rows1.value AS \"unnest\" FROM \"users\", json_each(pg_json(\"roles\")) AS rows1",
+		"SELECT \"name\" AS \"name\", rows1 .value AS \"unnest\" FROM \"users\", json_each(pg_json(\"roles\")) AS rows1",
 	"name:0 unnest:25"},
 	{"select 'a' = any(roles), version <> all('{1,2}') from users",
 		"SELECT 'a' IN (SELECT CAST(value AS TEXT) FROM json_each(pg_json(\"roles\"))) AS \"?column?\", "

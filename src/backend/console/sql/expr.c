@@ -368,7 +368,6 @@ expr_sign(Parser *p, uint32_t at, const char *name, Expr *e)
 		return e;
 	if (strcmp(name, "-") != 0)
 		parser_fail(p, at, "42883", "operator does not exist: %.32s", name);
-	/* "--" would begin a comment */
 	return expr_make(p, at, expr_type(e), BIND_SIGN,
 					 text_fill(p, "-@", expr_text(p, e, BIND_WHOLE)), e, NULL);
 }

@@ -16,7 +16,7 @@
 
 static void text_add(Text *text, Text more);
 static size_t length_of(Text text);
-static const char *copy_pieces(Text text, char *out);
+static bool is_delimiter(char c);
 
 void *
 parser_alloc(Parser *p, size_t size)
@@ -206,13 +206,33 @@ text_has_column(Parser *p, Text text)
 const char *
 text_join(Parser *p, Text text)
 {
-	return copy_pieces(text, parser_alloc(p, length_of(text) + 1));
+	char	   *whole = parser_alloc(p, length_of(text) + 1);
+	char	   *out = whole;
+
+	for (const Piece *piece = text.first; piece != NULL; piece = piece->next)
+		out = mempcpy(out, piece->text, piece->len);
+	return whole;
 }
 
+/*
+ * The text for SQLite.  Two pieces are always separated by a space or another
+ * delimiter, so SQLite cannot read them as one token, such as "-" and "-1" as
+ * the start of a comment.
+ */
 const char *
 text_write(Parser *p, Text text)
 {
-	return copy_pieces(text, mcx_alloc(p->mcx, length_of(text) + 1));
+	Buf			out;
+
+	buf_init(&out, p->work_mcx);
+	for (const Piece *piece = text.first; piece != NULL; piece = piece->next)
+	{
+		if (out.len > 0 && piece->len > 0 && !is_delimiter((char) out.data[out.len - 1]) &&
+			!is_delimiter(piece->text[0]))
+			buf_put_u8(&out, ' ');
+		buf_append(&out, piece->text, piece->len);
+	}
+	return mcx_strndup(p->mcx, out.data, out.len);
 }
 
 static size_t
@@ -225,17 +245,9 @@ length_of(Text text)
 	return len;
 }
 
-/* Write the text and a zero byte to out, which must be large enough. */
-static const char *
-copy_pieces(Text text, char *out)
+/* Outside of quotes, no token of SQLite continues across these characters. */
+static bool
+is_delimiter(char c)
 {
-	const char *whole = out;
-
-	for (const Piece *piece = text.first; piece != NULL; piece = piece->next)
-	{
-		memcpy(out, piece->text, piece->len);
-		out += piece->len;
-	}
-	*out = '\0';
-	return whole;
+	return c == ' ' || c == '(' || c == ')' || c == ',';
 }

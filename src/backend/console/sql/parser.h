@@ -6,6 +6,11 @@
  * was copied into the next, nesting would cost the square of the statement's
  * length.  So a Text is a list of pieces, and joining two lists costs nothing.
  * For that reason a Text may be used only once.
+ *
+ * Each piece consists of whole tokens, and text_write() keeps the pieces apart.
+ * A client's text reaches SQLite only as one token: a name in quotes
+ * (text_name()), a string in quotes (text_string()), or a number with its sign.
+ * All other pieces are constants of the server.
  */
 #ifndef CONSOLE_PARSER_H
 #define CONSOLE_PARSER_H
@@ -111,11 +116,9 @@ text_is_empty(Text text)
 /* Does it name a column of a table? */
 extern bool text_has_column(Parser *p, Text text);
 
-/*
- * The whole, with a zero byte at its end: in the memory of the parser, or of the
- * statement.
- */
+/* The pieces without separators and with a zero byte, in the memory of the parser. */
 extern const char *text_join(Parser *p, Text text);
+/* The pieces as SQL for SQLite, in the memory of the statement. */
 extern const char *text_write(Parser *p, Text text);
 
 #endif							/* CONSOLE_PARSER_H */
