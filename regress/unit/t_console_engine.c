@@ -104,7 +104,9 @@ test_only_reads(void **state)
 		"ATTACH '/tmp/x' AS x", "CREATE TABLE t(a)", "CREATE TEMP TABLE t(a)", "PRAGMA temp_store = 1",
 		"SELECT * FROM pragma_database_list", "SELECT load_extension('x')", "INSERT INTO keys VALUES (1)",
 		"BEGIN", "VACUUM INTO '/tmp/x'", "SELECT * FROM sqlite_schema", "SELECT rowid FROM keys",
-		"SELECT 1 FROM users u ORDER BY u.oid",
+		"SELECT 1 FROM users u ORDER BY u.oid", "SELECT count(*) FROM SQLITE_SCHEMA",
+		"SELECT sqlite_version()", "SELECT fts3_tokenizer('simple')", "SELECT instr('a', 'b')",
+		"SELECT 'a' GLOB 'b'", "SELECT total(1)", "SELECT ntile(1) OVER ()", "SELECT CURRENT_TIME",
 	};
 
 	for (size_t i = 0; i < lengthof(refused); i++)
@@ -116,6 +118,18 @@ test_only_reads(void **state)
 	}
 	assert_rows("DELETE FROM keys", "22000 table keys may not be modified");
 	assert_rows("SELECT * FROM dbstat", "42P01 relation \"dbstat\" does not exist");
+	assert_rows("SELECT * FROM json_tree('1')", "42P01 relation \"json_tree\" does not exist");
+}
+
+/* Such a query needs a read barrier, and the audit names its target. */
+static void
+test_reads_keys_in_any_spelling(void **state)
+{
+	Statement	statement;
+	EngineQuery *query = prepare("SELECT count(*) FROM \"KEYS\"", &statement);
+
+	assert_true(engine_reads_keys(query));
+	engine_forget(query);
 }
 
 /* ---- users ---- */
@@ -588,18 +602,22 @@ test_expiry(void **state)
 	}
 }
 
+/* expressions for long texts of zeros */
+#define TIMES_TEN(text) "replace(" text ", '0', '0000000000')"
+#define MEGABYTE TIMES_TEN(TIMES_TEN(TIMES_TEN(TIMES_TEN(TIMES_TEN("'0000000000'")))))
+
 static void
 test_limits(void **state)
 {
 	static const Case cases[] = {
-		{"count(*) FROM (WITH RECURSIVE t(x) AS (SELECT hex(zeroblob(500000)) UNION SELECT x || 'x' FROM t) SELECT x FROM t ORDER BY x)",
+		{"count(*) FROM (WITH RECURSIVE t(x) AS (SELECT " MEGABYTE " UNION SELECT x || 'x' FROM t) SELECT x FROM t ORDER BY x)",
 		"53200 out of memory"},
 		{"length(x) FROM (WITH RECURSIVE t(x) AS (SELECT 'abcd' UNION ALL SELECT concat(x, x) FROM t) SELECT x FROM t) WHERE length(x) < 0",
 		"54000 a value is too large"},
-		{"length(array_agg(hex(zeroblob(500000)))) FROM pg_attribute, pg_class", "54000 a value is too large"},
-		{"length(zeroblob(1000000000))", "54000 a value is too large"},
-		{"length(array_to_string(generate_series(1, 100000), hex(zeroblob(500000))))", "54000 a value is too large"},
-		{"length(replace(hex(zeroblob(500000)), '0', 'twenty characters...'))", "54000 a value is too large"},
+		{"length(array_agg(" MEGABYTE ")) FROM pg_attribute, pg_class", "54000 a value is too large"},
+		{"length(x || x) FROM (SELECT " TIMES_TEN(MEGABYTE) " AS x)", "54000 a value is too large"},
+		{"length(array_to_string(generate_series(1, 100000), " MEGABYTE "))", "54000 a value is too large"},
+		{"length(replace(" MEGABYTE ", '0', 'twenty characters...'))", "54000 a value is too large"},
 		{"1", "1"},
 	};
 
@@ -617,7 +635,8 @@ test_long_texts(void **state)
 	};
 
 	for (size_t i = 0; i < lengthof(cases); i++)
-		assert_rows(mcx_printf(mcx, "SELECT %s FROM (SELECT hex(zeroblob(2000000)) AS t, hex(zeroblob(1000000)) AS p)",
+		assert_rows(mcx_printf(mcx, "SELECT %s FROM (SELECT p || p AS t, p FROM (SELECT m || m AS p "
+							   "FROM (SELECT " MEGABYTE " AS m)))",
 							   cases[i].expression), cases[i].result);
 }
 
@@ -631,8 +650,7 @@ ask_in_sandbox(void)
 		{"count(*), max(key) FROM keys WHERE value REGEXP '^v+$'", "100000|/k/099999"},
 		{"count(*) FROM (SELECT DISTINCT key, value FROM keys ORDER BY mod_revision DESC)", "100000"},
 		{"now() > '2020-01-01'", "1"},
-		{"strftime('%Y', 0, 'unixepoch', 'localtime') < '1971'", "1"},
-		{"random() = random() AND length(randomblob(10)) = 1", "0"},
+		{"to_timestamp(0) < '1971'", "1"},
 		{"count(*) > 20 FROM pg_class", "1"},
 	};
 
@@ -671,6 +689,7 @@ main(void)
 		TEST(test_history),
 		TEST(test_errors),
 		TEST(test_only_reads),
+		TEST(test_reads_keys_in_any_spelling),
 		TEST(test_users),
 		TEST(test_user_of_a_module),
 		TEST(test_rights_to_keys),

@@ -19,6 +19,8 @@ typedef struct EngineQuery EngineQuery;
 
 /* Before the process restricts its system calls: SQLite must not open a file later. */
 extern void engine_prepare_process(void);
+/* The memory that a connection may allocate in all: 128 MiB, or more if max_request_bytes is above 8 MiB. */
+extern int64_t engine_memory_bytes(void);
 
 /* NULL with the error set. */
 extern Engine *engine_open(ConsoleError *error);

@@ -11,8 +11,10 @@
  * tables.  What it reads from the system at its first use, it reads in
  * engine_prepare_process().
  *
- * A process serves one connection.  So the limit on SQLite's memory, which is
- * one for the process, is the limit of the connection.
+ * A process serves one connection, and the kernel limits its memory to
+ * engine_memory_bytes() (postmaster/consolelimit.c).  A failed allocation of our
+ * own ends the process.  So SQLite's memory and a row have lower limits, at which
+ * only the query fails.
  */
 #include "server.h"
 
@@ -34,10 +36,12 @@
 #include "rowsource.h"
 #include "tables.h"
 
-/* for sorting and grouping, too: about a million short rows */
-#define MEMORY_BYTES ((int64_t) 128 * 1024 * 1024)
-/* of one value; more if a request can be larger */
+/* of one value, and of one row; more if a request can be larger */
 #define VALUE_BYTES ((int64_t) 16 * 1024 * 1024)
+/* the memory of the process, in such values */
+#define PROCESS_VALUES 8
+/* SQLite's part of it, for sorting and grouping too: about a million short rows */
+#define SQLITE_VALUES 6
 /*
  * engine_next() returns about then.
  *
@@ -81,6 +85,7 @@ struct EngineQuery
 	int			rc;				/* of the last sqlite3_step() */
 };
 
+static int64_t value_bytes(void);
 static bool set_up(Engine *engine);
 static void set_limits(sqlite3 *db);
 static int	authorize_action(void *arg, int action, const char *a, const char *b,
@@ -92,7 +97,7 @@ static bool bind(EngineQuery *query, const ConsoleValue *parameters, uint32_t n,
 				 ConsoleError *error);
 static void let_go(EngineQuery *query);
 static void step(void *arg);
-static void read_row(EngineQuery *query);
+static bool read_row(EngineQuery *query);
 static bool put_value(Buf *out, sqlite3_stmt *stmt, int i, PgType type);
 static void put_number(Buf *out, int64_t number);
 static void put_real(Buf *out, double real);
@@ -108,8 +113,14 @@ engine_prepare_process(void)
 	sqlite3_initialize();
 	/* opens /dev/urandom */
 	sqlite3_randomness(sizeof(byte), &byte);
-	sqlite3_hard_heap_limit64(MEMORY_BYTES);
+	sqlite3_hard_heap_limit64(SQLITE_VALUES * value_bytes());
 	columntypes_prepare();
+}
+
+int64_t
+engine_memory_bytes(void)
+{
+	return PROCESS_VALUES * value_bytes();
 }
 
 /* Open an SQLite database in memory with all tables.  Returns NULL on error. */
@@ -248,7 +259,11 @@ engine_next(EngineQuery *query, const ConsoleValue **values, ConsoleError *error
 		(void) engine_fail(engine->db, query->rc, error);
 		return ENGINE_FAILED;
 	}
-	read_row(query);
+	if (!read_row(query))
+	{
+		(void) console_fail(error, "54000", "a row is longer than %" PRId64 " bytes", value_bytes());
+		return ENGINE_FAILED;
+	}
 	*values = query->values;
 	return ENGINE_ROW;
 }
@@ -317,11 +332,20 @@ engine_forget(EngineQuery *query)
 
 /* ---- setting up ---- */
 
+static int64_t
+value_bytes(void)
+{
+	/* a value in hexadecimal, with \x */
+	int64_t		largest = 2 * guc_max_request_bytes + 2;
+
+	return largest > VALUE_BYTES ? largest : VALUE_BYTES;
+}
+
 /* Give a new SQLite connection its limits, functions, tables and authorizer. */
 static bool
 set_up(Engine *engine)
 {
-	static const char *kept[] = {"json_each", "json_tree", NULL};
+	static const char *kept[] = {"json_each", NULL};
 	sqlite3    *db = engine->db;
 	const RowSource *source;
 	int			rc;
@@ -338,11 +362,11 @@ set_up(Engine *engine)
 	for (uint32_t i = 0; rc == SQLITE_OK && (source = tables_get(i)) != NULL; i++)
 		rc = rowsource_register(db, source, &engine->view);
 	/*
-	 * these tables declare themselves at their first use, which the authorizer
+	 * this table declares itself at its first use, which the authorizer
 	 * would refuse
 	 */
 	if (rc == SQLITE_OK)
-		rc = sqlite3_exec(db, "SELECT 1 FROM json_each('[]'), json_tree('[]')", NULL, NULL, NULL);
+		rc = sqlite3_exec(db, "SELECT 1 FROM json_each('[]')", NULL, NULL, NULL);
 	if (rc == SQLITE_OK)
 		rc = sqlite3_set_authorizer(db, authorize_action, engine);
 	sqlite3_progress_handler(db, INSTRUCTIONS_BETWEEN_RESTS, on_progress, NULL);
@@ -355,9 +379,6 @@ set_up(Engine *engine)
 static void
 set_limits(sqlite3 *db)
 {
-	/* a value in hexadecimal, with \x */
-	int64_t		largest = 2 * guc_max_request_bytes + 2;
-
 	/* a misspelt "column" is an error, and not a string */
 	sqlite3_db_config(db, SQLITE_DBCONFIG_DQS_DML, 0, NULL);
 	sqlite3_db_config(db, SQLITE_DBCONFIG_DQS_DDL, 0, NULL);
@@ -365,13 +386,14 @@ set_limits(sqlite3 *db)
 	sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, 1, NULL);
 	sqlite3_limit(db, SQLITE_LIMIT_ATTACHED, 0);
 	sqlite3_limit(db, SQLITE_LIMIT_SQL_LENGTH, SQL_MAX_WORK_BYTES);
-	sqlite3_limit(db, SQLITE_LIMIT_LENGTH, (int) (largest > VALUE_BYTES ? largest : VALUE_BYTES));
+	sqlite3_limit(db, SQLITE_LIMIT_LENGTH, (int) value_bytes());
 	sqlite3_limit(db, SQLITE_LIMIT_WORKER_THREADS, 0);
 }
 
 /*
  * The grammar lets only queries through.  This is the second lock: whatever
- * SQLite has understood, it may only read our tables and call functions.
+ * SQLite has understood, it may only read our tables and call the functions
+ * of sqlfunctionlist.h.
  */
 static int
 authorize_action(void *arg, int action, const char *a, const char *b, const char *database,
@@ -387,17 +409,18 @@ authorize_action(void *arg, int action, const char *a, const char *b, const char
 		case SQLITE_RECURSIVE:
 			return SQLITE_OK;
 		case SQLITE_READ:
-			engine->reads_tokens |= strcmp(a, "tokens") == 0;
-			engine->reads_keys |= strcmp(a, "keys") == 0 || strcmp(a, "history") == 0 ||
-				strcmp(a, "lease_keys") == 0;
+			/* if no column is read, the table is spelt as in the query */
+			engine->reads_tokens |= sqlite3_stricmp(a, "tokens") == 0;
+			engine->reads_keys |= sqlite3_stricmp(a, "keys") == 0 || sqlite3_stricmp(a, "history") == 0 ||
+				sqlite3_stricmp(a, "lease_keys") == 0;
 			/*
 			 * of many tables it is an address in shared memory, which would
 			 * help an attacker
 			 */
-			return strcmp(b, "ROWID") == 0 || strncmp(a, "sqlite_", 7) == 0 || strncmp(a, "pragma_", 7) == 0 ?
-				SQLITE_DENY : SQLITE_OK;
+			return strcmp(b, "ROWID") == 0 || sqlite3_strnicmp(a, "sqlite_", 7) == 0 ||
+				sqlite3_strnicmp(a, "pragma_", 7) == 0 ? SQLITE_DENY : SQLITE_OK;
 		case SQLITE_FUNCTION:
-			return strcmp(b, "load_extension") == 0 ? SQLITE_DENY : SQLITE_OK;
+			return functions_is_listed(b) ? SQLITE_OK : SQLITE_DENY;
 		default:
 			return SQLITE_DENY;
 	}
@@ -515,10 +538,15 @@ step(void *arg)
  * Texts are SQLite's own memory, which is good until the next step.  Converted
  * values go to query->text, which may move while it grows.  So its pointers are
  * set last.
+ *
+ * Returns false if the row is too long.  SQLite's limit does not ensure that,
+ * because many columns can share the memory of one value.
  */
-static void
+static bool
 read_row(EngineQuery *query)
 {
+	int64_t		row_bytes = 0;
+
 	query->text.len = 0;
 	for (uint32_t i = 0; i < query->ncolumns; i++)
 	{
@@ -541,7 +569,9 @@ read_row(EngineQuery *query)
 		if (end > query->offsets[i])
 			value->text = bytes_make(query->text.data + query->offsets[i],
 									 end - query->offsets[i]);
+		row_bytes += (int64_t) value->text.len;
 	}
+	return row_bytes <= value_bytes();
 }
 
 /*

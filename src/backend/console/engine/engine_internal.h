@@ -15,6 +15,8 @@
  * error code of SQLite.
  */
 extern int	functions_register(sqlite3 *db, const RowView *const *view);
+/* functions.c: may a query call the function that SQLite knows by this name? */
+extern bool functions_is_listed(const char *name);
 
 /*
  * engineerror.c: an error of SQLite in PostgreSQL's words.  rc is the result of the call

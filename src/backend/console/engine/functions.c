@@ -32,6 +32,13 @@ static const Function functions[] = {
 #include "console/sqlfunctionlist.h"
 };
 
+/* SQLite's own functions that a query may call; it counts two operators as such */
+static const char *const builtins[] = {
+	"->", "->>",
+#define SQL_BUILTIN(name, nargs, type, sqlite_name) sqlite_name,
+#include "console/sqlfunctionlist.h"
+};
+
 /*
  * Register all functions.  They read *view at each call.  Returns a result code
  * of SQLite.
@@ -53,6 +60,22 @@ functions_register(sqlite3 *db, const RowView *const *view)
 										 NULL, NULL);
 	}
 	return rc;
+}
+
+bool
+functions_is_listed(const char *name)
+{
+	for (size_t i = 0; i < lengthof(functions); i++)
+	{
+		if (strcmp(functions[i].name, name) == 0)
+			return true;
+	}
+	for (size_t i = 0; i < lengthof(builtins); i++)
+	{
+		if (strcmp(builtins[i], name) == 0)
+			return true;
+	}
+	return false;
 }
 
 const RowView *
@@ -79,13 +102,12 @@ fn_is_null(sqlite3_value *value)
 	return sqlite3_value_type(value) == SQLITE_NULL;
 }
 
+/* SQLite gets a copy, because its limit counts only the memory that it allocates. */
 void
 fn_give(sqlite3_context *context, Buf *out)
 {
-	if (out->len == 0)
-		sqlite3_result_text(context, "", 0, SQLITE_STATIC);
-	else
-		sqlite3_result_text64(context, (const char *) out->data, out->len, free, SQLITE_UTF8);
+	fn_give_text(context, buf_bytes(out));
+	buf_free(out);
 }
 
 void

@@ -39,7 +39,7 @@ extern const RowView *fn_view(sqlite3_context *context);
 extern Bytes fn_text(sqlite3_value *value);
 extern bool fn_is_null(sqlite3_value *value);
 
-/* The result is the text in out, which is on the heap and then belongs to SQLite. */
+/* The result is the text in out, which is on the heap and is freed. */
 extern void fn_give(sqlite3_context *context, Buf *out);
 /* The result is a copy. */
 extern void fn_give_text(sqlite3_context *context, Bytes text);

@@ -595,5 +595,6 @@ give_hex(sqlite3_context *context, Bytes bytes)
 
 	buf_init(&hex, NULL);
 	keytext_put_hex(&hex, bytes);
-	sqlite3_result_text64(context, (const char *) hex.data, hex.len, free, SQLITE_UTF8);
+	sqlite3_result_text64(context, (const char *) hex.data, hex.len, SQLITE_TRANSIENT, SQLITE_UTF8);
+	buf_free(&hex);
 }
