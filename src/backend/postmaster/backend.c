@@ -51,6 +51,7 @@
 #include "comm/tls.h"
 #include "connuser.h"
 #include "consoleconn.h"
+#include "consolelimit.h"
 #include "memguard.h"
 #include "request/activity.h"
 #include "request/lifecycle.h"
@@ -206,6 +207,7 @@ attach(const BackendStart *start)
 	if (start->use == LISTENER_FOR_CONSOLE)
 	{
 		pg_session_prepare_process();
+		consolelimit_begin();
 		give_way();
 	}
 	else
@@ -638,6 +640,7 @@ wait_for_events(void)
 	if (backend.has_yielded || (may_read() && conn_has_pending(backend.conn)))
 		until_ms = 0;
 	n = waitset_wait_until(backend.waitset, &backend.timer, until_ms, ready);
+	consolelimit_restart_timer();
 	backend.is_readable = false;
 	for (int i = 0; i < n; i++)
 	{

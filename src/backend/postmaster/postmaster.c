@@ -70,6 +70,7 @@
 #include "auxproc.h"
 #include "certwatch.h"
 #include "children.h"
+#include "consolelimit.h"
 #include "door.h"
 #include "errand.h"
 #include "exposure.h"
@@ -908,11 +909,15 @@ begin_start_over(void)
 static void
 on_client_exit(const Child *child, int status)
 {
-	if (WIFSIGNALED(status))
-		elog_warning("backend %d was ended by signal %d", (int) child->pid,
-					 WTERMSIG(status));
-	/* the postmaster itself ends backends with these two */
-	if (WIFSIGNALED(status) && WTERMSIG(status) != SIGKILL && WTERMSIG(status) != SIGQUIT)
+	int			signo = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
+
+	if (signo == CONSOLELIMIT_BUSY_SIGNAL)
+		elog_warning("backend %d was ended because its statement computed for %d s without a pause",
+					 (int) child->pid, CONSOLELIMIT_BUSY_SECONDS);
+	else if (signo != 0)
+		elog_warning("backend %d was ended by signal %d", (int) child->pid, signo);
+	/* the server itself ends backends with these three */
+	if (signo != 0 && signo != SIGKILL && signo != SIGQUIT && signo != CONSOLELIMIT_BUSY_SIGNAL)
 		counter_add(COUNTER_BACKEND_CRASHES, 1);
 	door_on_exit(child->slot);
 	control_reap_slot(child->slot);

@@ -169,7 +169,7 @@ compile(const void *arg, char *error, size_t error_size)
 		SCMP_SYS(getpid), SCMP_SYS(gettid), SCMP_SYS(brk), SCMP_SYS(munmap),
 		SCMP_SYS(close), SCMP_SYS(shutdown), SCMP_SYS(rt_sigreturn),
 		SCMP_SYS(rt_sigprocmask), SCMP_SYS(exit), SCMP_SYS(exit_group),
-		SCMP_SYS(poll), SCMP_SYS(timerfd_settime),
+		SCMP_SYS(poll), SCMP_SYS(timerfd_settime), SCMP_SYS(setitimer),
 	};
 	const int  *fd = arg;
 	scmp_filter_ctx rules;
