@@ -4,7 +4,7 @@
  *	  sealed.
  *
  *	CANCEL   signal the backend of a console session     who has the session's key
- *	KILL     signal the backend of any client            administrators
+ *	KILL     end the backend of any client               administrators
  *	SET      ALTER SYSTEM: write claviger.auto.conf      administrators
  *	RELOAD   signal the postmaster                       administrators
  *
@@ -18,8 +18,10 @@
 #include "server.h"
 
 /* system */
+#include <poll.h>
 #include <signal.h>
 #include <sys/pidfd.h>
+#include <sys/queue.h>
 #include <unistd.h>
 
 /* lib and utils */
@@ -43,19 +45,40 @@ typedef struct Reply
 	char		text[1024];
 } Reply;
 
+/* a KILL SESSION that is not answered yet, because the process still runs */
+typedef struct PendingKill
+{
+	LIST_ENTRY(PendingKill) link;
+	MailboxQuestion question;	/* its text is no longer valid */
+	int32_t		pid;
+	int			pidfd;
+	int64_t		began_ms;
+	bool		is_forced;		/* SIGKILL was sent */
+} PendingKill;
+
+/* from SIGINT to SIGKILL */
+#define KILL_GRACE_MS 2000
+/* from SIGINT to the answer that the process has not ended */
+#define KILL_TIMEOUT_MS 4000
+#define KILL_POLL_MS 10
+
 static pid_t postmaster;
+static LIST_HEAD(, PendingKill) kills;
 
 static int64_t note_calls(void);
 static void serve(const MailboxQuestion *question);
+static void send_reply(const MailboxQuestion *question, const Reply *reply);
 static void refuse_question(Reply *reply, const char *sqlstate, const char *text);
 static bool may_administer(const MailboxQuestion *question, Reply *reply);
 static void cancel(const Inquiry *inquiry);
-static void kill_client(const Inquiry *inquiry, Reply *reply);
+static bool begin_kill(const MailboxQuestion *question, const Inquiry *inquiry, Reply *reply);
+static int64_t advance_kills(void);
+static bool is_kill_over(PendingKill *pending, Reply *reply);
 static void set(const Inquiry *inquiry, Reply *reply);
 static void reload(Reply *reply);
 static int32_t pid_of(Bytes text);
 static int	find_client(int32_t pid);
-static bool signal_client(int32_t pid, int signo);
+static int	signal_client(int32_t pid, int signo);
 
 /*
  * Do for console sessions what their sandbox forbids, until the server stops.
@@ -72,7 +95,7 @@ StewardMain(const AuxiliaryStart *start)
 	{
 		while (mailbox_next(MAILBOX_STEWARD, &question))
 			serve(&question);
-	} while (auxiliary_wait(note_calls()));
+	} while (auxiliary_wait(clock_earlier(note_calls(), advance_kills())));
 	auxiliary_end();
 }
 
@@ -105,8 +128,7 @@ serve(const MailboxQuestion *question)
 {
 	Inquiry		inquiry;
 	Reply		reply = {.sqlstate = "00000"};
-	Buf			text;
-	Buf			answer;
+	bool		is_pending = false;
 
 	if (!inquiry_decode(question->text, &inquiry))
 		refuse_question(&reply, "XX000", "the question makes no sense");
@@ -115,7 +137,7 @@ serve(const MailboxQuestion *question)
 	else if (may_administer(question, &reply))
 	{
 		if (inquiry.kind == INQUIRY_KILL)
-			kill_client(&inquiry, &reply);
+			is_pending = begin_kill(question, &inquiry, &reply);
 		else if (inquiry.kind == INQUIRY_SET)
 			set(&inquiry, &reply);
 		else if (inquiry.kind == INQUIRY_RELOAD)
@@ -123,9 +145,19 @@ serve(const MailboxQuestion *question)
 		else
 			refuse_question(&reply, "XX000", "the question makes no sense");
 	}
+	if (!is_pending)
+		send_reply(question, &reply);
+}
+
+static void
+send_reply(const MailboxQuestion *question, const Reply *reply)
+{
+	Buf			text;
+	Buf			answer;
+
 	buf_init(&text, NULL);
 	buf_init(&answer, NULL);
-	buf_printf(&text, "%s%s", reply.sqlstate, reply.text);
+	buf_printf(&text, "%s%s", reply->sqlstate, reply->text);
 	verdict_encode(&(Verdict) {.text = buf_bytes(&text)}, &answer);
 	mailbox_answer(MAILBOX_STEWARD, question->slot, question->id, buf_bytes(&answer));
 	buf_free(&text);
@@ -161,28 +193,89 @@ cancel(const Inquiry *inquiry)
 	int32_t		pid = pid_of(inquiry->user);
 	int			slot = find_client(pid);
 	uint32_t	key;
+	int			fd;
 
 	if (slot < 0 || inquiry->secret.len != sizeof(key))
 		return;
 	memcpy(&key, inquiry->secret.data, sizeof(key));
-	if (key != 0 && atomic_load(&control_slot(slot)->cancel_key) == key)
-		(void) signal_client(pid, CONTROL_CANCEL_SIGNAL);
+	if (key != 0 && atomic_load(&control_slot(slot)->cancel_key) == key &&
+		(fd = signal_client(pid, CONTROL_CANCEL_SIGNAL)) >= 0)
+		close(fd);
 }
 
-/* KILL SESSION. */
-static void
-kill_client(const Inquiry *inquiry, Reply *reply)
+/*
+ * Begin KILL SESSION; advance_kills() answers it.  Returns false with the
+ * refusal set if there is no such session.
+ */
+static bool
+begin_kill(const MailboxQuestion *question, const Inquiry *inquiry, Reply *reply)
 {
 	int32_t		pid = pid_of(inquiry->user);
+	/* SIGTERM would wait for a query without end, or for a client that does not read */
+	int			pidfd = signal_client(pid, SIGINT);
+	PendingKill *pending;
 
-	/*
-	 * SIGTERM would wait for a query without end, or for a client that does not
-	 * read
-	 */
-	if (signal_client(pid, SIGINT))
-		elog_info("ended the connection of process %d, by the console", pid);
-	else
+	if (pidfd < 0)
+	{
 		refuse_question(reply, "42704", "there is no such session");
+		return false;
+	}
+	pending = xmalloc(sizeof(*pending));
+	*pending = (PendingKill) {
+		.question = *question,.pid = pid,.pidfd = pidfd,.began_ms = clock_monotonic_ms()};
+	LIST_INSERT_HEAD(&kills, pending, link);
+	return true;
+}
+
+/*
+ * Answer each KILL SESSION that is over.  Returns after how many milliseconds
+ * to call it again, or -1.
+ */
+static int64_t
+advance_kills(void)
+{
+	PendingKill *next;
+
+	for (PendingKill *pending = LIST_FIRST(&kills); pending != NULL; pending = next)
+	{
+		Reply		reply = {.sqlstate = "00000"};
+
+		next = LIST_NEXT(pending, link);
+		if (!is_kill_over(pending, &reply))
+			continue;
+		send_reply(&pending->question, &reply);
+		LIST_REMOVE(pending, link);
+		close(pending->pidfd);
+		free(pending);
+	}
+	return LIST_EMPTY(&kills) ? -1 : KILL_POLL_MS;
+}
+
+/*
+ * Has the process ended, or is the time over?  A backend sees SIGINT only in its
+ * event loop, so a backend that is stuck gets SIGKILL.
+ */
+static bool
+is_kill_over(PendingKill *pending, Reply *reply)
+{
+	int64_t		waited_ms = clock_monotonic_ms() - pending->began_ms;
+
+	if (poll(&(struct pollfd) {.fd = pending->pidfd,.events = POLLIN}, 1, 0) > 0)
+	{
+		elog_info("ended the connection of process %d, by the console", pending->pid);
+		return true;
+	}
+	if (pending->is_forced && waited_ms >= KILL_TIMEOUT_MS)
+	{
+		refuse_question(reply, "58000", "the process of the session was killed, but has not ended yet");
+		return true;
+	}
+	if (!pending->is_forced && waited_ms >= KILL_GRACE_MS)
+	{
+		(void) pidfd_send_signal(pending->pidfd, SIGKILL, NULL, 0);
+		pending->is_forced = true;
+	}
+	return false;
 }
 
 /*
@@ -245,16 +338,16 @@ find_client(int32_t pid)
 
 /*
  * Signal a client's backend.  The pidfd and the second look ensure that no
- * other process with a reused id gets the signal.
+ * other process with a reused id gets the signal.  Returns the pidfd, which the
+ * caller closes, or -1.
  */
-static bool
+static int
 signal_client(int32_t pid, int signo)
 {
 	int			fd = find_client(pid) < 0 ? -1 : pidfd_open(pid, 0);
-	bool		is_sent = fd >= 0 && find_client(pid) >= 0 &&
-		pidfd_send_signal(fd, signo, NULL, 0) == 0;
 
-	if (fd >= 0)
-		close(fd);
-	return is_sent;
+	if (fd < 0 || (find_client(pid) >= 0 && pidfd_send_signal(fd, signo, NULL, 0) == 0))
+		return fd;
+	close(fd);
+	return -1;
 }
