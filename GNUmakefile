@@ -204,7 +204,7 @@ $$(BUILDDIR)/fuzz/$(1): $$(BUILDDIR)/regress/fuzz/$(1).o \
 	$$(patsubst %.c,$$(BUILDDIR)/%.o,$$(sort $$(call need_srcs,$$(UNIT_GROUND) $(2)))) \
 	$$(call need_objs,$(2))
 	@mkdir -p $$(@D)
-	$$(CC) $$(LDFLAGS_ALL) -fsanitize=fuzzer -o $$@ $$^ $$(LIBS_SERVER)
+	$$(CC) $$(LDFLAGS_ALL) -fsanitize=fuzzer -o $$@ $$^ $$(LIBS_TEST) $$(LIBS_SERVER)
 endef
 $(foreach t,$(FUZZ_SRC),$(eval $(call fuzz_rule,$(basename $(notdir $(t))),$(call needs_of,$(t)))))
 

@@ -1,0 +1,392 @@
+/*
+ * fuzz_console.c
+ *	  Sequences of messages into a whole console session: protocol, execute,
+ *	  grammar and engine, on a real store.  Only ask.h is a double.
+ *
+ * The first byte has the OPTION bits.  Each further line is one step.  In it, s
+ * and p are one character each, the name of a statement and of a portal; a space
+ * is the unnamed one.
+ *
+ *	Q text			Query
+ *	P s text		Parse
+ *	B p s f a|b|~	Bind, with parameters (~ is null); f: the FORMAT bits
+ *	D S s, D P p	Describe
+ *	E p n			Execute, for n % 8 rows
+ *	C S s, C P p	Close
+ *	S				Sync
+ *	X n				cancel the next message after n % 8 turns of the event loop
+ *	T n				snapshot_max_age passes then instead
+ *	W, A			another client changes a key, or a role
+ *
+ * The steps have no spaces between their fields: "PaSELECT 1".  A form feed in a
+ * text stands for a newline.
+ *
+ * Errors besides a crash: a message that does not end when it is cancelled, a
+ * message that ends the session, and a paused query or a request that outlives
+ * its message.
+ */
+/* needs: console/admin console/console console/cursor console/execute console/portal console/reports console/settings console/protocol console/sql console/engine compare/findings compare/round request/activity request/slowlog request/rpcstats request/callhistory mvcc auth lease member alarm storage/bdb comm/validity storage/ipc storage/cow utils/guc common proto */
+#include "server.h"
+
+/* system */
+#include <sys/syscall.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "console/ask.h"
+#include "console/engine/fiber.h"
+#include "console/pgsession.h"
+#include "console/protocol/pgmessage.h"
+#include "request/identify.h"
+
+#include "../unit/console_store.h"
+
+#define OPTION_ROOT 0x01		/* else alice */
+#define OPTION_WAITS 0x02		/* requests end in a later turn */
+#define OPTION_SLOW 0x04		/* queries pause as often as they can */
+
+#define FORMAT_BINARY_PARAMETERS 0x01
+#define FORMAT_BINARY_ROWS 0x02
+
+/* a message that takes more turns is cancelled, and has as many again to end */
+#define MAX_TURNS 24
+
+extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern size_t LLVMFuzzerMutate(uint8_t *data, size_t size, size_t max_size);
+extern size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t max_size,
+									  unsigned int seed);
+
+struct Ask
+{
+	AskDoneFn	done;			/* NULL: no request runs */
+	void	   *arg;
+};
+
+static Ask	the_ask;
+static uint8_t options;
+static int64_t clock_us;		/* 0: no input runs */
+static PgSession *session;
+static bool is_store_changed = true;
+static uint8_t interruption;	/* 'X', 'T' or 0 */
+static int	interruption_turn;
+
+/* ---- doubles ---- */
+
+/*
+ * During an input, the monotonic clocks advance only when they are read.  So an
+ * input pauses at the same places in each run.
+ */
+int
+clock_gettime(clockid_t id, struct timespec *ts)
+{
+	if (clock_us == 0 || (id != CLOCK_MONOTONIC && id != CLOCK_MONOTONIC_COARSE))
+		return (int) syscall(SYS_clock_gettime, id, ts);
+	if (id == CLOCK_MONOTONIC)
+		clock_us += options & OPTION_SLOW ? 10000 : 1000;
+	*ts = (struct timespec) {clock_us / 1000000, clock_us % 1000000 * 1000};
+	return 0;
+}
+
+static void
+end_request(void)
+{
+	Ask			ended = the_ask;
+
+	the_ask.done = NULL;
+	ended.done(ended.arg, &(AskResult) {.text = "",.identity = &reader});
+}
+
+/* Each request succeeds and changes nothing. */
+static void
+begin_request(AskDoneFn done, void *arg)
+{
+	Assert(the_ask.done == NULL);
+	the_ask = (Ask) {done, arg};
+	if (!(options & OPTION_WAITS))
+		end_request();
+}
+
+Ask *
+ask_create(MemContext *parent, const Credentials *credentials)
+{
+	return &the_ask;
+}
+
+void
+ask_free(Ask *a)
+{
+	ask_cancel(a);
+}
+
+void
+ask_cancel(Ask *a)
+{
+	a->done = NULL;
+}
+
+void
+ask_set_statement(Ask *a, const char *tag, Bytes target)
+{
+}
+
+void
+ask_rpc(Ask *a, RpcId rpc, ProtobufCMessage *message, AskDoneFn done, void *arg)
+{
+	begin_request(done, arg);
+}
+
+void
+ask_reader(Ask *a, const KeyRange *keys, AskDoneFn done, void *arg)
+{
+	begin_request(done, arg);
+}
+
+void
+ask_observer(Ask *a, AskDoneFn done, void *arg)
+{
+	begin_request(done, arg);
+}
+
+void
+ask_catch_up(Ask *a, AskDoneFn done, void *arg)
+{
+	begin_request(done, arg);
+}
+
+void
+ask_service(Ask *a, const Inquiry *inquiry, AskDoneFn done, void *arg)
+{
+	begin_request(done, arg);
+}
+
+void
+ask_propose(Ask *a, const LogOp *op, AskDoneFn done, void *arg)
+{
+	begin_request(done, arg);
+}
+
+void
+credentials_renew(const Credentials *credentials)
+{
+}
+
+/* ---- the client ---- */
+
+/* Pass a message to the session, and be its event loop until the message is done. */
+static void
+send_message(Buf *message)
+{
+	bool		has_output = true;
+	bool		is_open = pg_session_receive(session, buf_bytes(message));
+
+	Assert(is_open);
+	buf_free(message);
+	for (int turn = 0; has_output || pg_session_streams(session) > 0 ||
+		 !pg_session_has_succeeded(session); turn++)
+	{
+		Assert(turn < 2 * MAX_TURNS);
+		pg_session_on_timer(session, clock_coarse_ms());
+		has_output = pg_session_pull(session).len > 0;
+		if (turn == interruption_turn && interruption == 'T')
+			clock_us += guc_snapshot_max_age * 1000;
+		if (turn >= MAX_TURNS || (turn == interruption_turn && interruption == 'X'))
+			pg_session_cancel(session);
+		else if (the_ask.done != NULL)
+			end_request();
+	}
+	Assert(!fiber_is_paused() && the_ask.done == NULL);
+	interruption = 0;
+}
+
+static void
+log_in(const char *user)
+{
+	Buf			message;
+
+	become(user);
+	session = pg_session_create(mcx, &(PgConn) {.common_name = bytes_from_cstr(user)});
+	buf_init(&message, NULL);
+	buf_put_u32be(&message, 0);
+	buf_put_u32be(&message, 3 << 16);
+	pgmessage_put_text(&message, "user");
+	pgmessage_put_text(&message, user);
+	buf_put_u8(&message, 0);
+	buf_set_u32be(&message, 0, (uint32_t) message.len);
+	send_message(&message);
+}
+
+/* The next character of a line; a space at its end. */
+static uint8_t
+take_byte(Cursor *line)
+{
+	return cursor_left(line) > 0 ? *line->pos++ : ' ';
+}
+
+/* The bytes up to the next separator, which is skipped. */
+static Bytes
+take_until(Cursor *cur, uint8_t separator)
+{
+	Bytes		part = bytes_make(cur->pos, 0);
+
+	while (cursor_left(cur) > 0 && *cur->pos++ != separator)
+		part.len++;
+	return part;
+}
+
+static void
+put_name(Buf *out, Cursor *line)
+{
+	uint8_t		name = take_byte(line);
+
+	if (name != ' ')
+		buf_put_u8(out, name);
+	buf_put_u8(out, 0);
+}
+
+static void
+put_statement(Buf *out, Cursor *line)
+{
+	for (; cursor_left(line) > 0; line->pos++)
+		buf_put_u8(out, *line->pos == '\f' ? '\n' : *line->pos);
+	buf_put_u8(out, 0);
+}
+
+static void
+put_bind(Buf *out, Cursor *line)
+{
+	uint8_t		formats;
+	uint16_t	n = 0;
+
+	put_name(out, line);
+	put_name(out, line);
+	formats = take_byte(line);
+	buf_put_u16be(out, 1);
+	buf_put_u16be(out, (formats & FORMAT_BINARY_PARAMETERS) != 0);
+	for (Cursor rest = *line; cursor_left(&rest) > 0; n++)
+		(void) take_until(&rest, '|');
+	buf_put_u16be(out, n);
+	while (cursor_left(line) > 0)
+	{
+		Bytes		value = take_until(line, '|');
+		bool		is_null = bytes_equal_cstr(value, "~");
+
+		buf_put_u32be(out, is_null ? UINT32_MAX : (uint32_t) value.len);
+		buf_append(out, value.data, is_null ? 0 : value.len);
+	}
+	buf_put_u16be(out, 1);
+	buf_put_u16be(out, (formats & FORMAT_BINARY_ROWS) != 0);
+}
+
+static void
+send_line(uint8_t type, Cursor *line)
+{
+	Buf			message;
+
+	buf_init(&message, NULL);
+	(void) pgmessage_begin(&message, (char) type);
+	if (type == 'D' || type == 'C')
+		buf_put_u8(&message, take_byte(line));
+	if (strchr("PDCE", type) != NULL)
+		put_name(&message, line);
+	if (type == 'Q' || type == 'P')
+		put_statement(&message, line);
+	if (type == 'P')
+		buf_put_u16be(&message, 0);
+	if (type == 'E')
+		buf_put_u32be(&message, take_byte(line) % 8);
+	if (type == 'B')
+		put_bind(&message, line);
+	pgmessage_end(&message, 0);
+	send_message(&message);
+}
+
+static void
+run_step(Cursor line)
+{
+	uint8_t		type = take_byte(&line);
+
+	if (type != 0 && strchr("QPBDECS", type) != NULL)
+		send_line(type, &line);
+	else if (type == 'X' || type == 'T')
+	{
+		interruption = type;
+		interruption_turn = take_byte(&line) % 8;
+	}
+	else if (type == 'W' || type == 'A')
+	{
+		if (type == 'A')
+			give_perm("app", PERM_READ, B("/b/"), B("/b0"));
+		put("/a/1", "changed");
+		is_store_changed = true;
+	}
+}
+
+static void
+make_store(void)
+{
+	if (mcx != NULL)
+		(void) teardown(NULL);
+	(void) setup(NULL);
+	elog_set_level(LOG_LEVEL_FATAL);
+	add_people();
+	for (int i = 0; i < 40; i++)
+		put(mcx_printf(mcx, "/%c/%d", 'a' + i % 2, i / 2), i % 5 == 0 ? "\xff" : "{\"n\": 1}");
+	is_store_changed = false;
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	Cursor		input = cursor_make(bytes_make(data, size));
+
+	if (is_store_changed)
+		make_store();
+	options = take_byte(&input);
+	clock_us = 1000000;
+	interruption = 0;
+	log_in(options & OPTION_ROOT ? AUTH_ROOT_USER : "alice");
+	while (cursor_left(&input) > 0)
+		run_step(cursor_make(take_until(&input, '\n')));
+	pg_session_destroy(session);
+	clock_us = 0;
+	return 0;
+}
+
+/* ---- mutations ---- */
+
+/* The offset of the first line that begins at or after `at`. */
+static size_t
+next_line(const uint8_t *data, size_t size, size_t at)
+{
+	while (at < size && (at == 0 || data[at - 1] != '\n'))
+		at++;
+	return at;
+}
+
+/*
+ * libFuzzer's mutations rarely keep lines whole, and the order of whole messages
+ * is what matters here.  So half of the mutations remove a line, or copy it to
+ * another place.
+ */
+size_t
+LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t max_size, unsigned int seed)
+{
+	size_t		from = next_line(data, size, (size_t) rand_r(&seed) % (size + 1));
+	size_t		len = from == size ? 0 : next_line(data, size, from + 1) - from;
+	size_t		to = next_line(data, size, (size_t) rand_r(&seed) % (size + 1));
+	int			choice = rand_r(&seed) % 6;
+
+	if (choice >= 3 || len == 0 || size + len > max_size)
+		return LLVMFuzzerMutate(data, size, max_size);
+	if (choice == 0)
+	{
+		memmove(data + from, data + from + len, size - from - len);
+		return size - len;
+	}
+	memmove(data + to + len, data + to, size - to);
+	memmove(data + to, data + from + (from >= to ? len : 0), len);
+	return size + len;
+}
