@@ -60,7 +60,7 @@ def check(connection, panel):
 
 def main():
     console = consoles.Console()
-    done = console.psql("CREATE USER grafana PASSWORD 'secret' IN ROLE clav_status", user='root')
+    done = console.psql("CREATE USER grafana PASSWORD 'secret' IN ROLE clav_console, clav_status", user='root')
     TAP.ok(done.returncode == 0, 'the user of the README', done.stderr)
     for _ in range(3):
         console.psql("PUT '/other' 'x'")

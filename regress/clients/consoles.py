@@ -16,7 +16,7 @@ CONTENTS = '''
 	CREATE USER root PASSWORD '%s' IN ROLE root;
 	CREATE ROLE app;
 	GRANT READ ON PREFIX '/app/' TO app;
-	CREATE USER app PASSWORD '%s' IN ROLE app;
+	CREATE USER app PASSWORD '%s' IN ROLE app, clav_console;
 	PUT '/app/a' 'one';
 	PUT '/app/b' 'two';
 	PUT '/app/c' 'three';

@@ -120,15 +120,29 @@ class Refused(Exception):
         super().__init__('%s: %s' % (self.code, fields[b'M']))
 
 
+def sqlstate(call):
+    """The SQLSTATE with which the call fails, or None."""
+    try:
+        call()
+        return None
+    except Refused as refused:
+        return refused.code
+
+
+def connect(server, path=None):
+    """A socket to the console's port, or to the Unix socket at this path."""
+    if not path:
+        return socket.create_connection(('127.0.0.1', server.console_port))
+    sock = socket.socket(socket.AF_UNIX)
+    sock.connect(path)
+    return sock
+
+
 class Client:
     """A connection without psql, for tests that need its socket, or many statements at different times."""
 
     def __init__(self, server, user='root', password=None, path=None, **parameters):
-        if path:
-            self.socket = socket.socket(socket.AF_UNIX)
-            self.socket.connect(path)
-        else:
-            self.socket = socket.create_connection(('127.0.0.1', server.console_port))
+        self.socket = connect(server, path)
         self.socket.settimeout(60 * claviger.SLOW)
         self.stream = self.socket.makefile('rb')
         pairs = dict(parameters, user=user, database='claviger')
@@ -186,6 +200,11 @@ class Client:
         self.send(statement)
         return self.rows()
 
+    def extended(self, *messages):
+        """Send pairs of type and body, and Sync.  Returns the rows."""
+        self.socket.sendall(b''.join(ExtendedProtocol._message(*message) for message in messages + ((b'S',),)))
+        return self.rows()
+
     def value(self, statement):
         """The first column of the only row."""
         (row,) = self.ask(statement)
@@ -193,11 +212,7 @@ class Client:
 
     def error(self, statement):
         """The SQLSTATE with which the statement fails, or None."""
-        try:
-            self.ask(statement)
-            return None
-        except Refused as refused:
-            return refused.code
+        return sqlstate(lambda: self.ask(statement))
 
     def close(self):
         self.stream.close()

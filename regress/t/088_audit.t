@@ -128,7 +128,11 @@ def check_console(server):
         error = client.error(statement)
         return [error] + [events()[-1].get(member) for member in members]
 
-    root, alice = console.Client(server), console.Client(server, 'alice')
+    root = console.Client(server)
+    TAP.equal([console.sqlstate(lambda: console.Client(server, 'alice'))] + [events()[-1][member] for member in ('user', 'class')],
+              ['42501', 'alice', 'denied'], 'a login without the role clav_console')
+    root.ask('GRANT clav_console TO alice')
+    alice = console.Client(server, 'alice')
     TAP.equal(event(alice, "GET PREFIX 'a1'", 'class', 'keys'),
               [None, 'reads', [{'access': 'read', 'key': 'a1', 'range_end': 'a2', 'role': 'r'}]], 'GET in the console')
     TAP.equal(event(alice, "GET 'z'", 'class', 'keys'), ['42501', 'denied', [{'access': 'read', 'key': 'z'}]],

@@ -53,7 +53,7 @@ def make_cluster(setting):
     root = sql(cluster[0])
     root.ask('CREATE ROLE app, free; GRANT ALL ON ALL KEYS TO app, free')
     for name, role in (('ann', 'app'), ('bob', 'free'), ('eve', 'free')):
-        root.ask("CREATE USER %s PASSWORD '%s' IN ROLE %s" % (name, name, role))
+        root.ask("CREATE USER %s PASSWORD '%s' IN ROLE %s, clav_console" % (name, name, role))
     return cluster
 
 

@@ -183,7 +183,7 @@ def too_many_rows():
 too_many_rows()
 server = console.Server().start()
 server.set_up()
-console.Client(server).ask("CREATE ROLE r; GRANT READWRITE ON KEY 'a' TO r; CREATE USER alice PASSWORD 'alice' IN ROLE r")
+console.Client(server).ask("CREATE ROLE r; GRANT READWRITE ON KEY 'a' TO r; CREATE USER alice PASSWORD 'alice' IN ROLE r, clav_console")
 test_endless_queries(server)
 test_client_that_does_not_read(server)
 test_old_versions(server)

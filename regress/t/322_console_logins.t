@@ -9,6 +9,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
 import claviger
 import console
+from console import sqlstate as refusal
 from claviger import wait_until
 
 TAP = claviger.Tap()
@@ -45,7 +46,7 @@ def test_tls():
     server.args += ['--client-cert-auth', '--trusted-ca-file', file('ca.crt')]
     server.start()
     certificate = ca + "sslcert='%s' sslkey='%s' sslmode=verify-full" % (file('alice.crt'), file('alice.key'))
-    console.Client(server, path=server.socket_path).ask("CREATE USER alice PASSWORD 'alice'")
+    console.Client(server, path=server.socket_path).ask("CREATE USER alice PASSWORD 'alice' IN ROLE clav_console")
     TAP.equal(login(server, settings=certificate, user='alice', password='wrong'), 'alice',
               'a certificate instead of a password')
     TAP.equal(login(server, settings=certificate), 'root', 'with the certificate of another, the password counts')
@@ -66,15 +67,6 @@ def test_unix_sockets_only():
     TAP.ok('console on %s/' % server.data in log and ':2378' not in log,
            'no port for the console, if the permissions of sockets decide who comes in', log)
     server.kill9()
-
-
-def refusal(call):
-    """The SQLSTATE with which it fails, or None."""
-    try:
-        call()
-        return None
-    except console.Refused as refused:
-        return refused.code
 
 
 def test_host_rules(server):
@@ -121,7 +113,7 @@ def test_end_of_login():
     server = console.Server(['--auth-token-ttl', '1']).start()
     server.set_up()
     root = console.Client(server)
-    root.ask("CREATE USER alice PASSWORD 'alice'")
+    root.ask("CREATE USER alice PASSWORD 'alice' IN ROLE clav_console")
     alice = console.Client(server, 'alice')
     time.sleep(4)
     TAP.equal(alice.value('SELECT count(*) FROM users'), '1', 'a session that was idle for longer than auth_token_ttl')
@@ -170,7 +162,7 @@ test_unix_sockets_only()
 test_end_of_login()
 server = console.Server(['--modules', 'audit_log file=%s' % AUDIT]).start()
 server.set_up()
-console.Client(server).ask("CREATE USER alice PASSWORD 'alice'")
+console.Client(server).ask("CREATE USER alice PASSWORD 'alice' IN ROLE clav_console")
 test_host_rules(server)
 test_secrets(server)
 test_settings(server)

@@ -83,6 +83,7 @@ def check_grants(leader, slow):
         token = leader.add_user('alice')
         expect(ask(dict(permitted(slow, token), login=lambda: slow.login('alice', 'alice'))),
                [None], 'a new user and her token')
+    leader.call('Auth/UserGrantRole', user='alice', role='clav_console')
     session = slow.console('alice', 'alice')
     with slow.lagging() as ask:
         leader.call('Auth/UserRevokeRole', name='alice', role='root')

@@ -249,7 +249,8 @@ def main():
     cluster.start().enable_auth()
     cluster[0].call('Auth/UserAdd', name='alice', password='alice')
     cluster[0].call('Auth/RoleAdd', name='app')
-    cluster[0].call('Auth/UserGrantRole', user='alice', role='app')
+    for role in ('app', 'clav_console'):
+        cluster[0].call('Auth/UserGrantRole', user='alice', role=role)
     grant(cluster[0], 'READWRITE')
     for test in test_no_false_alarm, test_follower, test_leader, test_hindered_repair, test_no_majority, test_after_start:
         test(cluster)

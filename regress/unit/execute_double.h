@@ -148,6 +148,12 @@ execute_login(ConsoleSession *session, const char *user, const char *password,
 	return EXECUTE_DONE;
 }
 
+ExecuteResult
+execute_admit(ConsoleSession *session, ConsoleError *error)
+{
+	return EXECUTE_DONE;
+}
+
 const char *
 execute_user(const ConsoleSession *session)
 {

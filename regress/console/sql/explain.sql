@@ -27,6 +27,7 @@ EXPLAIN WHO CAN WRITE KEY '/app/config';
 EXPLAIN WHO CAN READWRITE ALL KEYS;
 
 -- Users may ask about themselves only
+GRANT clav_console TO alice;
 \setenv PGPASSWORD alice
 \c - alice
 EXPLAIN ACCESS alice WRITE KEY '/app/config';

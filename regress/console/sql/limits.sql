@@ -1,8 +1,8 @@
 -- What a user sees and does who is no administrator
 CREATE ROLE app, clav_status;
 GRANT READWRITE ON PREFIX '/app/' TO app;
-CREATE USER alice PASSWORD 'alice' IN ROLE app;
-CREATE USER bob PASSWORD 'bob' IN ROLE app;
+CREATE USER alice PASSWORD 'alice' IN ROLE app, clav_console;
+CREATE USER bob PASSWORD 'bob' IN ROLE app, clav_console;
 PUT '/app/a' '1';
 PUT '/secret' 'x';
 \setenv PGPASSWORD alice

@@ -34,6 +34,7 @@ SELECT roles FROM users WHERE name LIKE 'o''%';
 SELECT 'REVOKE ' || access || ' ON ' || keys || ' FROM ' || quote_literal(role) FROM permissions \gexec
 SELECT count(*) FROM permissions;
 
+GRANT clav_console TO "o'neil; DROP USER root";
 \setenv PGPASSWORD p
 \c - 'o\'neil; DROP USER root'
 SELECT current_user;

@@ -1,5 +1,5 @@
 -- Who is connected
-CREATE USER alice PASSWORD 'alice';
+CREATE USER alice PASSWORD 'alice' IN ROLE clav_console;
 SELECT username, address, state, streams, watches, since FROM sessions WHERE pid = pg_backend_pid();
 SELECT username, source, expires > now() AS is_valid FROM tokens WHERE username = 'root' LIMIT 1;
 SELECT pg_backend_pid() AS own_pid \gset

@@ -18,6 +18,7 @@ SUGGEST ROLE FOR USER app \g (format=unaligned tuples_only=on) suggested.tmp
 \i suggested.tmp
 REVOKE root FROM app;
 SELECT access, keys FROM effective_permissions WHERE username = 'app';
+GRANT clav_console TO app;
 \setenv PGPASSWORD app
 \c - app
 PUT '/app/state' 'down';

@@ -31,6 +31,7 @@ REVOKE reader FROM machine;
 SELECT * FROM memberships;
 
 -- The new password counts at once
+GRANT clav_console TO alice;
 ALTER USER alice PASSWORD 'changed';
 \setenv PGPASSWORD changed
 \c - alice

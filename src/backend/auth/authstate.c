@@ -74,6 +74,7 @@ auth_role_is_predefined(Bytes role)
 {
 	static const char *const names[] = {
 		AUTH_ROOT_ROLE, AUTH_ROLE_SNAPSHOT, AUTH_ROLE_COMPACT, AUTH_ROLE_STATUS,
+		AUTH_ROLE_CONSOLE,
 	};
 
 	for (size_t i = 0; i < lengthof(names); i++)

@@ -5,6 +5,7 @@
  *
  *	# TYPE     USER          ADDRESS        METHOD     OPTIONS
  *	local      root                         peer
+ *	console    all           all            reject
  *	hostssl    alice,+staff  10.0.0.0/8     password
  *	host       /^ci-         all            reject
  *	hostssl    all           all            auth_ldap  uri=ldaps://ldap.example.org
@@ -33,7 +34,8 @@ typedef enum ConnectionType
 	TYPE_LOCAL,
 	TYPE_HOST,
 	TYPE_HOSTSSL,
-	TYPE_HOSTNOSSL
+	TYPE_HOSTNOSSL,
+	TYPE_CONSOLE
 } ConnectionType;
 
 typedef enum UserItemKind
@@ -57,6 +59,7 @@ typedef struct Rule
 	ConnectionType type;
 	UserItem   *users;
 	uint32_t	nusers;
+	bool		is_local;		/* the type local, or the address local of the type console */
 	bool		is_any_address;
 	uint8_t		address[16];
 	unsigned	prefix_bits;	/* of 128 */
@@ -74,6 +77,7 @@ static const char *const type_names[] = {
 	[TYPE_HOST] = "host",
 	[TYPE_HOSTSSL] = "hostssl",
 	[TYPE_HOSTNOSSL] = "hostnossl",
+	[TYPE_CONSOLE] = "console",
 };
 
 static const char *const method_names[] = {
@@ -337,11 +341,12 @@ read_type(HbaReader *reader, const HbaLine *line, Rule *rule)
 		if (hbaword_is(word, type_names[i]))
 		{
 			rule->type = (ConnectionType) i;
+			rule->is_local = rule->type == TYPE_LOCAL;
 			return true;
 		}
 	}
 	return hbaline_complain(reader, line, word->column,
-							"\"%.*s\" is no type of connection: local, host, hostssl or hostnossl",
+							"\"%.*s\" is no type of connection: local, host, hostssl, hostnossl or console",
 							(int) word->text.len, word->text.data);
 }
 
@@ -399,7 +404,8 @@ read_address(HbaReader *reader, const HbaLine *line, uint32_t *at, Rule *rule)
 								"a rule has one address");
 	(*at)++;
 	rule->is_any_address = hbaword_is(word, "all");
-	if (rule->is_any_address)
+	rule->is_local = rule->type == TYPE_CONSOLE && hbaword_is(word, "local");
+	if (rule->is_any_address || rule->is_local)
 		return true;
 	snprintf(text, sizeof(text), "%.*s", (int) word->text.len, word->text.data);
 	slash = strchr(text, '/');
@@ -561,13 +567,12 @@ read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 static bool
 check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule)
 {
-	if (rule->rule.method == HBA_PEER && rule->type != TYPE_LOCAL)
+	if (rule->rule.method == HBA_PEER && !rule->is_local)
 		return hbaline_complain(reader, line, 1,
 								"the method peer is for connections of the type local");
-	if (rule->rule.method == HBA_CERT && rule->type != TYPE_HOSTSSL &&
-		rule->type != TYPE_LOCAL)
+	if (rule->rule.method == HBA_CERT && (rule->type == TYPE_HOST || rule->type == TYPE_HOSTNOSSL))
 		return hbaline_complain(reader, line, 1,
-								"the method cert is for connections of the types hostssl and local");
+								"the method cert is for connections of the types hostssl, local and console");
 	return true;
 }
 
@@ -577,7 +582,10 @@ check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule)
 static bool
 fits_origin(const Rule *rule, const HbaOrigin *origin)
 {
-	if ((rule->type == TYPE_LOCAL) != origin->is_local)
+	/* for the console, the address "all" includes its Unix sockets */
+	if (rule->type == TYPE_CONSOLE && (!origin->is_console || rule->is_any_address))
+		return origin->is_console;
+	if (rule->is_local != origin->is_local)
 		return false;
 	if ((rule->type == TYPE_HOSTSSL && !origin->is_tls) ||
 		(rule->type == TYPE_HOSTNOSSL && !origin->is_plain))

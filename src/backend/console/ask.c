@@ -10,6 +10,7 @@
 
 /* this layer and below */
 #include "ask.h"
+#include "auth/authstate.h"
 #include "dispatch/dispatch.h"
 #include "request/handler.h"
 #include "request/identify.h"
@@ -24,8 +25,10 @@ struct Ask
 	Request    *req;			/* NULL: none is running */
 	AskDoneFn	done;
 	void	   *arg;
+	uint64_t	revocations;	/* counted when req began */
 	MemContext *identity_mcx;
 	Identity	identity;
+	uint64_t	identity_revocations;	/* the same for the request that found it */
 	Inquiry		inquiry;		/* of ask_service(); its texts are in the request's memory */
 	const LogOp *op;			/* of ask_propose() */
 	const KeyRange *keys;		/* of ask_reader() */
@@ -43,7 +46,8 @@ static ReqResult permit_anybody(Request *req);
 static ReqResult consult_service(Request *req);
 static ReqResult propose(Request *req);
 static ReqResult on_service(Request *req, const Verdict *verdict);
-static ErrCode authorize_for(Request *req, AccessNeed need, const KeyRange *keys);
+static ErrCode authorize_for(Request *req, AccessOp need, const KeyRange *keys);
+static AccessOp console_need(void);
 
 static const RequestOps request_ops = {.finished = on_finished};
 
@@ -93,6 +97,8 @@ void
 ask_set_statement(Ask *ask, const char *tag, Bytes target)
 {
 	ask->audit_members.len = 0;
+	if (tag == NULL)
+		return;
 	buf_printf(&ask->audit_members, ",\"statement\":");
 	json_put_string(&ask->audit_members, bytes_from_cstr(tag));
 	if (target.len == 0 || target.len > MAX_TARGET_BYTES)
@@ -127,6 +133,16 @@ ask_observer(Ask *ask, AskDoneFn done, void *arg)
 	request_settle(req, request_run_confirmed(req, note_reader));
 }
 
+bool
+ask_is_still_admitted(const Ask *ask)
+{
+	AccessOp	need = console_need();
+	ErrCode		error = authorize(store_pin(), &ask->identity, &(AccessList) {.ops = &need,.n = 1});
+
+	store_unpin();
+	return error == ERR_NONE && ask->identity_revocations == requests_count_revocations();
+}
+
 void
 ask_catch_up(Ask *ask, AskDoneFn done, void *arg)
 {
@@ -158,6 +174,12 @@ ask_propose(Ask *ask, const LogOp *op, AskDoneFn done, void *arg)
 	request_settle(req, request_identify(req, propose));
 }
 
+bool
+ask_is_running(const Ask *ask)
+{
+	return ask->req != NULL;
+}
+
 void
 ask_cancel(Ask *ask)
 {
@@ -187,6 +209,7 @@ make_request(Ask *ask, const RpcInfo *rpc, AskDoneFn done, void *arg)
 	};
 	req->audit_members = mcx_bytes_dup(req->mcx, buf_bytes(&ask->audit_members));
 	ask->req = req;
+	ask->revocations = requests_count_revocations();
 	ask->done = done;
 	ask->arg = arg;
 	return req;
@@ -204,6 +227,7 @@ on_finished(Request *req)
 		.error = req->error,
 		.answer = buf_bytes(&req->answer),
 		.identity = &ask->identity,
+		.revocations = ask->revocations,
 	};
 
 	Assert(ask->req == req);
@@ -227,20 +251,21 @@ static ReqResult
 note_reader(Request *req)
 {
 	Ask		   *ask = req->door;
-	ErrCode		error = authorize_for(req, NEED_IDENTITY, ask->keys);
+	ErrCode		error = authorize_for(req, console_need(), ask->keys);
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	mcx_destroy(ask->identity_mcx);
 	ask->identity_mcx = mcx_create(ask->mcx, "reader");
 	ask->identity = identity_copy(ask->identity_mcx, &req->identity);
+	ask->identity_revocations = ask->revocations;
 	return REQ_DONE;
 }
 
 static ReqResult
 permit_anybody(Request *req)
 {
-	ErrCode		error = authorize_for(req, NEED_NOBODY, NULL);
+	ErrCode		error = authorize_for(req, (AccessOp) {.need = NEED_NOBODY}, NULL);
 
 	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);
 }
@@ -249,7 +274,7 @@ static ReqResult
 consult_service(Request *req)
 {
 	const Ask  *ask = req->door;
-	ErrCode		error = authorize_for(req, NEED_ADMIN, NULL);
+	ErrCode		error = authorize_for(req, (AccessOp) {.need = NEED_ADMIN}, NULL);
 
 	return error == ERR_NONE ? request_consult(req, &ask->inquiry, on_service) :
 		request_fail(req, error);
@@ -277,17 +302,23 @@ on_service(Request *req, const Verdict *verdict)
  * Check one need on the current version, and READ on keys unless that is NULL.
  */
 static ErrCode
-authorize_for(Request *req, AccessNeed need, const KeyRange *keys)
+authorize_for(Request *req, AccessOp need, const KeyRange *keys)
 {
 	const StoreVersion *v = store_pin();
 	AccessList	access;
 	ErrCode		error;
 
 	access_init(&access, req->mcx);
-	access_add(&access, need);
+	access_add_name(&access, need.need, need.name);
 	if (keys != NULL)
 		access_add_range(&access, NEED_READ, keys);
 	error = request_authorize(req, v, &access);
 	store_unpin();
 	return error;
+}
+
+static AccessOp
+console_need(void)
+{
+	return (AccessOp) {.need = NEED_ROLE_OR_ADMIN,.name = BYTES_LITERAL(AUTH_ROLE_CONSOLE)};
 }

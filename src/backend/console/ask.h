@@ -23,6 +23,7 @@ typedef struct AskResult
 	const char *text;			/* of the error */
 	Bytes		answer;			/* the response's bytes */
 	const Identity *identity;	/* ask_reader(): who asks; valid until the next ask_reader() or ask_free() */
+	uint64_t	revocations;	/* requests_count_revocations() before the request began */
 } AskResult;
 
 /*
@@ -37,7 +38,7 @@ extern void ask_free(Ask *ask);
 
 /*
  * For the audit: the following requests belong to this statement.  The target
- * is no secret, and may be empty.
+ * is no secret, and may be empty.  A NULL tag means no statement.
  */
 extern void ask_set_statement(Ask *ask, const char *tag, Bytes target);
 
@@ -50,9 +51,8 @@ extern void ask_rpc(Ask *ask, RpcId rpc, ProtobufCMessage *message, AskDoneFn do
 
 /*
  * Who am I, and is the published version recent enough for a linearizable read?
- * An error for clients without a user while authentication is on.  keys: NULL,
- * or a range that the user must be permitted to read; it lives until `done` is
- * called.
+ * An error for clients that may not use the console.  keys: NULL, or a range
+ * that the user must be permitted to read; it lives until `done` is called.
  */
 extern void ask_reader(Ask *ask, const KeyRange *keys, AskDoneFn done, void *arg);
 /*
@@ -60,6 +60,11 @@ extern void ask_reader(Ask *ask, const KeyRange *keys, AskDoneFn done, void *arg
  * answers by itself.
  */
 extern void ask_observer(Ask *ask, AskDoneFn done, void *arg);
+/*
+ * May the identity that was found last still use the console, as far as this
+ * member knows?  Makes no request.  If not, ask_observer() decides.
+ */
+extern bool ask_is_still_admitted(const Ask *ask);
 /* Only wait until this member is up to date, or cut off. */
 extern void ask_catch_up(Ask *ask, AskDoneFn done, void *arg);
 
@@ -71,6 +76,8 @@ extern void ask_service(Ask *ask, const Inquiry *inquiry, AskDoneFn done, void *
 
 /* Propose an operation for the log, which lives until `done` is called. */
 extern void ask_propose(Ask *ask, const LogOp *op, AskDoneFn done, void *arg);
+
+extern bool ask_is_running(const Ask *ask);
 
 /* The client does not wait any more: `done` is not called. */
 extern void ask_cancel(Ask *ask);

@@ -13,6 +13,7 @@
 
 /* this layer and below */
 #include "auth/authorize.h"
+#include "auth/authstate.h"
 #include "console/pgsession.h"
 #include "execute_internal.h"
 #include "request/identify.h"
@@ -21,6 +22,7 @@ static int64_t renewal_interval_ms(void);
 static bool catch_up(ConsoleSession *session);
 static void on_caught_up(void *arg, const AskResult *result);
 static ExecuteResult begin_login(ConsoleSession *session, const char *password);
+static ExecuteResult end_login(ConsoleSession *session, ConsoleError *error);
 static void on_token(void *arg, const AskResult *result);
 static void on_login_reader(void *arg, const AskResult *result);
 static void point_at_name(Bytes text, ConsoleError *error);
@@ -189,21 +191,27 @@ execute_login(ConsoleSession *session, const char *user, const char *password,
 		*demand = LOGIN_NEEDS_PASSWORD;
 		return EXECUTE_DONE;
 	}
+	if (!session->is_login_answered &&
+		begin_login(session, is_proved ? NULL : password) == EXECUTE_PENDING)
+		return EXECUTE_PENDING;
+	return end_login(session, error);
+}
+
+/* In case of doubt, repeat the last step of the login, which the audit sees. */
+ExecuteResult
+execute_admit(ConsoleSession *session, ConsoleError *error)
+{
+	if (ask_is_running(session->ask))
+		return EXECUTE_PENDING;
 	if (!session->is_login_answered)
 	{
-		ExecuteResult result = begin_login(session, is_proved ? NULL : password);
-
-		if (result == EXECUTE_PENDING)
-			return result;
+		if (ask_is_still_admitted(session->ask))
+			return EXECUTE_DONE;
+		ask_set_statement(session->ask, NULL, BYTES_EMPTY);
+		if (begin_login(session, NULL) == EXECUTE_PENDING)
+			return EXECUTE_PENDING;
 	}
-	session->is_login_answered = false;
-	if (session->login_error == ERR_NONE)
-		return EXECUTE_DONE;
-	if (session->login_error == ERR_AUTH_FAILED)
-		(void) console_fail(error, "28P01", "password authentication failed for user \"%s\"", user);
-	else
-		(void) console_fail(error, sqlstate_of(session->login_error), "%s", session->login_text);
-	return EXECUTE_FAILED;
+	return end_login(session, error);
 }
 
 /*
@@ -250,6 +258,39 @@ begin_login(ConsoleSession *session, const char *password)
 	}
 	session->is_calling = false;
 	return session->is_login_answered ? EXECUTE_DONE : EXECUTE_PENDING;
+}
+
+/* Take the outcome of begin_login(). */
+static ExecuteResult
+end_login(ConsoleSession *session, ConsoleError *error)
+{
+	session->is_login_answered = false;
+	if (session->login_error == ERR_NONE)
+		return EXECUTE_DONE;
+	if (session->login_error == ERR_AUTH_FAILED)
+		(void) console_fail(error, "28P01", "password authentication failed for user \"%s\"", session->user);
+	else
+		(void) console_fail(error, sqlstate_of(session->login_error), "%s", session->login_text);
+	session_note_lost_login(session, session->login_error, error);
+	if (session->login_error == ERR_PERMISSION_DENIED)
+	{
+		session->is_over = true;
+		strcpy(error->hint, "The console needs the role " AUTH_ROLE_CONSOLE " or " AUTH_ROOT_ROLE ".");
+	}
+	return EXECUTE_FAILED;
+}
+
+/*
+ * A lost login does not come back, so the client has to log in again.  Most do
+ * so by themselves when the connection ends.
+ */
+void
+session_note_lost_login(ConsoleSession *session, ErrCode code, ConsoleError *error)
+{
+	if (code != ERR_INVALID_AUTH_TOKEN && code != ERR_USER_EMPTY)
+		return;
+	session->is_over = true;
+	strcpy(error->hint, "The login has ended, or users, their passwords or the rules for hosts have changed.  Connect again.");
 }
 
 /* Keep the token that Authenticate has returned, and ask for its identity. */

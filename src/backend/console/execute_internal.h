@@ -135,6 +135,7 @@ extern void session_resume(ConsoleSession *session);
 extern void session_note_admin(ConsoleSession *session, const Identity *identity);
 /* False with the error set: the transaction has failed, and the statement does not end it. */
 extern bool session_admits(const ConsoleSession *session, const Statement *s, ConsoleError *error);
+extern void session_note_lost_login(ConsoleSession *session, ErrCode code, ConsoleError *error);
 extern const char *sqlstate_of(ErrCode code);
 
 /* ---- cursor.c ---- */

@@ -32,7 +32,6 @@ static Bytes audit_target(const Portal *portal);
 static void on_reader(void *arg, const AskResult *result);
 static void note_result(Portal *portal, const AskResult *result);
 static ExecuteResult begin_work(Portal *portal, ConsoleError *error);
-static void note_lost_login(Portal *portal, ConsoleError *error);
 static ExecuteResult list_tokens(Portal *portal, ConsoleError *error);
 static void on_tokens(void *arg, const AskResult *result);
 static bool begin_query(Portal *portal, ConsoleError *error);
@@ -394,7 +393,7 @@ begin_work(Portal *portal, ConsoleError *error)
 	if (portal->sqlstate != NULL)
 	{
 		is_good = console_fail(error, portal->sqlstate, "%s", portal->message);
-		note_lost_login(portal, error);
+		session_note_lost_login(portal->prepared->session, portal->error_code, error);
 	}
 	else if (portal->state == PORTAL_ASKING && portal->prepared->session->is_admin &&
 			 portal->prepared->query != NULL && engine_reads_tokens(portal->prepared->query))
@@ -425,19 +424,6 @@ begin_work(Portal *portal, ConsoleError *error)
 	end_query(portal);
 	portal->state = PORTAL_DONE;
 	return EXECUTE_FAILED;
-}
-
-/*
- * A lost login does not come back, so the client has to log in again.  Most do
- * so by themselves when the connection ends.
- */
-static void
-note_lost_login(Portal *portal, ConsoleError *error)
-{
-	if (portal->error_code != ERR_INVALID_AUTH_TOKEN && portal->error_code != ERR_USER_EMPTY)
-		return;
-	portal->prepared->session->is_over = true;
-	strcpy(error->hint, "The login has ended, or users, their passwords or the rules for hosts have changed.  Connect again.");
 }
 
 /* The authenticator gives them in several parts. */

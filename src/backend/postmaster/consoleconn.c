@@ -19,12 +19,14 @@
 #include "consoleconn.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
+#include "stranger.h"
 
 /* how long the steward may take until the process of a CancelRequest ends */
 #define CANCEL_MS 1000
 
 static bool is_loopback(const HbaOrigin *origin);
 static uint32_t make_cancel_key(void);
+static bool claim_slot(void);
 static void cancel(int32_t pid, uint32_t key);
 
 PgConn
@@ -44,6 +46,7 @@ consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
 		.lacks_certificate = is_clear && guc_trusted_ca_file[0] != '\0',
 		.pid = getpid(),
 		.cancel_key = make_cancel_key(),
+		.claim_slot = claim_slot,
 		.cancel = cancel,
 	};
 }
@@ -71,6 +74,34 @@ make_cancel_key(void)
 	}
 	atomic_store(&control_self()->cancel_key, key);
 	return key;
+}
+
+/*
+ * PgConn.claim_slot.  One user gets half of the slots.  The claim comes before
+ * the count, so that simultaneous logins see each other.
+ */
+static bool
+claim_slot(void)
+{
+	const bool	is_local = proof_origin(control_own_slot()).is_local;
+	const uint64_t user_key = proof_user_key(control_own_slot());
+	int			n = 0;
+
+	stranger_end();
+	/* without authentication there are no users to keep apart */
+	if (user_key == 0)
+		return true;
+	for (int slot = 0; slot < (int) control_sizes()->nslots; slot++)
+	{
+		HbaOrigin	origin;
+
+		/* a free slot has an even generation; its pages stay untouched */
+		if (control_generation(slot) % 2 == 0 || !atomic_load(&control_slot(slot)->claims_identity))
+			continue;
+		origin = proof_origin(slot);
+		n += origin.is_console && origin.is_local == is_local && proof_user_key(slot) == user_key;
+	}
+	return n <= (is_local ? LOCAL_CONSOLE_CONNECTIONS : CONSOLE_CONNECTIONS) / 2;
 }
 
 /*

@@ -9,6 +9,10 @@
 #include "comm/conn.h"
 #include "console/pgsession.h"
 
+/* slots for the console's TCP ports, and for its Unix sockets */
+#define CONSOLE_CONNECTIONS 64
+#define LOCAL_CONSOLE_CONNECTIONS 16
+
 /*
  * Also makes the key with which the client can cancel a statement, and writes
  * it to the slot.  user: of the connection; not copied.

@@ -42,6 +42,7 @@
 #include "backend.h"
 #include "census.h"
 #include "certwatch.h"
+#include "consoleconn.h"
 #include "door.h"
 #include "heapholes.h"
 #include "source.h"
@@ -51,8 +52,6 @@
 #include "visitors.h"
 
 #define METRICS_CONNECTIONS 32
-#define CONSOLE_CONNECTIONS 64
-#define LOCAL_CONSOLE_CONNECTIONS 16
 /* connections that are only told that there is no room, at one time */
 #define REFUSED_CONNECTIONS 16
 /* sizes of the lobbies, if the limit on open files allows them */

@@ -74,20 +74,30 @@ stranger_begin(const BackendStart *start, bool has_user)
 
 	stranger.bell_fd = start->bell_fd;
 	stranger.is_reserved = start->is_reserved;
+
+	/*
+	 * The console reads only a few kB before its login.  A certificate or a
+	 * password alone earns no slot there, so the session calls stranger_end().
+	 */
+	if (start->use == LISTENER_FOR_CONSOLE)
+		return;
 	if (has_user && !start->is_reserved && !start->is_refused)
 	{
 		become_known();
 		return;
 	}
 	requests_report_identity(&ops);
-	/* the console reads only a few kB before its login */
-	if (start->use == LISTENER_FOR_CONSOLE)
-		return;
 	stranger.is_limited = true;
 	stranger.needs_permit = !start->is_reserved && !start->is_refused &&
 		start->use != LISTENER_FOR_METRICS;
 	stranger.first_bytes = heap_bytes();
 	outbox_set_room(UNREAD_BYTES);
+}
+
+void
+stranger_end(void)
+{
+	become_known();
 }
 
 bool

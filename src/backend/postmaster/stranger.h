@@ -11,6 +11,8 @@
 
 /* before the session is made; has_user: by a certificate or a host rule */
 extern void stranger_begin(const BackendStart *start, bool has_user);
+/* a client of the console has logged in: it is not evicted any more */
+extern void stranger_end(void);
 /* do the limits on memory still apply? */
 extern bool stranger_is_limited(void);
 /* the client has a reserved place and may not stay: end the session */

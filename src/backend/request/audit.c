@@ -27,6 +27,7 @@
 
 /* this layer and below */
 #include "audit.h"
+#include "auth/authstate.h"
 #include "auth/denials.h"
 #include "common/modulewire.h"
 #include "consult.h"
@@ -189,13 +190,12 @@ class_of(const Request *req, const AccessList *access, ErrCode error)
 	/* the needs of these do not tell */
 	if (req->rpc->id == RPC_LEASE_LEASE_GRANT)
 		return "writes";
-	if (req->rpc->id == RPC_MAINTENANCE_SNAPSHOT || req->rpc->id == RPC_MAINTENANCE_HASH ||
-		req->rpc->id == RPC_MAINTENANCE_HASH_KV)
-		return "reads";
 	for (uint32_t i = 0; i < access->n; i++)
 	{
-		if (access->ops[i].need == NEED_WRITE || access->ops[i].need == NEED_LEASE_WRITE ||
-			access->ops[i].need == NEED_ADMIN || access->ops[i].need == NEED_ROLE_OR_ADMIN)
+		const AccessOp *op = &access->ops[i];
+
+		if (op->need == NEED_WRITE || op->need == NEED_LEASE_WRITE || op->need == NEED_ADMIN ||
+			(op->need == NEED_ROLE_OR_ADMIN && bytes_equal_cstr(op->name, AUTH_ROLE_COMPACT)))
 			return "writes";
 	}
 	return "reads";

@@ -30,6 +30,7 @@
 
 /* this layer and below */
 #include "request/handler.h"
+#include "request/identify.h"
 #include "request/lifecycle.h"
 #include "request/pending.h"
 #include "request/request_internal.h"
@@ -41,6 +42,7 @@
 
 /* requests that may go on for any time */
 static LIST_HEAD(, Request) lasting;
+static uint64_t nrevocations;	/* calls of stream_end_token() */
 
 /* streams whose client requires a leader */
 static LIST_HEAD(, Request) guarded;
@@ -199,12 +201,19 @@ stream_forget(Request *req)
 	req->is_lasting = false;
 }
 
+uint64_t
+requests_count_revocations(void)
+{
+	return nrevocations;
+}
+
 /* Fail all lasting requests that use this token, because it was revoked. */
 void
 stream_end_token(Bytes token)
 {
 	Request    *req = LIST_FIRST(&lasting);
 
+	nrevocations++;
 	while (req != NULL)
 	{
 		if (!credentials_are(&req->credentials, token))

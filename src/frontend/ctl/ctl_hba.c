@@ -25,6 +25,8 @@ static bool read_file(const char *data_dir, const char *setting, const char *nam
 static bool has_role(const HbaUser *user, Bytes role);
 static const HbaRule *decide(const Hba *hba, HbaOrigin *origin, const HbaUser *user,
 							 const char *kind);
+static void print_rules(const Hba *hba, const HbaOrigin *origin, const HbaUser *user,
+						const char *kind);
 static void explain(const HbaRule *rule);
 
 /*
@@ -139,9 +141,23 @@ has_role(const HbaUser *user, Bytes role)
 	return false;
 }
 
-/* Print the rule that decides; after a module, also the next one. */
+/* Print and return the rule that decides; also print the console's if it differs. */
 static const HbaRule *
 decide(const Hba *hba, HbaOrigin *origin, const HbaUser *user, const char *kind)
+{
+	const HbaRule *first = hba_find(hba, origin, user, NULL);
+	HbaOrigin	console = *origin;
+
+	print_rules(hba, origin, user, kind);
+	console.is_console = true;
+	if (hba_find(hba, &console, user, NULL) != first)
+		print_rules(hba, &console, user, "    console: ");
+	return first;
+}
+
+/* Print the first rule that fits; after a module, also the next one. */
+static void
+print_rules(const Hba *hba, const HbaOrigin *origin, const HbaUser *user, const char *kind)
 {
 	const HbaRule *first = hba_find(hba, origin, user, NULL);
 	const HbaRule *rule = first;
@@ -155,7 +171,6 @@ decide(const Hba *hba, HbaOrigin *origin, const HbaUser *user, const char *kind)
 		explain(rule);
 		rule = rule->method == HBA_MODULE ? hba_find(hba, origin, user, rule) : NULL;
 	}
-	return first;
 }
 
 /* Print what the rule's method asks of the client. */

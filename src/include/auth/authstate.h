@@ -35,6 +35,7 @@
  */
 #define AUTH_ROLE_SNAPSHOT "clav_snapshot"	/* Snapshot */
 #define AUTH_ROLE_COMPACT "clav_compact"	/* Compact, Defragment */
+#define AUTH_ROLE_CONSOLE "clav_console"	/* using the console */
 #define AUTH_ROLE_STATUS "clav_status"	/* Hash, HashKV */
 
 #define AUTH_MAX_NAME_BYTES 1024
@@ -81,7 +82,7 @@ typedef struct ByteLimit
 
 /* ---- looking ---- */
 extern const UserEntry *auth_user(const StoreVersion *v, Bytes name);
-/* root, and the three roles above */
+/* root, and the predefined roles above */
 extern bool auth_role_is_predefined(Bytes role);
 /* Can a user get this role?  Those above can be had without being added. */
 extern bool auth_role_is_known(const StoreVersion *v, Bytes name);

@@ -40,6 +40,7 @@ typedef enum HbaMethod
 typedef struct HbaOrigin
 {
 	bool		is_local;		/* a Unix socket */
+	bool		is_console;		/* a listener of listen_console */
 	bool		is_tls;
 	bool		is_plain;		/* neither: the listener takes both, and the client has not
 								 * begun; then only the type host fits */

@@ -3,6 +3,7 @@
  *	  Statements of a console session: prepared, bound, run.
  *
  *	execute_login()      once, with user and password
+ *	execute_admit()      before each statement: may the user still use the console?
  *	execute_prepare()    text -> Prepared: types of parameters and columns, without running it
  *	execute_bind()       -> Portal: with parameters
  *	execute_run()        rows, in parts; may have to wait
@@ -64,6 +65,12 @@ typedef enum LoginDemand
 extern ExecuteResult execute_login(ConsoleSession *session, const char *user,
 								   const char *password, LoginDemand *demand,
 								   ConsoleError *error);
+
+/*
+ * Check that the user may still use the console.  Call it before a statement is parsed, bound, described or started,
+ * and not while a portal runs.  After EXECUTE_FAILED, execute_is_over() tells whether the refusal is final.
+ */
+extern ExecuteResult execute_admit(ConsoleSession *session, ConsoleError *error);
 
 /* The user, and whether he is an administrator, for parameters of the session. */
 extern const char *execute_user(const ConsoleSession *session);

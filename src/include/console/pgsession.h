@@ -30,6 +30,8 @@ typedef struct PgConn
 	bool		lacks_certificate;
 	int32_t		pid;			/* for BackendKeyData, with a secret of 4 random bytes */
 	uint32_t	cancel_key;
+	/* called once, after a good login; false: the user has too many sessions.  May be NULL. */
+	bool		(*claim_slot) (void);
 	/* another connection wants to cancel; checks and tells, and returns at once */
 	void		(*cancel) (int32_t pid, uint32_t key);
 } PgConn;

@@ -37,4 +37,10 @@ extern ReqResult request_run_confirmed(Request *req, ReqEventFn handler);
  */
 extern void credentials_renew(const Credentials *credentials);
 
+/*
+ * How often a token of this connection was revoked or got other rights.  An
+ * identity that was found before this number changed may be out of date.
+ */
+extern uint64_t requests_count_revocations(void);
+
 #endif							/* REQUEST_IDENTIFY_H */

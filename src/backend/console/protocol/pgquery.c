@@ -218,7 +218,12 @@ handle(PgQuery *q, char type, Bytes body, ConsoleError *error)
 {
 	Cursor		cur = cursor_make(body);
 	bool		is_done = true;
+	ExecuteResult result;
 
+	/* this also comes between the statements of one Query */
+	if (q->running == NULL && strchr("QPBDE", type) != NULL &&
+		(result = execute_admit(q->session, error)) != EXECUTE_DONE)
+		return result;
 	switch (type)
 	{
 		case 'Q':
@@ -278,7 +283,8 @@ handle_query(PgQuery *q, Bytes body, ConsoleError *error)
 	pgnames_drop_portal(&q->names, q->running);
 	q->running = NULL;
 	q->text_at = q->text_end;
-	if (q->text_at < body.len - 1)
+	/* blanks need no right: the last statement may have ended the login */
+	if (q->text_at + strspn((const char *) body.data + q->text_at, " \t\r\n") < body.len - 1)
 		return EXECUTE_FULL;
 	if (!q->has_answered)
 		pgmessage_plain(q->out, 'I');

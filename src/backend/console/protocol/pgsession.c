@@ -443,10 +443,12 @@ login(PgSession *session, const char *password)
 			break;
 		case EXECUTE_DONE:
 			Assert(demand == LOGIN_ACCEPTED || password == NULL);
-			if (demand == LOGIN_ACCEPTED)
+			if (demand != LOGIN_ACCEPTED)
+				ask_password(session);
+			else if (session->conn.claim_slot == NULL || session->conn.claim_slot())
 				greet(session);
 			else
-				ask_password(session);
+				end_with(session, "53300", "too many console connections for this user");
 			break;
 		default:
 			end_with_error(session, &error);
