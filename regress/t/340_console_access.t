@@ -10,6 +10,7 @@ import faults
 import claviger
 import console
 from claviger import wait_until
+from watching import Stream
 
 TAP = claviger.Tap()
 
@@ -90,6 +91,20 @@ def test_client_that_never_logs_in(server):
     reload(server, 'claviger_hba.conf', 'local all password\nhost all all password\n')
 
 
+def test_long_names(server, root):
+    short, long = 'n' * 63, 'n' * 63 + '-other'
+    for name in (short, long):
+        root.ask("CREATE USER '%s' PASSWORD '%s' IN ROLE app, clav_console" % (name, name))
+    other = claviger.Client(server, token=faults.token_of(server, long, long))
+    watch = Stream(other)
+    watch.create(key=b'/app/watched')
+    claviger.error_of(lambda: faults.put(other, b'/refused', b''))
+    query = "SELECT keys FROM watches UNION ALL SELECT keys FROM denials WHERE keys LIKE '%refused%'"
+    TAP.equal([console.Client(server, short).ask(query), root.ask(query)], [[], [["KEY '/app/watched'"], ["KEY '/refused'"]]],
+              'a name that was cut is not taken for that of another user')
+    other.close()
+
+
 def main():
     server = console.Server().start()
     anonymous = console.Client(server)
@@ -99,6 +114,7 @@ def main():
     for name in ('alice', 'bob'):
         root.ask("CREATE USER %s PASSWORD '%s' IN ROLE app, clav_console" % (name, name))
     test_role(server, root, anonymous)
+    test_long_names(server, root)
     test_slots(server)
     test_client_that_never_logs_in(server)
     test_host_rules(server)

@@ -34,7 +34,7 @@ denials_note(uint16_t rpc, Bytes user, const AccessOp *failed, ErrCode error)
 		denial.begin_len = copy_key(denial.begin, failed->range.begin);
 		denial.end_len = copy_key(denial.end, failed->range.end);
 	}
-	copy_text(denial.user, SLOT_USER_BYTES, user);
+	control_copy_user(denial.user, user);
 	copy_text(denial.peer, SLOT_PEER_BYTES, bytes_from_cstr(control_self()->peer));
 	board_put(BOARD_DENIALS, place++, &denial, sizeof(denial));
 }

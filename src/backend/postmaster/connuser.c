@@ -20,7 +20,7 @@
 #include "storage/ipc/control.h"
 
 /* "OS:" and the name of the user who has opened the socket; empty: not known */
-static char os_user[256];
+static Buf	os_user;
 
 /* of the last connuser_find() with rules */
 static Buf	user;
@@ -43,7 +43,7 @@ connuser_prepare(const Conn *conn)
 		getpwuid_r(peer.uid, &entry, text, sizeof(text), &found) != 0 || found == NULL)
 		elog_warning("the user behind a Unix socket is not known");
 	else
-		snprintf(os_user, sizeof(os_user), "OS:%s", found->pw_name);
+		buf_printf(&os_user, "OS:%s", found->pw_name);
 }
 
 /*
@@ -74,8 +74,8 @@ find_by_rules(const Conn *conn)
 	origin.is_tls = conn_is_tls(conn);
 	origin.is_plain = !origin.is_tls;
 	buf_init(&names, NULL);
-	if (os_user[0] != '\0')
-		buf_put_bytes(&names, bytes_from_cstr(os_user));
+	if (os_user.len > 0)
+		buf_put_bytes(&names, buf_bytes(&os_user));
 	conn_certificate_names(conn, &names);
 	user.len = 0;
 	v = store_pin();

@@ -57,15 +57,11 @@ void
 activity_show_user(Bytes user)
 {
 	static char shown[SLOT_USER_BYTES];
-	static size_t shown_len;
 
 	user.len = size_min(user.len, sizeof(shown) - 1);
-	if (likely(bytes_equal(user, bytes_make(shown, shown_len))) || control_self() == NULL)
+	if (likely(bytes_equal_cstr(user, shown)) || control_self() == NULL)
 		return;
-	if (user.len > 0)
-		memcpy(shown, user.data, user.len);
-	shown[user.len] = '\0';
-	shown_len = user.len;
+	control_copy_user(shown, user);
 	control_set_user(shown);
 	activity_write_title();
 }

@@ -11,6 +11,7 @@
 #include "auth/authorize.h"
 #include "auth/authstate.h"
 #include "rowsource.h"
+#include "storage/ipc/control.h"
 
 static inline bool
 row_access(const RowView *view, AccessOp op)
@@ -38,6 +39,18 @@ static inline bool
 row_access_user(const RowView *view, Bytes name)
 {
 	return row_access(view, (AccessOp) {.need = NEED_SELF_OR_ADMIN,.name = name});
+}
+
+/*
+ * The same for a name from control_copy_user().  A name that fills its field may
+ * be the beginning of another user's, so only administrators pass.
+ */
+static inline bool
+row_access_slot_user(const RowView *view, const char field[SLOT_USER_BYTES])
+{
+	size_t		len = strnlen(field, SLOT_USER_BYTES);
+
+	return row_access_user(view, bytes_make(field, len < SLOT_USER_BYTES - 1 ? len : 0));
 }
 
 /* and the roles that they hold */

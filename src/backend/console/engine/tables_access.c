@@ -133,7 +133,7 @@ denied_next(RowScan *scan, RowValue *row)
 
 	if (!denials_next(&s->position, &s->denial))
 		return ROW_END;
-	is_own = row_access_user(scan->view, bytes_from_cstr(denial->user));
+	is_own = row_access_slot_user(scan->view, denial->user);
 	if (!is_own && !row_access_server(scan->view))
 		return ROW_HIDDEN;
 	scan->rowid = s->position;

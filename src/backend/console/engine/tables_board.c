@@ -39,7 +39,7 @@ watches_next(RowScan *scan, RowValue *row)
 
 	if (!watchboard_next(&s->position, &s->entry, &pid))
 		return ROW_END;
-	is_own = row_access_user(scan->view, bytes_from_cstr(entry->user));
+	is_own = row_access_slot_user(scan->view, entry->user);
 	if (!is_own && !row_access_server(scan->view))
 		return ROW_HIDDEN;
 	range = (KeyRange) {

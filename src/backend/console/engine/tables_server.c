@@ -72,18 +72,10 @@ next_slot(ServerScan *s, uint32_t *state)
 	return NULL;
 }
 
-/*
- * Is it the user's own?  A name that may have been cut can be that of another
- * user.
- */
 static bool
 may_see_session(const RowView *view, int i, const ProcSlot *slot)
 {
-	size_t		len = strnlen(slot->user, sizeof(slot->user));
-
-	return i == control_own_slot() || row_access_server(view) ||
-		(len > 0 && len < sizeof(slot->user) - 1 &&
-		 row_access_user(view, bytes_make(slot->user, len)));
+	return i == control_own_slot() || row_access_server(view) || row_access_slot_user(view, slot->user);
 }
 
 static const char *const protocols[] = {NULL, "grpc", "http", "console"};
@@ -360,14 +352,12 @@ static bool
 is_secret(const char *name, size_t len)
 {
 	static const char *const words[] = {"password", "passwd", "secret", "token"};
-	char		copy[64];
 
-	snprintf(copy, sizeof(copy), "%.*s", (int) len, name);
-	if (len >= 5 && strcmp(copy + strlen(copy) - 5, "_file") == 0)
+	if (len >= 5 && memcmp(name + len - 5, "_file", 5) == 0)
 		return false;
 	for (size_t i = 0; i < lengthof(words); i++)
 	{
-		if (strstr(copy, words[i]) != NULL)
+		if (memmem(name, len, words[i], strlen(words[i])) != NULL)
 			return true;
 	}
 	return false;

@@ -32,7 +32,7 @@ watchboard_add(const KeyRange *range, Bytes user)
 	is_used[place] = true;
 	entry.begin_len = copy_bytes(entry.begin, sizeof(entry.begin), range->begin);
 	entry.end_len = copy_bytes(entry.end, sizeof(entry.end), range->end);
-	(void) copy_bytes(entry.user, sizeof(entry.user) - 1, user);
+	control_copy_user(entry.user, user);
 	board_put(BOARD_WATCHES, (uint32_t) place, &entry, sizeof(entry));
 	return place;
 }

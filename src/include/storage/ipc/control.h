@@ -210,6 +210,27 @@ extern int	control_own_slot(void); /* -1: none */
 extern ProcSlot *control_slot(int slot);
 extern ProcSlot *control_self(void);	/* NULL before attach */
 extern void control_set_user(const char *user);
+
+/*
+ * Copy a user name into a field of SLOT_USER_BYTES, with a terminator.  A name
+ * that does not fit, or has a zero byte, fills the field.  So only a shorter
+ * text is a whole name, and only such a text may be compared.
+ */
+static inline void
+control_copy_user(char field[SLOT_USER_BYTES], Bytes name)
+{
+	size_t		len = size_min(name.len, SLOT_USER_BYTES - 1);
+	size_t		i = 0;
+
+	for (; i < len && name.data[i] != '\0'; i++)
+		field[i] = (char) name.data[i];
+	if (i < len)
+	{
+		memset(field + i, '?', SLOT_USER_BYTES - 1 - i);
+		i = SLOT_USER_BYTES - 1;
+	}
+	field[i] = '\0';
+}
 extern void control_set_peer(const char *peer);
 /* add change to the number of watches of this process */
 extern void control_note_watches(int change);
