@@ -105,8 +105,30 @@ def test_long_names(server, root):
     other.close()
 
 
+def test_cursors(server):
+    rules = os.path.join(server.data, 'rules')
+    reload(server, 'rules', '# none\n')
+    reload(server, 'claviger.conf', 'modules = "abac file=%s";\n' % rules)
+    cursor, portal, report = (console.Client(server, 'alice') for _ in range(3))
+    one_more = (b'E', b'p\0\0\0\0\1')
+    cursor.ask('BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys')
+    rows = [cursor.ask('FETCH 1 FROM c')]
+    for client, text in ((portal, b'SELECT key FROM keys'), (report, b"EXPLAIN ACCESS alice READ KEY '/app/2'")):
+        client.ask('BEGIN')
+        rows.append(client.extended((b'P', b'\0%s\0\0\0' % text), (b'B', b'p\0\0' + 6 * b'\0'), one_more))
+    TAP.equal([len(some) for some in rows], [1, 1, 1], 'a cursor and two portals are suspended')
+    position = os.path.getsize(server.log)
+    reload(server, 'rules', 'deny read key /app/2 for user alice\n')
+    wait_until(lambda: claviger.log_since(server, position).count('a token of user alice is void') >= 3)
+    # the authenticator logs before it tells a backend, but checks a new login only after that
+    login(server, 'bob')
+    TAP.equal([cursor.error('FETCH 1 FROM c')] + [console.sqlstate(lambda: client.extended(one_more)) for client in (portal, report)],
+              ['40001'] * 3, 'a new deny rule ends them')
+    TAP.equal(cursor.ask('ROLLBACK; SELECT key FROM keys'), [['/app/1']], 'and the session goes on with its new rights')
+
+
 def main():
-    server = console.Server().start()
+    server = console.Server(['--snapshot-max-age=600s']).start()
     anonymous = console.Client(server)
     server.set_up()
     root = console.Client(server)
@@ -118,6 +140,7 @@ def main():
     test_slots(server)
     test_client_that_never_logs_in(server)
     test_host_rules(server)
+    test_cursors(server)
     TAP.equal(server.stop(), 0, 'stops in order')
     TAP.done()
 

@@ -81,7 +81,8 @@ struct Portal
 	char		message[512];	/* of the error, or a notice */
 
 	EngineReader reader;
-	uint64_t	auth_stamp;		/* store_auth_stamp() when the query began */
+	uint64_t	auth_stamp;		/* store_auth_stamp() when the query or report began */
+	uint64_t	revocations;	/* AskResult.revocations of reader.identity */
 	Buf			tokens;			/* EngineReader.tokens */
 	uint64_t	next_place;		/* of the list; 0: it is complete */
 	EngineQuery *query;

@@ -14,6 +14,7 @@
 /* this layer and below */
 #include "execute_internal.h"
 #include "request/activity.h"
+#include "request/identify.h"
 #include "request/slowlog.h"
 
 /* at the beginning of an answer of the steward */
@@ -36,6 +37,7 @@ static ExecuteResult list_tokens(Portal *portal, ConsoleError *error);
 static void on_tokens(void *arg, const AskResult *result);
 static bool begin_query(Portal *portal, ConsoleError *error);
 static uint64_t auth_stamp(void);
+static bool has_same_rights(Portal *portal, ConsoleError *error);
 static void end_query(Portal *portal);
 static ExecuteResult read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows,
 							   ConsoleError *error);
@@ -160,6 +162,8 @@ advance(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *er
 		result = list_tokens(portal, error);
 	if (result != EXECUTE_DONE)
 		return result;
+	if ((portal->state == PORTAL_READING || portal->state == PORTAL_LISTING) && !has_same_rights(portal, error))
+		return EXECUTE_FAILED;
 	switch (portal->state)
 	{
 		case PORTAL_READING:
@@ -362,6 +366,7 @@ on_reader(void *arg, const AskResult *result)
 
 		*identity = identity_copy(portal->mcx, result->identity);
 		portal->reader = (EngineReader) {.user = session->user,.identity = identity};
+		portal->revocations = result->revocations;
 		session_note_admin(session, identity);
 	}
 	note_result(portal, result);
@@ -390,6 +395,7 @@ begin_work(Portal *portal, ConsoleError *error)
 
 	Assert(portal->state == PORTAL_ASKING || portal->state == PORTAL_LISTING_TOKENS);
 	portal->is_answered = false;
+	portal->auth_stamp = auth_stamp();
 	if (portal->sqlstate != NULL)
 	{
 		is_good = console_fail(error, portal->sqlstate, "%s", portal->message);
@@ -484,7 +490,6 @@ begin_query(Portal *portal, ConsoleError *error)
 		portal->query = engine_prepare(prepared->session->engine, &copy, portal->mcx, error);
 	}
 	portal->reader.tokens = buf_bytes(&portal->tokens);
-	portal->auth_stamp = auth_stamp();
 	return portal->query != NULL &&
 		engine_begin(portal->query, &portal->reader, portal->values,
 					 prepared->statement->nparameters, error);
@@ -497,6 +502,21 @@ auth_stamp(void)
 
 	store_unpin();
 	return stamp;
+}
+
+/*
+ * A cursor, a suspended portal or a long query has its rows by the rights of its
+ * start.  End it if roles have changed since, or if the user's token was
+ * revoked, as it is when a module's rules for the user change.
+ */
+static bool
+has_same_rights(Portal *portal, ConsoleError *error)
+{
+	if (auth_stamp() == portal->auth_stamp && requests_count_revocations() == portal->revocations)
+		return true;
+	end_query(portal);
+	portal->state = PORTAL_DONE;
+	return console_fail(error, "40001", "users or rights have changed since the query began");
 }
 
 /*
@@ -526,17 +546,6 @@ static ExecuteResult
 read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *error)
 {
 	Assert(portal->state == PORTAL_READING);
-	/*
-	 * the version that the query reads has the old rights; this is a cursor, or
-	 * a long query
-	 */
-	if (auth_stamp() != portal->auth_stamp)
-	{
-		end_query(portal);
-		portal->state = PORTAL_DONE;
-		(void) console_fail(error, "40001", "users or rights have changed since the query began");
-		return EXECUTE_FAILED;
-	}
 	while (max_rows == 0 || portal->nout < max_rows)
 	{
 		EngineStep	step = portal->held != NULL && !engine_is_expired(portal->query) ? ENGINE_ROW :
