@@ -55,6 +55,12 @@ def change(root, name, value):
     root.ask("ALTER SYSTEM SET %s = '%s'; RELOAD" % (name, value))
 
 
+def change_file(server, root, text):
+    with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
+        file.write(text + '\n')
+    root.ask('RELOAD')
+
+
 def check_titles(server, alice, eve):
     for name in ('raft worker', 'lessor', 'compactor', 'authenticator', 'steward'):
         shows(server, name)
@@ -110,10 +116,10 @@ def in_the_sandbox():
     eve = log_in(server, HOSTILE)
     check_titles(server, alice, eve)
     check_lines(server, root, alice, eve)
-    change(root, 'update_process_title', 'false')
+    change_file(server, root, 'update_process_title = false;')
     TAP.ok(wait_until(lambda: not any('127.0.0.1' in text for text in titles(server))), 'titles can be turned off')
     shows(server, 'backend')
-    change(root, 'update_process_title', 'true')
+    change_file(server, root, 'update_process_title = true;')
     shows(server, 'alice 127.0.0.1 idle')
     server.stop()
 

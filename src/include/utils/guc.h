@@ -122,14 +122,19 @@ extern bool guc_describe(size_t i, GucInfo *info);
 /*
  * Change a setting in the file that is read after the settings file,
  * DATA_DIR/claviger.auto.conf (ALTER SYSTEM).  value NULL: take it out.  It
- * counts from the next reload or start on.  Settings that name files or
- * programs are refused: a user who may log in must not thereby act as the
- * operating system's user.
+ * counts from the next reload or start on.  Only settings that
+ * guc_is_alterable() are taken.
  *
  * text: on failure what is wrong; otherwise a notice (the setting needs a
  * restart), or empty.
  */
 extern bool guc_alter_system(const char *name, const char *value, char *text, size_t size);
+
+/* the longest value that it takes, so that the audit has each value whole */
+#define GUC_ALTER_MAX_BYTES 128
+
+/* May ALTER SYSTEM change this setting?  If so, its value is no secret. */
+extern bool guc_is_alterable(const char *name);
 
 extern void guc_print_help(FILE *out);
 /* every setting with its text as comment and its default commented out */

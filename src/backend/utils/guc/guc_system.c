@@ -19,9 +19,6 @@
 
 #define SYSTEM_FILE "claviger.auto.conf"
 
-static bool is_protected(const GucEntry *entry);
-static bool guards_access(const GucEntry *entry);
-static bool has_any_prefix(const char *name, const char *const *prefixes, size_t n);
 static bool check_with_others(GucDraft *draft, const GucEntry *entry);
 static bool write_system(GucDraft *draft, const char *dir);
 static void put_string(Buf *out, const char *text);
@@ -60,12 +57,10 @@ guc_alter_system(const char *name, const char *value, char *text, size_t size)
 	guc_draft_value(&draft, guc_lookup(BYTES_LITERAL("data_dir")))->string = guc_data_dir;
 	if (entry == NULL || entry->variable == NULL)
 		ok = guc_fail_unknown(&draft, name, "ALTER SYSTEM");
-	else if (guards_access(entry))
-		ok = guc_draft_fail(&draft, "setting \"%s\" concerns access or the audit, and can be changed in the settings file only",
-							entry->name);
-	else if (is_protected(entry))
-		ok = guc_draft_fail(&draft, "setting \"%s\" concerns the machine, and can be changed in the settings file only",
-							entry->name);
+	else if (!guc_is_alterable(name))
+		ok = guc_draft_fail(&draft, "setting \"%s\" can be changed in the settings file only", entry->name);
+	else if (value != NULL && strlen(value) > GUC_ALTER_MAX_BYTES)
+		ok = guc_draft_fail(&draft, "the value is longer than %d bytes", GUC_ALTER_MAX_BYTES);
 	else
 		ok = guc_read_system(&draft);
 	if (ok && value == NULL)
@@ -81,56 +76,33 @@ guc_alter_system(const char *name, const char *value, char *text, size_t size)
 }
 
 /*
- * An administrator of the store need not be trusted with the machine.  So no
- * statement names files, programs or addresses, opens the sandbox or the peer
- * port, or weakens the archive.
- *
- * Any string may be a path.  So a new string setting is protected until it is
- * listed here as harmless.
+ * An administrator of the store need not be trusted with the machine, and is
+ * bound by the access control and the audit of the settings file.  So a setting
+ * is listed here only if it names no file, program or address, holds no secret,
+ * and neither opens an interface nor weakens a check or a limit that is meant
+ * for clients without a login.  A new setting is protected until it is listed.
  */
-static bool
-is_protected(const GucEntry *entry)
+bool
+guc_is_alterable(const char *name)
 {
-	static const char *const harmless_strings[] = {
-		"auto_compaction_mode", "auto_compaction_retention", "log_format",
-		"log_level", "metrics",
+	static const char *const names[] = {
+		"auto_compaction_interval", "auto_compaction_mode", "auto_compaction_retention",
+		"checkpoint_bytes", "checkpoint_interval", "client_send_timeout", "console_max_rows",
+		"election_timeout", "grpc_keepalive_interval", "grpc_keepalive_timeout",
+		"heartbeat_interval", "huge_pages", "lease_checkpoint_interval", "log_format",
+		"log_level", "log_min_duration", "max_concurrent_streams", "max_connections",
+		"max_learners", "max_leases_per_user", "max_request_bytes", "max_txn_ops",
+		"persist_queue_bytes", "quota_backend_bytes", "raft_log_segment_bytes",
+		"shared_memory_size", "snapshot_catchup_entries", "snapshot_max_age",
+		"snapshot_max_bytes", "snapshot_min_rate", "snapshot_send_rate",
+		"warning_apply_duration", "warning_unary_request_duration",
+		"watch_progress_notify_interval", "worker_restart_pause", "worker_stall_timeout",
 	};
-	static const char *const protected_prefixes[] = {
-		"archive_", "backend_sandbox", "core_files", "force_new_cluster",
-		"listen_", "peer_",
-	};
+	const GucEntry *entry = guc_lookup(bytes_from_cstr(name));
 
-	for (size_t i = 0; i < lengthof(harmless_strings); i++)
+	for (size_t i = 0; entry != NULL && i < lengthof(names); i++)
 	{
-		if (strcmp(entry->name, harmless_strings[i]) == 0)
-			return false;
-	}
-	return entry->kind == GUC_KIND_STRING ||
-		has_any_prefix(entry->name, protected_prefixes, lengthof(protected_prefixes));
-}
-
-/*
- * Can the setting weaken authentication, authorization or the audit?  Those
- * bind administrators too, so only the owner of the settings file changes them.
- */
-static bool
-guards_access(const GucEntry *entry)
-{
-	static const char *const prefixes[] = {
-		"argon2_", "audit_", "auth_max_staleness", "auth_token", "auto_tls",
-		"cipher_suites", "client_cert_", "cors", "host_whitelist", "module_",
-		"password_", "rbac", "self_signed_", "tls_",
-	};
-
-	return has_any_prefix(entry->name, prefixes, lengthof(prefixes));
-}
-
-static bool
-has_any_prefix(const char *name, const char *const *prefixes, size_t n)
-{
-	for (size_t i = 0; i < n; i++)
-	{
-		if (bytes_has_prefix(bytes_from_cstr(name), prefixes[i]))
+		if (strcmp(entry->name, names[i]) == 0)
 			return true;
 	}
 	return false;
