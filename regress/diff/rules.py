@@ -123,6 +123,19 @@ def lease_keys(step, etcd, claviger, run):
     return (run.auth and etcd.ok and (claviger.code, claviger.text) == DENIED and not run.is_admin(step.identity))
 
 
+def foreign_lease(step, etcd, claviger, run):
+    """A put in a Txn is txn_prev_kv()."""
+    if step.method not in ('LeaseLeases', 'Put') or not run.auth or refused(etcd) or run.is_admin(step.identity):
+        return False
+    is_foreign = lambda lease: run.owners.get(lease, step.identity) != step.identity
+    is_empty = lambda lease: not run.probe(run.pair.etcd, 'LeaseTimeToLive', step.identity,
+                                           E.LeaseTimeToLiveRequest(ID=lease, keys=True)).message.keys
+    if step.method == 'LeaseLeases':
+        return etcd.ok and claviger.ok and [lease.ID for lease in claviger.message.leases] == [
+            lease.ID for lease in etcd.message.leases if not (is_foreign(lease.ID) and is_empty(lease.ID))]
+    return (claviger.code, claviger.text) == DENIED and is_foreign(step.message.lease)
+
+
 def _operations(txn, depth=0):
     """(operation, is in a nested txn) of all branches."""
     for op in list(txn.success) + list(txn.failure):
@@ -238,6 +251,7 @@ ANSWER_RULES = {
     'login-token': login_token,
     'guarded-later': guarded_later,
     'lease-keys': lease_keys,
+    'foreign-lease': foreign_lease,
     'nested-txn': nested_txn,
     'txn-empty': txn_empty,
     'txn-prev-kv': txn_prev_kv,

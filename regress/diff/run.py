@@ -40,6 +40,7 @@ class Run:
         self.slowest = 0            # of what begins the time of a lease
         self.began = time.time()
         self.ahead = {}             # lease that only etcd has renewed: by how many seconds at most
+        self.owners = {}            # lease: the identity that has granted it with authentication on
         self.counts = {}            # (method, code): how often
         self.requests_of = {}       # (stream, id): the create request
         self.compacted_of = {}      # (stream, id): the compacted revision at its creation
@@ -88,6 +89,10 @@ class Run:
         if compare.equal(step, etcd, claviger, self.slowest + took + ahead):
             if etcd.ok and step.method in ('AuthEnable', 'AuthDisable'):
                 self.auth = step.method == 'AuthEnable'
+            if etcd.ok and step.method == 'LeaseGrant':
+                self.owners.pop(etcd.message.ID, None)
+                if self.auth:
+                    self.owners[etcd.message.ID] = step.identity
             if etcd.ok and step.method == 'Compact':
                 self.compacted = step.message.revision
                 self.compacted_zero |= step.message.revision == 0

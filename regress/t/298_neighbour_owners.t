@@ -14,6 +14,7 @@ TAP = claviger.Tap()
 LEASE_LIMIT = 'claviger: the user has too many leases'
 BYTE_LIMIT = "claviger: the role's limit on bytes under this prefix is reached"
 NO_SPACE = 'etcdserver: mvcc: database space exceeded'
+DENIED = 'etcdserver: permission denied'
 VERSION_BYTES = 64
 QUOTA = 4096000
 
@@ -151,6 +152,26 @@ def test_copies(cluster):
               'all members apply the limit of the member that was asked')
 
 
+def test_foreign_leases(member):
+    sql(member).ask("CREATE ROLE narrow, wide; GRANT ALL ON PREFIX '/both/' TO narrow, wide; GRANT ALL ON PREFIX '/tom/' TO wide;"
+                    "CREATE USER una PASSWORD 'una' IN ROLE narrow, clav_console; CREATE USER tom PASSWORD 'tom' IN ROLE wide, clav_console")
+    una, tom = User(member, 'una'), User(member, 'tom')
+    listed = lambda user: [lease.ID for lease in member.call('Lease/LeaseLeases', token=user.token).leases]
+    shown = lambda name: console.Client(member, name).ask('SELECT id FROM leases')
+    una.grant(1)
+    TAP.equal([listed(tom), shown('tom'), listed(una), shown('una')], [[], [], [1], [['1']]], 'only its owner sees an empty lease')
+    TAP.equal([tom.put(b'/tom/k', lease=1), tom.put(b'/both/k', lease=1)], [DENIED, None],
+              'it can be handed to another user, for keys that the owner may write')
+    una.grant(2)
+    una.put(b'/both/a', lease=2)
+    put = pb.RequestOp(request_put=pb.PutRequest(key=b'/tom/k', lease=2))
+    TAP.equal([tom.put(b'/tom/k', lease=2), tom.call('KV/Txn', success=[put]), tom.put(b'/both/b', lease=2)], [DENIED, DENIED, None],
+              'another user attaches only keys that the owner may write')
+    TAP.equal([shown('tom'), una.call('Lease/LeaseRevoke', ID=2), User(member, 'root').call('Lease/LeaseRevoke', ID=1)], [[], None, None],
+              'so the lease stays with its owner')
+    sql(member).ask('DROP USER una, tom')
+
+
 def test_quota(member):
     bob, eve, root = (User(member, name) for name in ('bob', 'eve', 'root'))
     TAP.equal((at_once(510, eve.grant).count(None), bob.grant()), (QUOTA // 8192, None),
@@ -176,6 +197,7 @@ test_bytes(limited[0])
 test_copies(limited)
 TAP.equal(limited.stop(), [0, 0], 'the members stop cleanly')
 small = make_cluster('--quota-backend-bytes=%d' % QUOTA)
+test_foreign_leases(small[0])
 test_quota(small[0])
 TAP.equal(small.stop(), [0], 'the server stops cleanly')
 TAP.done()

@@ -259,8 +259,13 @@ test_leases(void **state)
 	assert_rows("SELECT key FROM lease_keys WHERE lease = 17", "/a/1 /a/2");
 	add_people();
 	become("alice");
-	assert_rows("SELECT id FROM leases", "17");
+	assert_rows("SELECT id FROM leases", "");
 	assert_rows("SELECT key FROM lease_keys", "/a/1 /a/2");
+	lease_set_owner(store_draft(), 17, B("alice"));
+	store_publish();
+	assert_rows("SELECT id, owner FROM leases", "17|alice");
+	become("bob");
+	assert_rows("SELECT id, owner FROM leases", "17|- -1|-");
 }
 
 /* ---- the server and the catalogue ---- */

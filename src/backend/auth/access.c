@@ -177,7 +177,7 @@ add_put(AccessList *list, const PutOp *op)
 
 	access_add_range(list, NEED_WRITE, &key);
 	if (op->lease != 0)
-		access_add_lease(list, NEED_LEASE_WRITE, op->lease);
+		add_op(list, &(AccessOp) {.need = NEED_LEASE_WRITE, .lease = op->lease, .range = key});
 	if (op->prev_kv)
 		access_add_range(list, NEED_READ, &key);
 }

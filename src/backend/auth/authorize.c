@@ -21,6 +21,7 @@
  *			NEED_ANY_NAME
  *		a module denies the keys to this identity: permission denied
  *		the user is an administrator: allowed
+ *		a key would lock the owner of its lease out: permission denied
  *		otherwise the roles decide: allowed, or permission denied
  *
  * With the token of a deleted user, etcd answers "permission denied" or "user
@@ -76,6 +77,7 @@ static void caller_set_roles(Caller *caller, Bytes roles);
 static void caller_fini(Caller *caller);
 static ErrCode check_op(Caller *caller, const AccessOp *op);
 static ErrCode check_user_op(Caller *caller, const AccessOp *op);
+static bool owner_may_write(const Caller *caller, const AccessOp *op);
 static bool is_denied(const Caller *caller, const AccessOp *op);
 static bool limits_permit_lease(const Caller *caller, uint8_t access,
 								const LeaseEntry *lease);
@@ -321,6 +323,8 @@ static ErrCode
 check_user_op(Caller *caller, const AccessOp *op)
 {
 	Assert(caller->error == ERR_NONE && !caller->is_admin);
+	if (op->need == NEED_LEASE_WRITE && op->range.begin.len > 0 && !owner_may_write(caller, op))
+		return ERR_PERMISSION_DENIED;
 	/* is_denied() has decided about keys */
 	if (caller->roles_are_replaced &&
 		(op->need == NEED_READ || op->need == NEED_WRITE || op->need == NEED_LEASE_READ ||
@@ -356,6 +360,27 @@ check_user_op(Caller *caller, const AccessOp *op)
 			break;
 	}
 	return ERR_PERMISSION_DENIED;
+}
+
+/*
+ * May the owner of a lease write the key that the caller attaches?  The rights to
+ * a lease follow from its keys, so the owner could not renew or revoke it otherwise.
+ */
+static bool
+owner_may_write(const Caller *caller, const AccessOp *op)
+{
+	const LeaseEntry *lease = lease_find(caller->v, op->lease);
+	AccessOp	write = {.need = NEED_WRITE,.range = op->range};
+	Identity	owner = {.kind = IDENTITY_CN};
+
+	if (lease == NULL || lease->owner == NULL)
+		return true;
+	owner.user = cowitem_key(&lease->owner->item);
+	if (bytes_equal(owner.user, caller->name))
+		return true;
+	/* only the stored roles of the owner are known here */
+	return !caller->roles_are_replaced &&
+		authorize(caller->v, &owner, &(AccessList) {.ops = &write,.n = 1}) == ERR_NONE;
 }
 
 /* May the caller read the keys of all leases? */

@@ -59,6 +59,7 @@ static ReqResult on_granted(Request *req, const Completion *done);
 static ReqResult time_to_live_at_point(Request *req);
 static ErrCode time_to_live_answer(Request *req, const StoreVersion *v);
 static ReqResult leases_at_point(Request *req);
+static bool is_hidden(const StoreVersion *v, const Identity *identity, const LeaseEntry *lease);
 static ErrCode leases_answer(Request *req, const StoreVersion *v);
 static int	compare_listed(const void *a, const void *b);
 
@@ -220,6 +221,18 @@ leases_at_point(Request *req)
 	return answer_pinned(req, &access, leases_answer);
 }
 
+/* Every user who knows its id could revoke a lease without keys. */
+static bool
+is_hidden(const StoreVersion *v, const Identity *identity, const LeaseEntry *lease)
+{
+	AccessOp	need = {.need = NEED_SELF_OR_ADMIN};
+
+	if (lease->owner == NULL || lease_nkeys(lease) > 0)
+		return false;
+	need.name = cowitem_key(&lease->owner->item);
+	return authorize(v, identity, &(AccessList) {.ops = &need,.n = 1}) != ERR_NONE;
+}
+
 /* The lease that expires first comes first. */
 static ErrCode
 leases_answer(Request *req, const StoreVersion *v)
@@ -236,12 +249,13 @@ leases_answer(Request *req, const StoreVersion *v)
 	{
 		const LeaseEntry *lease = lease_from_item(item);
 
+		if (is_hidden(v, &req->identity, lease))
+			continue;
 		listed[n++] = (Listed) {
 			.id = lease->id,
 			.remaining_ms = lease_remaining_ms(lease, now_ms),
 		};
 	}
-	Assert(n == v->leases.nitems);
 	qsort(listed, n, sizeof(*listed), compare_listed);
 	for (size_t i = 0; i < n; i++)
 	{

@@ -27,7 +27,8 @@ typedef enum AccessNeed
 	NEED_WRITE,					/* on range */
 	NEED_SELF_OR_ADMIN,			/* name is the caller */
 	NEED_ROLE_OR_ADMIN,			/* the caller holds the role `name` */
-	NEED_LEASE_WRITE,			/* WRITE on every key attached to lease */
+	NEED_LEASE_WRITE,			/* WRITE on every key attached to lease; range
+								 * is the key to attach, if any */
 	NEED_LEASE_READ,
 	NEED_EVERY_LEASE_READ,		/* READ on all keys attached to any lease */
 	NEED_INTERNAL,				/* the server itself, also while auth is off */

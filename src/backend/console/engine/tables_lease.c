@@ -2,8 +2,8 @@
  * tables_lease.c
  *	  The tables leases and lease_keys.
  *
- * A lease is shown to users who may read all keys that are attached to it, as
- * in etcd's API.
+ * A lease is shown to its owner and with the role clav_status.  Its keys are
+ * shown to users who may read all of them, as in etcd's API.
  */
 #include "server.h"
 
@@ -48,7 +48,7 @@ next_lease(RowScan *scan)
 }
 
 static bool
-may_see(const RowView *view, const LeaseEntry *lease)
+may_see_keys(const RowView *view, const LeaseEntry *lease)
 {
 	return row_access(view, (AccessOp) {.need = NEED_LEASE_READ,.lease = lease->id});
 }
@@ -70,10 +70,12 @@ static RowStep
 leases_next(RowScan *scan, RowValue *row)
 {
 	const LeaseEntry *lease = next_lease(scan);
+	bool		is_own;
 
 	if (lease == NULL)
 		return ROW_END;
-	if (!may_see(scan->view, lease))
+	is_own = lease->owner != NULL && row_access_user(scan->view, cowitem_key(&lease->owner->item));
+	if (!is_own && !row_access_server(scan->view))
 		return ROW_HIDDEN;
 	scan->rowid = lease->id;
 	row[0] = row_number(lease->id);
@@ -82,7 +84,7 @@ leases_next(RowScan *scan, RowValue *row)
 	if (is_leader())
 		row[3] = row_real((double) lease_remaining_ms(lease, clock_monotonic_ms()) / 1000);
 	row[4] = row_number((int64_t) lease_nkeys(lease));
-	if (lease->owner != NULL && row_access_user(scan->view, cowitem_key(&lease->owner->item)))
+	if (is_own)
 		row[5] = row_stored(cowitem_key(&lease->owner->item));
 	return ROW_FOUND;
 }
@@ -128,7 +130,7 @@ lease_keys_next_row(RowScan *scan, RowValue *row)
 	lease = next_lease(scan);
 	if (lease == NULL)
 		return ROW_END;
-	if (may_see(scan->view, lease))
+	if (may_see_keys(scan->view, lease))
 		s->kv = lease_keys_seek(lease, &s->keys, BYTES_EMPTY);
 	return ROW_HIDDEN;
 }
