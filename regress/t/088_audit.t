@@ -122,6 +122,27 @@ def check_required(server, alice):
     TAP.equal(len(events()) - before, 200, 'each answer comes after its event')
 
 
+def check_padding(server, alice):
+    """With audit_required, so each event is there before its answer."""
+    def txn(client, **fields):
+        """Its error, its events, and their bytes."""
+        size, n = os.path.getsize(FILE), len(events())
+        error = text_of(lambda: client.call('etcdserverpb.KV/Txn', E.TxnRequest(**fields), E.TxnResponse))
+        return error, events()[n:], os.path.getsize(FILE) - size
+
+    write = lambda key: E.RequestOp(request_put=E.PutRequest(key=key.encode()))
+    compares = [E.Compare(key=b'a' * 500)] * 50
+    keys = ['a%0400d' % i for i in range(100)] + ['a-hidden']
+    error, found, _ = txn(alice, compare=compares, success=[write(key) for key in keys])
+    written = [k['key'] for e in found for k in e['keys'] if k['access'] == 'write']
+    TAP.equal((error, len(written), written == keys, {(e['user'], e['class']) for e in found}), (None, 101, True, {('alice', 'writes')}),
+              'neither compares nor other writes hide a write')
+    TAP.equal([e['keys'] for e in txn(alice, compare=compares, success=[write('z')])[1]] == [[{'access': 'write', 'key': 'z'}]], True,
+              'nor the reason for a refusal')
+    _, found, size = txn(claviger.Client(server), compare=[E.Compare(key=b'\1' * 20)] * 120)
+    TAP.ok(len(found) == 1 and size < 300, 'a request without a user writes little', size)
+
+
 def check_console(server):
     """With audit_required, so each event is there before its answer."""
     def event(client, statement, *members):
@@ -201,7 +222,27 @@ def check_long_events(server):
                                          E.TxnResponse)), None, 'a transaction with long keys and roles')
     put(alice, b'a-last', b'x')
     TAP.ok(wait_for(lambda: any(k.get('key') == 'a-last' for e in events() for k in e.get('keys', ()))), 'what follows is kept')
-    TAP.equal([e.get('more') for e in events() if e['rpc'] == 'KV/Txn'], [2], 'and what had no room is counted')
+    TAP.equal([(e.get('continued'), len(e.get('keys', ()))) for e in events() if e['rpc'] == 'KV/Txn'][-3:], [(None, 1), (True, 1), (True, 1)],
+              'and what had no room is in further events')
+
+
+def check_full_queue(server):
+    """After check_long_events(), each need of alice with a long key is an event of its own."""
+    alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+    os.mkfifo(FILE + '.stuck')
+    reload(server, modules='"naughty events=%s.stuck"' % FILE, module_timeout=60000, audit_required='true')
+    inner = E.RequestOp(request_txn=E.TxnRequest(compare=[E.Compare(key=b'a' + b'\1' * 200)] * 60))
+    before = claviger.metric(server, 'etcd_debugging_mvcc_current_revision')
+    padded = E.TxnRequest(success=[inner] * 20, failure=[E.RequestOp(request_put=E.PutRequest(key=b'a'))])
+    padded.compare.add(key=b'a-none', target=E.Compare.VERSION, version=1)
+    waiting = threading.Thread(target=text_of, args=[lambda: alice.call('etcdserverpb.KV/Txn', padded, E.TxnResponse)], daemon=True)
+    waiting.start()
+    wait_for(lambda: claviger.metric(server, 'etcd_debugging_mvcc_current_revision') > before)
+    TAP.equal(text_of(lambda: put(alice, b'a-unseen', b'x')), NOT_AUDITED, 'audit_required: the queue of events is full')
+    alice.close()
+    reload(server, modules='"naughty events=%s"' % FILE)
+    TAP.equal(get(claviger.Client(server, token=token_of(server, 'alice', 'alice')), b'a-unseen').count, 0,
+              'and no write is made without its event')
 
 
 def main():
@@ -209,10 +250,13 @@ def main():
     server = console.Server().start()
     faults.set_up_auth(server)
     reload(server, modules='"naughty events=%s"' % FILE)
-    check_required(server, check_events(server))
+    alice = check_events(server)
+    check_required(server, alice)
+    check_padding(server, alice)
     check_console(server)
     check_revocations(server)
     check_long_events(server)
+    check_full_queue(server)
     check_names(server)
     TAP.ok(wait_for(lambda: 'events are missing in the audit' in faults.log_since(server, 0)), 'the log tells of lost events')
     TAP.equal(server.stop(), 0, 'stops in order')

@@ -9,9 +9,14 @@
  * The backend writes what was asked and decided.  The authenticator adds the
  * user and the address, because it knows them better (auxiliary/audits.c).
  *
+ * A permitted request names all of its keys, in several events if necessary, so
+ * that padding hides none.  A refused request names only what was refused, and
+ * nothing of its contents if it has no user, so that it cannot fill the disk.
+ *
  * Events that wait go together, and the answers come in their order.  If a sink
- * is slow, MAX_EVENTS wait in this process.  Then further events are lost and
- * counted, or, with audit_required, their requests are not carried out.
+ * is slow, MAX_EVENTS wait in this process, plus the rest of one request's.  Then
+ * further events are lost and counted, or, with audit_required, their requests
+ * are refused.
  */
 #include "server.h"
 
@@ -38,8 +43,8 @@
 
 #define MAX_EVENTS 1000
 /*
- * Keys that do not fit are counted in "more".  With an identity of the greatest
- * size, the event must fit into an inquiry.
+ * Keys that do not fit go into further events; one key always fits.  With an
+ * identity of the greatest size, an event must fit into an inquiry.
  */
 #define MAX_EVENT_BYTES (13 * 1024)
 #define MAX_KEY_BYTES 512
@@ -61,11 +66,11 @@ static void add_unchecked_login(Request *req);
 static bool is_on(const Request *req);
 static const char *class_of(const Request *req, const AccessList *access, ErrCode error);
 static void put_change(Buf *out, const LogOp *op);
-static void put_needs(Buf *out, const AccessList *access, const AccessReport *report);
+static void put_needs(Buf *out, const AccessOp *ops, const AccessGrant *grants, uint32_t nops);
 static bool put_need(Buf *out, const AccessOp *op, const AccessGrant *grant);
 static void put_range(Buf *out, const KeyRange *range);
 static void put_key(Buf *out, const char *name, Bytes key);
-static void add_event(Request *req, Bytes text);
+static bool add_event(Request *req, Bytes text);
 static void send_events(void);
 static void on_kept(Request *none, const Inquiry *inquiry, const Verdict *verdict);
 static void finish_first(bool is_kept);
@@ -96,18 +101,25 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 		json_put_string(&text, bytes_from_cstr(err_info(error)->text));
 	}
 	buf_append(&text, req->audit_members.data, req->audit_members.len);
-	if (access->op != NULL)
-		put_change(&text, access->op);
-	put_needs(&text, access, &report);
+	if (error == ERR_NONE || req->identity.kind != IDENTITY_NONE)
+	{
+		if (access->op != NULL)
+			put_change(&text, access->op);
+		if (error == ERR_NONE)
+			put_needs(&text, access->ops, report.grants, access->n);
+		else if (report.failed != NULL)
+			put_needs(&text, report.failed, NULL, 1);
+	}
 	/*
 	 * rights are checked before a password is hashed, for example, and again
 	 * after that
 	 */
 	if (!request_is_stream(req) && bytes_equal(buf_bytes(&text), req->last_event))
 		return error;
+	if (!add_event(req, buf_bytes(&text)))
+		return guc_audit_required ? ERR_NOT_AUDITED : error;
 	req->last_event = buf_bytes(&text);
-	add_event(req, buf_bytes(&text));
-	return req->audit_failed && guc_audit_required ? ERR_NOT_AUDITED : error;
+	return error;
 }
 
 bool
@@ -166,7 +178,7 @@ add_unchecked_login(Request *req)
 	json_put_string(&text, bytes_from_cstr(req->login_name));
 	buf_printf(&text, ",\"error\":");
 	json_put_string(&text, bytes_from_cstr(err_info(error)->text));
-	add_event(req, buf_bytes(&text));
+	(void) add_event(req, buf_bytes(&text));
 }
 
 /*
@@ -253,34 +265,37 @@ put_change(Buf *out, const LogOp *op)
 }
 
 /*
- * Append the member "keys" of an event.  Keys beyond MAX_EVENT_BYTES are only
- * counted, in "more".
+ * Append the member "keys" to the event in out.  At MAX_EVENT_BYTES, begin a
+ * further event with the same members on a new line.  grants may be NULL.
  */
 static void
-put_needs(Buf *out, const AccessList *access, const AccessReport *report)
+put_needs(Buf *out, const AccessOp *ops, const AccessGrant *grants, uint32_t nops)
 {
-	uint32_t	n = 0;
-	uint32_t	more = 0;
+	const Bytes head = mcx_bytes_dup(out->mcx, buf_bytes(out));
+	size_t		event_at = 0;
+	bool		has_keys = false;
+	Buf			need;
 
-	for (uint32_t i = 0; i < access->n; i++)
+	buf_init(&need, out->mcx);
+	for (uint32_t i = 0; i < nops; i++)
 	{
-		size_t		start = out->len;
-
-		buf_printf(out, n == 0 ? ",\"keys\":[" : ",");
-		if (!put_need(out, &access->ops[i], i < report->ngrants ? &report->grants[i] : NULL))
-			out->len = start;
-		else if (out->len <= MAX_EVENT_BYTES)
-			n++;
-		else
+		need.len = 0;
+		if (!put_need(&need, &ops[i], grants != NULL ? &grants[i] : NULL))
+			continue;
+		if (has_keys && out->len - event_at + need.len > MAX_EVENT_BYTES)
 		{
-			out->len = start;
-			more++;
+			buf_printf(out, "]\n");
+			event_at = out->len;
+			buf_append(out, head.data, head.len);
+			buf_printf(out, ",\"continued\":true");
+			has_keys = false;
 		}
+		buf_printf(out, has_keys ? "," : ",\"keys\":[");
+		buf_append(out, need.data, need.len);
+		has_keys = true;
 	}
-	if (n > 0)
+	if (has_keys)
 		buf_put_u8(out, ']');
-	if (more > 0)
-		buf_printf(out, ",\"more\":%" PRIu32, more);
 }
 
 /* False if it concerns no keys. */
@@ -338,29 +353,35 @@ put_key(Buf *out, const char *name, Bytes key)
 }
 
 /*
- * Queue an event for the audit.  If the queue is full, the event is lost and
- * the request is marked.
+ * Queue an event for the audit, with its continuations on the further lines of
+ * text.  If the queue is full, mark the request and return false.
  */
-static void
+static bool
 add_event(Request *req, Bytes text)
 {
-	AuditEvent *event;
-
 	if (nevents >= MAX_EVENTS)
 	{
 		counter_add(COUNTER_AUDIT_LOST, 1);
 		req->audit_failed = true;
-		return;
+		return false;
 	}
-	event = xcalloc(1, sizeof(*event));
-	event->req = req;
-	identity_encode(&req->identity, &event->who);
-	buf_append(&event->text, text.data, text.len);
-	req->naudits++;
-	nevents++;
-	STAILQ_INSERT_TAIL(&events, event, link);
+	for (size_t at = 0; at < text.len;)
+	{
+		const uint8_t *end = memchr(text.data + at, '\n', text.len - at);
+		size_t		len = (end != NULL ? (size_t) (end - text.data) : text.len) - at;
+		AuditEvent *event = xcalloc(1, sizeof(*event));
+
+		event->req = req;
+		identity_encode(&req->identity, &event->who);
+		buf_append(&event->text, text.data + at, len);
+		req->naudits++;
+		nevents++;
+		STAILQ_INSERT_TAIL(&events, event, link);
+		at += len + 1;
+	}
 	if (nsent == 0)
 		send_events();
+	return true;
 }
 
 /* Send the first events of the same user, if there are any. */

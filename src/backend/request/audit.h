@@ -15,8 +15,8 @@
 #include "request/request.h"
 
 /*
- * The decision about a request, or about a message of a stream.  Returns error,
- * or ERR_NOT_AUDITED if audit_required is set and an event of the request is lost.
+ * The decision about a request, or about a message of a stream.  Returns the
+ * decision, or ERR_NOT_AUDITED if audit_required is on and no event can be queued.
  */
 extern ErrCode audit_decision(Request *req, const StoreVersion *v,
 							  const AccessList *access, ErrCode error);
