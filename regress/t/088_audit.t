@@ -162,6 +162,24 @@ def check_console(server):
                             ('SELECT * FROM users', ['SELECT', None]), ('KILL SESSION %d' % alice.pid, ['KILL SESSION', str(alice.pid)]),
                             ('ALTER SYSTEM SET max_learners = 1', ['ALTER SYSTEM', 'max_learners'])):
         TAP.equal(event(root, statement, 'statement', 'target'), [None] + want, statement)
+    TAP.equal([event(root, 'ALTER SYSTEM ' + rest, 'value') + ['value' in events()[-1]]
+               for rest in ('SET max_learners = 2', 'RESET max_learners', "SET modules = 'm password=%s'" % SECRETS[0],
+                            "SET max_learners = '%0200d'" % 3)],
+              [[None, '2', True], [None, None, True], ['22023', None, False], ['22023', '0' * 128, True]],
+              'ALTER SYSTEM names each value that it takes, and no secret')
+
+    def ranges(statement):
+        n = len(events())
+        root.ask(statement)
+        return [(k['key'], k.get('range_end')) for e in events()[n:] for k in e.get('keys', ())]
+
+    everything = ('', '\0')
+    TAP.equal([ranges("SELECT count(*) FROM keys WHERE key LIKE 'a1%'"), ranges("SELECT * FROM history WHERE key IN ('a1', 'a2')"),
+               ranges("BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys WHERE key >= 'a5'; FETCH 1 FROM c; FETCH 1 FROM c; COMMIT"),
+               ranges('SELECT * FROM lease_keys')],
+              [[('a1', 'a2')], [('a1', 'a1\0'), ('a2', 'a2\0')], [('a5', '\0')], [everything]], 'a SELECT names the ranges that it reads')
+    many = ranges('SELECT * FROM keys WHERE key IN (%s)' % ', '.join("'a%d'" % i for i in range(100)))
+    TAP.equal((len(many), many[-1:]), (17, [everything]), 'and all keys instead of many ranges')
     root.close()
 
 

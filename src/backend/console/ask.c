@@ -6,6 +6,7 @@
 
 /* lib and utils */
 #include "lib/jsontext.h"
+#include "utils/guc.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -31,7 +32,7 @@ struct Ask
 	uint64_t	identity_revocations;	/* the same for the request that found it */
 	Inquiry		inquiry;		/* of ask_service(); its texts are in the request's memory */
 	const LogOp *op;			/* of ask_propose() */
-	const KeyRange *keys;		/* of ask_reader() */
+	const KeyRange *keys;		/* of ask_reader() and ask_scan() */
 	Buf			audit_members;	/* of ask_set_statement() */
 };
 
@@ -42,6 +43,7 @@ static void on_finished(Request *req);
 static Request *make_request(Ask *ask, const RpcInfo *rpc, AskDoneFn done, void *arg);
 static ReqResult wait_for_version(Request *req);
 static ReqResult note_reader(Request *req);
+static ReqResult note_scan(Request *req);
 static ReqResult permit_anybody(Request *req);
 static ReqResult consult_service(Request *req);
 static ReqResult propose(Request *req);
@@ -108,6 +110,16 @@ ask_set_statement(Ask *ask, const char *tag, Bytes target)
 }
 
 void
+ask_set_value(Ask *ask, Bytes value)
+{
+	buf_printf(&ask->audit_members, ",\"value\":");
+	if (value.data == NULL)
+		buf_printf(&ask->audit_members, "null");
+	else
+		json_put_string(&ask->audit_members, bytes_make(value.data, size_min(value.len, GUC_ALTER_MAX_BYTES)));
+}
+
+void
 ask_rpc(Ask *ask, RpcId rpc, ProtobufCMessage *message, AskDoneFn done, void *arg)
 {
 	dispatch_unpacked(make_request(ask, rpc_info(rpc), done, arg), message);
@@ -141,6 +153,16 @@ ask_is_still_admitted(const Ask *ask)
 
 	store_unpin();
 	return error == ERR_NONE && ask->identity_revocations == requests_count_revocations();
+}
+
+void
+ask_scan(Ask *ask, const KeyRange *range, AskDoneFn done, void *arg)
+{
+	Request    *req = make_request(ask, &select_rpc, done, arg);
+
+	ask->keys = range;
+	request_begin(req);
+	request_settle(req, request_identify(req, note_scan));
 }
 
 void
@@ -260,6 +282,18 @@ note_reader(Request *req)
 	ask->identity = identity_copy(ask->identity_mcx, &req->identity);
 	ask->identity_revocations = ask->revocations;
 	return REQ_DONE;
+}
+
+static ReqResult
+note_scan(Request *req)
+{
+	const Ask  *ask = req->door;
+	AccessOp	need = console_need();
+	const AccessList access = {.ops = &need,.n = 1,.scan = ask->keys,.mcx = req->mcx};
+	ErrCode		error = request_authorize(req, store_pin(), &access);
+
+	store_unpin();
+	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);
 }
 
 static ReqResult

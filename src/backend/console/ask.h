@@ -41,6 +41,8 @@ extern void ask_free(Ask *ask);
  * is no secret, and may be empty.  A NULL tag means no statement.
  */
 extern void ask_set_statement(Ask *ask, const char *tag, Bytes target);
+/* After it, for ALTER SYSTEM: the new value, which is no secret.  data NULL: RESET. */
+extern void ask_set_value(Ask *ask, Bytes value);
 
 /*
  * The message is of the type that the RPC takes, and lives until `done` is
@@ -65,6 +67,11 @@ extern void ask_observer(Ask *ask, AskDoneFn done, void *arg);
  * member knows?  Makes no request.  If not, ask_observer() decides.
  */
 extern bool ask_is_still_admitted(const Ask *ask);
+/*
+ * Tell the audit that a query reads the permitted keys of this range, which
+ * lives until `done` is called.
+ */
+extern void ask_scan(Ask *ask, const KeyRange *range, AskDoneFn done, void *arg);
 /* Only wait until this member is up to date, or cut off. */
 extern void ask_catch_up(Ask *ask, AskDoneFn done, void *arg);
 

@@ -85,6 +85,9 @@ struct Portal
 	uint64_t	revocations;	/* AskResult.revocations of reader.identity */
 	Buf			tokens;			/* EngineReader.tokens */
 	uint64_t	next_place;		/* of the list; 0: it is complete */
+	KeyRange	scan;			/* the last range of keys for the audit */
+	uint32_t	nscans;			/* such ranges so far */
+	bool		awaits_audit;	/* the query is paused until the audit has that range */
 	EngineQuery *query;
 	const ConsoleValue *held;	/* a row that the client has had no room for */
 	AdminPlan	plan;

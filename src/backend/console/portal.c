@@ -12,13 +12,17 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "common/modulewire.h"
 #include "execute_internal.h"
 #include "request/activity.h"
 #include "request/identify.h"
 #include "request/slowlog.h"
+#include "storage/ipc/control.h"
 
 /* at the beginning of an answer of the steward */
 #define SQLSTATE_CHARS 5
+/* after so many ranges of one query, the audit is told "all keys" */
+#define MAX_AUDITED_SCANS 16
 
 static ExecuteResult advance(Portal *portal, uint32_t max_rows, const RowSink *rows,
 							 ConsoleError *error);
@@ -41,6 +45,8 @@ static bool has_same_rights(Portal *portal, ConsoleError *error);
 static void end_query(Portal *portal);
 static ExecuteResult read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows,
 							   ConsoleError *error);
+static bool on_scan(void *arg, const KeyRange *range);
+static ExecuteResult audit_scan(Portal *portal, ConsoleError *error);
 static ExecuteResult refuse_more_rows(Portal *portal, ConsoleError *error);
 static bool has_setting(const Portal *portal, ConsoleError *error);
 static ExecuteResult list_rows(Portal *portal, uint32_t max_rows, const RowSink *rows);
@@ -92,7 +98,7 @@ execute_drop(Portal *portal)
 
 	Assert(prepared->nportals > 0);
 	if (portal->state == PORTAL_ASKING || portal->state == PORTAL_LISTING_TOKENS ||
-		portal->state == PORTAL_CHANGING)
+		portal->state == PORTAL_CHANGING || portal->awaits_audit)
 		ask_cancel(prepared->session->ask);
 	report_end(portal, SQLSTATE_CANCELED);
 	end_query(portal);
@@ -160,6 +166,8 @@ advance(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *er
 		result = !portal->is_answered ? EXECUTE_PENDING : begin_work(portal, error);
 	if (portal->state == PORTAL_LISTING_TOKENS && result == EXECUTE_DONE)
 		result = list_tokens(portal, error);
+	if (portal->awaits_audit)
+		result = audit_scan(portal, error);
 	if (result != EXECUTE_DONE)
 		return result;
 	if ((portal->state == PORTAL_READING || portal->state == PORTAL_LISTING) && !has_same_rights(portal, error))
@@ -328,6 +336,8 @@ ask_who(Portal *portal)
 
 	portal->state = PORTAL_ASKING;
 	ask_set_statement(session->ask, s->tag, audit_target(portal));
+	if (s->kind == STATEMENT_ALTER_SYSTEM && guc_is_alterable(s->name))
+		ask_set_value(session->ask, s->value);
 	session->is_calling = true;
 	if (portal->prepared->query != NULL && engine_reads_keys(portal->prepared->query))
 		ask_reader(session->ask, s->kind == STATEMENT_GET ? &s->keys : NULL, on_reader, portal);
@@ -490,6 +500,10 @@ begin_query(Portal *portal, ConsoleError *error)
 		portal->query = engine_prepare(prepared->session->engine, &copy, portal->mcx, error);
 	}
 	portal->reader.tokens = buf_bytes(&portal->tokens);
+	/* the event of a GET has named its keys */
+	if (control_hooks_have(MODULE_AUDIT) && prepared->statement->kind != STATEMENT_GET)
+		portal->reader.on_scan = on_scan;
+	portal->reader.arg = portal;
 	return portal->query != NULL &&
 		engine_begin(portal->query, &portal->reader, portal->values,
 					 prepared->statement->nparameters, error);
@@ -566,6 +580,52 @@ read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *
 		portal->held = NULL;
 	}
 	return suspend(portal);
+}
+
+/*
+ * EngineReader.on_scan.  Only a running query knows its ranges of keys, so it
+ * pauses for the audit before each one that the previous one does not contain.
+ */
+static bool
+on_scan(void *arg, const KeyRange *range)
+{
+	Portal	   *portal = arg;
+	KeyRange   *last = &portal->scan;
+
+	if (portal->nscans > 0 && bytes_compare(last->begin, range->begin) <= 0 &&
+		(last->kind == KEYRANGE_FROM ||
+		 (range->kind == KEYRANGE_SPAN && bytes_compare(range->end, last->end) <= 0)))
+		return false;
+	if (++portal->nscans > MAX_AUDITED_SCANS)
+		*last = (KeyRange) {.kind = KEYRANGE_FROM};
+	else
+		*last = (KeyRange) {range->kind, mcx_bytes_dup(portal->mcx, range->begin), mcx_bytes_dup(portal->mcx, range->end)};
+	portal->awaits_audit = true;
+	return true;
+}
+
+/* Tell the audit of portal->scan.  EXECUTE_DONE: the query may go on. */
+static ExecuteResult
+audit_scan(Portal *portal, ConsoleError *error)
+{
+	ConsoleSession *session = portal->prepared->session;
+
+	if (!portal->is_answered && !ask_is_running(session->ask))
+	{
+		ask_set_statement(session->ask, portal->prepared->statement->tag, audit_target(portal));
+		session->is_calling = true;
+		ask_scan(session->ask, &portal->scan, on_changed, portal);
+		session->is_calling = false;
+	}
+	if (!portal->is_answered)
+		return EXECUTE_PENDING;
+	portal->is_answered = portal->awaits_audit = false;
+	if (portal->sqlstate == NULL)
+		return EXECUTE_DONE;
+	end_query(portal);
+	portal->state = PORTAL_DONE;
+	(void) console_fail(error, portal->sqlstate, "%s", portal->message);
+	return EXECUTE_FAILED;
 }
 
 /*

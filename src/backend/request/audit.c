@@ -105,7 +105,9 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 	{
 		if (access->op != NULL)
 			put_change(&text, access->op);
-		if (error == ERR_NONE)
+		if (access->scan != NULL)
+			put_needs(&text, &(AccessOp) {.need = NEED_READ,.range = *access->scan}, NULL, 1);
+		else if (error == ERR_NONE)
 			put_needs(&text, access->ops, report.grants, access->n);
 		else if (report.failed != NULL)
 			put_needs(&text, report.failed, NULL, 1);

@@ -43,6 +43,13 @@ typedef struct EngineReader
 	const char *user;
 	const Identity *identity;
 	Bytes		tokens;			/* auth/tokenlist.h, if engine_reads_tokens(); else empty */
+
+	/*
+	 * Called before a table with stored keys is read in a range, which is valid
+	 * during the call.  True: engine_next() returns ENGINE_PAUSE first.  May be NULL.
+	 */
+	bool		(*on_scan) (void *arg, const KeyRange *range);
+	void	   *arg;
 } EngineReader;
 
 /* Does the query read the table `tokens`, whose rows come from the authenticator? */

@@ -213,6 +213,8 @@ engine_begin(EngineQuery *query, const EngineReader *reader, const ConsoleValue 
 		.identity = reader->identity,
 		.user = reader->user,
 		.tokens = reader->tokens,
+		.on_scan = reader->on_scan,
+		.arg = reader->arg,
 		.now_ms = clock_realtime_ms()};
 	query->end_ms = clock_coarse_ms() + guc_snapshot_max_age;
 	LIST_INSERT_HEAD(&engine->holders, query, link);

@@ -146,6 +146,13 @@ fiber_rest(void)
 	return !is_cancelled;
 }
 
+bool
+fiber_pause(void)
+{
+	deadline_us = 0;
+	return fiber_rest();
+}
+
 /* The other stack begins here, and comes back here for each piece of work. */
 static void
 loop(void)

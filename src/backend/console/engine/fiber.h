@@ -39,5 +39,7 @@ extern void fiber_cancel(void);
  * does nothing and returns true.
  */
 extern bool fiber_rest(void);
+/* The same, but pause whatever the time is. */
+extern bool fiber_pause(void);
 
 #endif							/* CONSOLE_FIBER_H */

@@ -353,6 +353,9 @@ cursor_filter(sqlite3_vtab_cursor *cursor, int unused, const char *plan, int nva
 		c->is_over = true;
 	if (c->is_over)
 		return SQLITE_OK;
+	if (source->has_stored_keys && c->scan.view->on_scan != NULL &&
+		c->scan.view->on_scan(c->scan.view->arg, &c->scan.keys) && !fiber_pause())
+		return SQLITE_INTERRUPT;
 	if (source->begin != NULL)
 		source->begin(&c->scan);
 	return cursor_next(cursor);

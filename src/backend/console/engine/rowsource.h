@@ -27,6 +27,8 @@ typedef struct RowView
 	const char *user;
 	int64_t		now_ms;			/* since 1970: when the query began */
 	Bytes		tokens;			/* see EngineReader */
+	bool		(*on_scan) (void *arg, const KeyRange *range);	/* likewise */
+	void	   *arg;
 } RowView;
 
 /* A value.  Zeroed, it is NULL.  The functions below make one. */
@@ -104,6 +106,7 @@ struct RowSource
 	/* the columns whose conditions a scan gets, counted from 1; 0: none */
 	uint32_t	key_column;
 	uint32_t	number_column;
+	bool		has_stored_keys;	/* RowView.on_scan is told of each scan */
 	bool		is_sorted;		/* by key_column, whose values all differ */
 	uint32_t	usual_rows;		/* for SQLite's plans; 0: a few */
 

@@ -146,6 +146,7 @@ const RowSource table_lease_keys = {
 	.oid = 20009,
 	.comment = "Keys that are attached to leases.",
 	ROW_COLUMNS(lease_keys_columns),
+	.has_stored_keys = true,
 	.number_column = 1,
 	.usual_rows = 1000,
 	.state_bytes = sizeof(LeaseScan),
