@@ -14,7 +14,7 @@ from faults import E, KV, auth, put, token_of
 TAP = claviger.Tap()
 MA = 'etcdserverpb.Maintenance/'
 DENIED = (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied')
-ROLES = ['clav_snapshot', 'clav_compact', 'clav_status']
+ROLES = ['clav_snapshot', 'clav_compact', 'clav_status', 'clav_console']
 
 
 def snapshot(client):
@@ -36,7 +36,8 @@ def calls(client, revision):
     }
 
 
-MAY = {None: [], 'clav_snapshot': ['Snapshot'], 'clav_compact': ['Compact', 'Defragment'], 'clav_status': ['Hash', 'HashKV']}
+MAY = {None: [], 'clav_snapshot': ['Snapshot'], 'clav_compact': ['Compact', 'Defragment'], 'clav_status': [],
+       'clav_console': []}
 
 
 def main():
@@ -57,7 +58,14 @@ def main():
     TAP.ok(error_of(lambda: auth(root, 'UserGrantRole', user='job', role='clav_other')) is not None,
            'other roles must be added first')
     TAP.equal(list(auth(root, 'RoleList').roles), ['r', 'root'], 'the list of roles is as with etcd')
+    hashes = lambda: [error_of(calls(job, 0)[name]) for name in ('HashKV', 'Hash')]
+    for role in ('clav_status', 'r'):
+        auth(root, 'UserGrantRole', user='job', role=role)
+    TAP.equal(hashes(), [DENIED, DENIED], 'clav_status gives no hash of keys that the user may not read')
+    auth(root, 'RoleGrantPermission', name='r', perm=faults.A.Permission(permType=0, key=b'\0', range_end=b'\0'))
+    TAP.equal(hashes(), [None, DENIED], 'with READ on all keys it permits HashKV')
     auth(root, 'UserGrantRole', user='job', role='clav_snapshot')
+    TAP.equal(hashes(), [None, None], 'and with clav_snapshot also Hash')
     dump = subprocess.run([os.path.join(claviger.BINDIR, 'clav_dump'), '--endpoint', server.url, '--user', 'job:job',
                            '--show-password-hashes'], stdout=subprocess.PIPE, text=True).stdout
     TAP.equal(dump.count('"password_hash":"$argon2id$'), 3, 'a snapshot by such a user has the passwords of all users')

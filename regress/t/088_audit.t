@@ -79,12 +79,12 @@ def check_events(server):
         {'target_role': 'r', 'permission': 'write', 'key': 'b', 'range_end': 'c'},
         {'target_role': 'r', 'key': 'b', 'range_end': 'c'})], 'and says what is changed')
     alice.call('etcdserverpb.Lease/LeaseGrant', E.LeaseGrantRequest(TTL=60), E.LeaseGrantResponse)
-    root.call('etcdserverpb.Maintenance/HashKV', E.HashKVRequest(), E.HashKVResponse)
+    text_of(lambda: root.call('etcdserverpb.Maintenance/HashKV', E.HashKVRequest(), E.HashKVResponse))
     urllib.request.urlopen(server.url + '/health', timeout=10).close()
     get(alice, b'a')
     TAP.equal([(e['rpc'], e['class']) for e in last(3, count(13))],
-              [('Lease/LeaseGrant', 'writes'), ('Maintenance/HashKV', 'reads'), ('KV/Range', 'reads')],
-              'a lease is a write, a hash is a read, and /health is neither')
+              [('Lease/LeaseGrant', 'writes'), ('Maintenance/HashKV', 'denied'), ('KV/Range', 'reads')],
+              'a lease is a write, the module denies keys of the hash, and /health is no event')
     update = E.MemberUpdateRequest(ID=0xab, peerURLs=['http://a:1'])
     text_of(lambda: root.call('etcdserverpb.Cluster/MemberUpdate', update, E.MemberUpdateResponse))
     event = last(1, count(14))[0]
@@ -141,6 +141,16 @@ def check_padding(server, alice):
               'nor the reason for a refusal')
     _, found, size = txn(claviger.Client(server), compare=[E.Compare(key=b'\1' * 20)] * 120)
     TAP.ok(len(found) == 1 and size < 300, 'a request without a user writes little', size)
+
+
+def check_hashes(server):
+    """With a module that denies no keys."""
+    reload(server, modules='"audit_log file=%s.hashes"' % FILE, audit_required='true')
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    for name in ('Hash', 'HashKV'):
+        root.call('etcdserverpb.Maintenance/' + name, getattr(E, name + 'Request')(), getattr(E, name + 'Response'))
+    with open(FILE + '.hashes') as file:
+        TAP.equal([json.loads(line)['class'] for line in file][-2:], ['reads'] * 2, 'a hash is a read')
 
 
 def check_console(server):
@@ -275,6 +285,7 @@ def main():
     check_revocations(server)
     check_long_events(server)
     check_full_queue(server)
+    check_hashes(server)
     check_names(server)
     TAP.ok(wait_for(lambda: 'events are missing in the audit' in faults.log_since(server, 0)), 'the log tells of lost events')
     TAP.equal(server.stop(), 0, 'stops in order')

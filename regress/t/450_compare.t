@@ -131,6 +131,11 @@ def test_no_false_alarm(cluster):
               'no member has ever seen a difference')
     TAP.ok(claviger.metric(steady, 'claviger_comparisons_total') >= 5, 'comparisons are counted')
     TAP.equal(sql(steady, 'SELECT count(*) FROM comparisons', 'alice', 'alice'), ['0'], 'a plain user sees no hashes')
+    shown = []
+    for role in ('clav_status', 'clav_snapshot'):
+        steady.call('Auth/UserGrantRole', user='alice', role=role)
+        shown += sql(steady, 'SELECT count(*) > 0, count(hash) > 0 FROM comparisons', 'alice', 'alice')
+    TAP.equal(shown, ['t|f', 't|t'], 'clav_status shows the results, and the hashes only together with clav_snapshot')
 
 
 def test_follower(cluster):
@@ -141,7 +146,7 @@ def test_follower(cluster):
     wait_out_of_service(cluster, victim)
     cluster.heal()
     TAP.ok(not serves(victim), 'a follower that has missed a put stops serving, though it hears only the leader')
-    line = r'member %x \(%s\) differs from the majority at index \d+: keys \w{16} instead of \w{16}' % (victim.id, victim)
+    line = r'member %x \(%s\) differs from the majority at index \d+: keys\b(?! \w{16})' % (victim.id, victim)
     TAP.ok(cluster.wait(lambda: all(re.search(line, whole_log(m)) for m in cluster), line), 'all logs name it')
     leader.put('meanwhile', 'written')
 

@@ -11,6 +11,9 @@
  * does not change when history is compacted, even up to that revision, and is
  * the same on all members, after restarts and restores too.  Hash covers the
  * newest revision and its history, users, roles, the auth state and leases.
+ *
+ * A hash lets its receiver test guesses of the data.  So the caller must be
+ * permitted to read all that is hashed.
  */
 #include "server.h"
 
@@ -76,12 +79,17 @@ hash_begin(Request *req, int64_t revision, bool keys_only)
 {
 	HashState  *state = mcx_alloc0(req->mcx, sizeof(*state));
 	const StoreVersion *v = store_hold(&state->hold);
+	const KeyRange all_keys = {.kind = KEYRANGE_FROM,.begin = BYTES_LITERAL("\0")};
 	AccessList	access;
 	ErrCode		error;
 
 	mcx_on_reset(req->mcx, hash_end, state);
 	access_init(&access, req->mcx);
 	access_add_name(&access, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_STATUS));
+	if (keys_only)
+		access_add_range(&access, NEED_READ, &all_keys);
+	else
+		access_add_name(&access, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT));
 	error = request_authorize(req, v, &access);
 	if (error == ERR_NONE)
 		error = check_revision(v, revision);

@@ -1,6 +1,9 @@
 /*
  * explain.c
  *	  Log lines that name a difference between members.
+ *
+ * The lines have no hashes, because readers of the log could test guesses of
+ * the data with them.
  */
 #include "server.h"
 
@@ -26,10 +29,7 @@ explain_difference(const StoreVersion *v, const Round *round,
 	{
 		if (round_table_standing(round, member, t) == STANDING_EQUAL)
 			continue;
-		buf_printf(&tables, "%s%s %016" PRIx64, tables.len > 0 ? ", " : "",
-				   digest_table_name(t), member->digest.hashes[t]);
-		if (majority != NULL)
-			buf_printf(&tables, " instead of %016" PRIx64, majority->hashes[t]);
+		buf_printf(&tables, "%s%s", tables.len > 0 ? ", " : "", digest_table_name(t));
 	}
 	Assert(tables.len > 0);
 	elog_error("member %" PRIx64 " (%.*s) %s at index %" PRIu64 ": %.*s",

@@ -36,7 +36,7 @@
 #define AUTH_ROLE_SNAPSHOT "clav_snapshot"	/* Snapshot */
 #define AUTH_ROLE_COMPACT "clav_compact"	/* Compact, Defragment */
 #define AUTH_ROLE_CONSOLE "clav_console"	/* using the console */
-#define AUTH_ROLE_STATUS "clav_status"	/* Hash, HashKV */
+#define AUTH_ROLE_STATUS "clav_status"	/* tables about the server; hashes of readable data */
 
 #define AUTH_MAX_NAME_BYTES 1024
 #define AUTH_MAX_PASSWORD_BYTES 1024

@@ -40,7 +40,8 @@ put_comparison(RowScan *scan, RowValue *row, const Round *round, uint32_t i)
 	if (entry != NULL)
 		row[4] = row_stored(member_info(entry).name);
 	row[5] = row_literal(digest_table_name(table));
-	if (round_has_digest(member))
+	/* a hash lets its reader test guesses of the data */
+	if (round_has_digest(member) && row_access_role(scan->view, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT)))
 		row[6] = row_text(bytes_from_cstr(mcx_printf(row_memory(scan), "%016" PRIx64,
 													 member->digest.hashes[table])));
 	row[7] = row_literal(results[round_table_standing(round, member, table)]);
@@ -81,7 +82,7 @@ static const RowColumn comparisons_columns[] = {
 	ROW_COLUMN("member", PG_TEXT, "Id of a member."),
 	ROW_COLUMN_OR_NULL("name", PG_TEXT, "Its name, unless it was removed."),
 	ROW_COLUMN("table_name", PG_TEXT, "The part of its state that was hashed."),
-	ROW_COLUMN_OR_NULL("hash", PG_TEXT, "The hash, if the member has reported one."),
+	ROW_COLUMN_OR_NULL("hash", PG_TEXT, "The hash, if the member has reported one and the reader may take snapshots."),
 	ROW_COLUMN("result", PG_TEXT, "equal, differs (from the majority), no majority, missing, or other release."),
 };
 
