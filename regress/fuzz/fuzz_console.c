@@ -36,6 +36,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "common/modulewire.h"
 #include "console/ask.h"
 #include "console/engine/fiber.h"
 #include "console/pgsession.h"
@@ -47,6 +48,8 @@
 #define OPTION_ROOT 0x01		/* else alice */
 #define OPTION_WAITS 0x02		/* requests end in a later turn */
 #define OPTION_SLOW 0x04		/* queries pause as often as they can */
+#define OPTION_AUDITED 0x08		/* queries wait for the audit before each scan */
+#define OPTION_RECHECKS 0x10	/* a request admits each statement */
 
 #define FORMAT_BINARY_PARAMETERS 0x01
 #define FORMAT_BINARY_ROWS 0x02
@@ -133,6 +136,29 @@ ask_set_statement(Ask *a, const char *tag, Bytes target)
 }
 
 void
+ask_set_value(Ask *a, Bytes value)
+{
+}
+
+bool
+ask_is_running(const Ask *a)
+{
+	return a->done != NULL;
+}
+
+bool
+ask_is_still_admitted(const Ask *a)
+{
+	return !(options & OPTION_RECHECKS);
+}
+
+void
+ask_scan(Ask *a, const KeyRange *range, AskDoneFn done, void *arg)
+{
+	begin_request(done, arg);
+}
+
+void
 ask_rpc(Ask *a, RpcId rpc, ProtobufCMessage *message, AskDoneFn done, void *arg)
 {
 	begin_request(done, arg);
@@ -173,29 +199,41 @@ credentials_renew(const Credentials *credentials)
 {
 }
 
+uint64_t
+requests_count_revocations(void)
+{
+	return 0;
+}
+
 /* ---- the client ---- */
 
 /* Pass a message to the session, and be its event loop until the message is done. */
 static void
 send_message(Buf *message)
 {
-	bool		has_output = true;
+	bool		goes_on = true;
 	bool		is_open = pg_session_receive(session, buf_bytes(message));
 
 	Assert(is_open);
 	buf_free(message);
-	for (int turn = 0; has_output || pg_session_streams(session) > 0 ||
+	for (int turn = 0; goes_on || pg_session_streams(session) > 0 ||
 		 !pg_session_has_succeeded(session); turn++)
 	{
+		bool		is_cancelled = turn >= MAX_TURNS || (turn == interruption_turn && interruption == 'X');
+
 		Assert(turn < 2 * MAX_TURNS);
 		pg_session_on_timer(session, clock_coarse_ms());
-		has_output = pg_session_pull(session).len > 0;
+		goes_on = pg_session_pull(session).len > 0;
 		if (turn == interruption_turn && interruption == 'T')
 			clock_us += guc_snapshot_max_age * 1000;
-		if (turn >= MAX_TURNS || (turn == interruption_turn && interruption == 'X'))
+		if (is_cancelled)
 			pg_session_cancel(session);
-		else if (the_ask.done != NULL)
+		/* a cancel request does not end the request that admits a statement */
+		if (the_ask.done != NULL && (!is_cancelled || (options & OPTION_RECHECKS)))
+		{
 			end_request();
+			goes_on = true;
+		}
 	}
 	Assert(!fiber_is_paused() && the_ask.done == NULL);
 	interruption = 0;
@@ -345,6 +383,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (is_store_changed)
 		make_store();
 	options = take_byte(&input);
+	control_note_hooks(options & OPTION_AUDITED ? MODULE_HAS(MODULE_AUDIT) : 0);
 	clock_us = 1000000;
 	interruption = 0;
 	log_in(options & OPTION_ROOT ? AUTH_ROOT_USER : "alice");

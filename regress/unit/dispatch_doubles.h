@@ -633,6 +633,12 @@ lease_find(const StoreVersion *v, int64_t id)
 	return NULL;
 }
 
+uint64_t
+lease_nkeys(const LeaseEntry *lease)
+{
+	return 0;
+}
+
 bool
 lease_exists(const StoreVersion *v, int64_t id)
 {

@@ -31,7 +31,7 @@ row_access_keys(const RowView *view, const KeyRange *range)
 static inline bool
 row_access_key(const RowView *view, Bytes key)
 {
-	return row_access(view, (AccessOp) {.need = NEED_READ,.range = {KEYRANGE_POINT, key}});
+	return row_access(view, (AccessOp) {.need = NEED_READ,.range = {.kind = KEYRANGE_POINT,.begin = key}});
 }
 
 /* users see themselves */
