@@ -376,6 +376,9 @@ on_reader(void *arg, const AskResult *result)
 
 		*identity = identity_copy(portal->mcx, result->identity);
 		portal->reader = (EngineReader) {.user = session->user,.identity = identity};
+		/* a module may have named another user than the login has */
+		if (identity->user.len > 0)
+			portal->reader.user = mcx_strndup(portal->mcx, identity->user.data, identity->user.len);
 		portal->revocations = result->revocations;
 		session_note_admin(session, identity);
 	}
