@@ -482,9 +482,11 @@ try_next_rule(PasswordWork *work)
 		work->is_trusted = rule != NULL && rule->method == HBA_TRUST && is_stored(who.user);
 		work->is_barred = !work->is_trusted &&
 			(rule == NULL || rule->method != HBA_PASSWORD);
-		if (work->is_barred)
-			elog_info("a login from %s is refused: no host rule permits it",
-					  (const char *) address_text(&work->origin, address).data);
+		(void) address_text(&work->origin, address);
+		if (rule == NULL)
+			elog_info("a login from %s is refused: no host rule permits it", address);
+		else if (work->is_barred)
+			elog_info("a login from %s is refused by the host rule in line %d", address, rule->line);
 		begin_hash(work);
 		return;
 	}
@@ -569,7 +571,7 @@ may_name(const PasswordWork *work, const Identity *identity)
 
 	store_unpin();
 	if (!is_permitted)
-		elog_warning("module %s may not name the user %.*s: a host rule before line %d decides about him",
+		elog_warning("module %s may not name the user %.*s: the host rule in line %d is not the first that fits this user",
 					 work->rule->module, (int) identity->user.len, identity->user.data, work->rule->line);
 	return is_permitted;
 }

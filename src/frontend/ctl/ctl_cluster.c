@@ -226,8 +226,9 @@ check_trust(const CtlMember *member, const char *name, const Pair *ca)
 	sk_X509_pop_free(trusted, X509_free);
 	if (nfound == sk_X509_num(ca->trusted))
 		return;
-	fprintf(stderr, "clav_ctl: %s/%s has a CA that %s lacks; after a change of the CA, put "
-			"the new certificate and its key into %s\n", cluster.admin, name, path, cluster.admin);
+	fprintf(stderr, "clav_ctl: %s/%s has a CA that %s lacks; if that CA is the new one, copy "
+			"the file to each member; if it is retired, put the new certificate and its key into %s\n",
+			cluster.admin, name, path, cluster.admin);
 	exit(CTL_FAILED);
 }
 
