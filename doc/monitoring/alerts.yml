@@ -84,7 +84,7 @@ groups:
       - alert: ClavigerRequestsFail
         expr: |
           sum by (job, instance) (rate(grpc_server_handled_total{job=~"claviger.*", grpc_type="unary",
-            grpc_method!~"Lock|Campaign", grpc_code=~"Unavailable|DeadlineExceeded|Internal|DataLoss"}[5m]))
+            grpc_method!~"Lock|Campaign|Leader|Proclaim", grpc_code=~"Unknown|Unavailable|DeadlineExceeded|Internal|DataLoss"}[5m]))
           / sum by (job, instance) (rate(grpc_server_handled_total{job=~"claviger.*", grpc_type="unary"}[5m])) > 0.05
         for: 10m
         labels: {severity: warning}
