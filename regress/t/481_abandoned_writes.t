@@ -5,6 +5,7 @@ import os
 import signal
 import socket
 import sys
+import threading
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, '..', 'lib'), os.path.join(HERE, '..', 'fault')]
@@ -20,6 +21,8 @@ TAP = claviger.Tap()
 FLAGS = ['--heartbeat-interval=50', '--election-timeout=700']
 # gives the raft worker time to take a record before the backend can withdraw it
 SLOW_SUBMIT = ('ring-before-wake', 'sleep:300')
+STOP_IN_SUBMIT = ('ring-before-head', 'stop')
+SLOW_APPLY = ('apply-before-batch', 'sleep:200')
 USERS = ('deadline', 'cancel', 'json', 'waiting', 'paused', 'delayed')
 
 
@@ -141,6 +144,61 @@ def backend_is_paused(cluster):
         TAP.equal(roles(member, 'paused'), [], 'a grant that waited in a socket is dropped: ' + how)
 
 
+def backend_is_paused_before_it_submits(cluster):
+    member = cluster.leader()
+    raw, grant = begin_grant(member, 'paused')
+    backend = claviger.backend_of(member, raw.socket)
+    member.points.arm(*STOP_IN_SUBMIT, backend)
+    grant()
+    cluster.wait(lambda: faults.is_stopped(backend), 'the stop')
+    raw.close()
+    outcome(lambda: revoke(member, 'paused'))
+    member.points.arm(*SLOW_SUBMIT, backend)
+    os.kill(backend, signal.SIGCONT)
+    claviger.are_gone(member, [backend])
+    settle(member)
+    TAP.equal(roles(member, 'paused'), [], 'a grant does not follow a later revocation at its own member')
+
+
+def cancellation_is_not_read(cluster):
+    """The backend reads only a part of the pipelined input while a request waits."""
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    http = jsonclient.Connection(follower).open()
+    headers = {'Authorization': cluster.token}
+    http.request('POST', '/v3/kv/range', '{"key":"aw=="}', headers)
+    http.getresponse().read()
+    backend = claviger.backend_of(follower, http.sock)
+    cluster.cut(follower, leader, both=False)
+    wait_taken(follower, 1, lambda: http.request('POST', '/v3/auth/user/grant', '{"user":"json","role":"app"}', headers))
+    http.sock.sendall(b'POST /v3/kv/range HTTP/1.1\r\nContent-Length: 200000\r\n\r\n' + b' ' * 180000)
+    http.close()
+    outcome(lambda: revoke(leader, 'json'))
+    cluster.heal()
+    claviger.are_gone(follower, [backend])
+    settle(follower)
+    TAP.equal(roles(leader, 'json'), [], 'a dropped grant is not proposed again while input is unread')
+
+
+def revocation_beside_a_script(cluster):
+    """The leader always has a change of the role that the follower has not applied."""
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    leader.call('Auth/RoleAdd', name='busy')
+    leader.call('Auth/UserGrantRole', user='json', role='busy')
+    is_over, changes = threading.Event(), []
+
+    def script():
+        while not is_over.is_set():
+            changes.append(leader.call('Auth/RoleGrantPermission', name='busy', perm=dict(key=b'k')))
+            open(follower.points.path(*SLOW_APPLY), 'w').close()
+    with concurrent.futures.ThreadPoolExecutor(3) as pool:
+        scripts = [pool.submit(script) for _ in range(3)]
+        claviger.wait_until(lambda: len(changes) > 30, 30)
+        result = outcome(lambda: follower.call('Auth/UserRevokeRole', name='json', role='busy'))
+        is_over.set()
+    TAP.equal((result, [script.exception() for script in scripts]), (None, [None] * 3),
+              'a stream of changes does not starve a revocation at another member')
+
+
 def changes_at_all_members(cluster):
     def grant(number):
         return outcome(lambda: cluster[number % 3].call('Auth/RoleGrantPermission', name='app',
@@ -153,7 +211,7 @@ def changes_at_all_members(cluster):
 def main():
     cluster = Cluster(3, FLAGS, links=True, kind=Member)
     for member in cluster:
-        member.points.pairs.append(SLOW_SUBMIT)
+        member.points.pairs += [SLOW_SUBMIT, STOP_IN_SUBMIT, SLOW_APPLY]
         member.env.update(member.points.env())
     cluster.start()
     cluster.enable_auth()
@@ -162,6 +220,7 @@ def main():
         cluster[0].call('Auth/UserAdd', name=user, options=dict(no_password=True))
         cluster[0].call('Auth/UserGrantRole', user=user, role='app')
     for test in (leader_is_cut_off, follower_has_no_leader, forward_is_delayed, backend_is_paused,
+                 backend_is_paused_before_it_submits, cancellation_is_not_read, revocation_beside_a_script,
                  changes_at_all_members):
         test(cluster)
     TAP.equal(len(cluster.hashes()), 1, 'the members agree')

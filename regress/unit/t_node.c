@@ -637,9 +637,21 @@ test_leader_drops_overtaken_changes(void **state)
 	/* at 8; it does not hide the change at 4 from the next one */
 	assert_true(is_appended(PEER, "Fax4"));
 	assert_false(is_appended(PEER, "Fax3"));
-	assert_false(is_appended(OWN_ID, "Fax7"));
-	assert_true(is_appended(OWN_ID, "Fax8"));
 	assert_true(is_appended(PEER, "Fax0"));
+}
+
+static void
+test_members_take_turns_at_an_object(void **state)
+{
+	start_leader();
+	assert_true(is_appended(OWN_ID, "Fax2"));
+	assert_false(is_appended(PEER, "Fba2"));
+	assert_false(is_appended(OWN_ID, "Fax3"));
+	assert_true(is_appended(PEER, "Fba4"));
+	/* now it is the leader's turn, but its client has gone */
+	assert_false(is_appended(PEER, "Fax6"));
+	now += 1000;
+	assert_true(is_appended(PEER, "Fax7"));
 }
 
 static void
@@ -747,6 +759,7 @@ main(void)
 		NODE_TEST(test_leader_takes_tickets_once_and_in_order),
 		NODE_TEST(test_abandoned_proposal_is_not_sent_again),
 		NODE_TEST(test_leader_drops_overtaken_changes),
+		NODE_TEST(test_members_take_turns_at_an_object),
 		NODE_TEST(test_requests_without_a_leader),
 		NODE_TEST(test_read_of_a_follower),
 		NODE_TEST(test_append_is_cut),

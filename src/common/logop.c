@@ -145,6 +145,8 @@ logop_encode(const LogOp *op, Buf *out)
 	Assert(op->base_index == 0 || logop_changes_auth(op->kind));
 	if (op->base_index > 0)
 		buf_put_varint(out, op->base_index);
+	if (op->base_index > 0 && op->base_us > 0)
+		buf_put_varint(out, op->base_us);
 }
 
 bool
@@ -682,14 +684,15 @@ get_operation(Decoder *d, LogOp *op)
 	return false;
 }
 
-/* The optional last field: a base index or a ceiling. */
+/* The optional last fields: a base index and its time, or a ceiling. */
 static bool
 get_trailer(Decoder *d, LogOp *op)
 {
 	if (cursor_left(&d->cur) == 0)
 		return true;
 	if (logop_changes_auth(op->kind))
-		return get_uint(d, &op->base_index) && op->base_index > 0;
+		return get_uint(d, &op->base_index) && op->base_index > 0 &&
+			(cursor_left(&d->cur) == 0 || (get_uint(d, &op->base_us) && op->base_us > 0));
 	return logop_takes_ceiling(op) && get_uint(d, &op->ceiling) && op->ceiling > 0;
 }
 

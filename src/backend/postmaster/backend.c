@@ -99,6 +99,7 @@ typedef struct Backend
 	int64_t		blocked_ms;		/* when it last accepted output */
 	int64_t		proof_ms;		/* a request must succeed until then; -1: done */
 	bool		is_readable;	/* by the last epoll_wait() */
+	bool		has_more_input; /* read_input() has stopped before the end */
 	bool		peer_closed;
 	bool		is_ending;		/* told to finish */
 	int64_t		deadline_ms;	/* of this phase; -1: none */
@@ -531,6 +532,7 @@ read_input(void)
 				return false;
 		}
 	}
+	backend.has_more_input = true;
 	return true;
 }
 
@@ -642,6 +644,7 @@ wait_for_events(void)
 	n = waitset_wait_until(backend.waitset, &backend.timer, until_ms, ready);
 	consolelimit_restart_timer();
 	backend.is_readable = false;
+	backend.has_more_input = false;
 	for (int i = 0; i < n; i++)
 	{
 		int			fd = ready[i];
@@ -691,6 +694,8 @@ on_timers(void)
 		check_proof(now);
 	if (backend.has_rings)
 	{
+		requests_note_input((backend.polled & EPOLLIN) != 0 && may_read() &&
+							!backend.has_more_input);
 		requests_expire(now);
 		reload_if_asked();
 	}

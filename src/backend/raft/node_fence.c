@@ -10,7 +10,13 @@
  * again with a newer base index (request/request.c).
  *
  * Changes from the command's own member do not count, because a member keeps
- * the order of its proposals.  So many changes of one role can be under way.
+ * the order of its proposals (raft/worker/authfence.c).  So many changes of one
+ * role can be under way.
+ *
+ * A member that changes an object again and again would overtake each attempt of
+ * another member.  So a drop reserves the object for the dropped command's member,
+ * until its next attempt or for an election timeout.  One further member can wait
+ * for its turn.
  *
  * Only the leader decides, and the log records its decision.  So the table here
  * is no replicated state, and it may err towards dropping: objects share
@@ -31,10 +37,17 @@ typedef struct LastChange
 	uint64_t	origin;			/* the node that has proposed it */
 	uint64_t	index;
 	uint64_t	other_index;	/* of the last change from another origin */
+
+	uint64_t	reserved_for;	/* an origin; counts until reserved_until_ms */
+	uint64_t	reserved_until_ms;
+	uint64_t	next_for;		/* the origin whose turn is next; 0: none */
 } LastChange;
 
-static bool is_overtaken(const Fences *fences, const CommandFence *fence,
-						 uint64_t origin);
+static bool must_drop(RaftNode *node, const CommandFence *fence, uint64_t origin);
+static void ask_for_turn(const RaftNode *node, LastChange *last, uint64_t origin);
+static void give_turn(const RaftNode *node, LastChange *last, uint64_t origin);
+static bool is_reserved(const RaftNode *node, const LastChange *last);
+static LastChange *last_change(const RaftNode *node, uint32_t object);
 
 void
 fences_reset(RaftNode *node, uint64_t term_start)
@@ -59,9 +72,15 @@ fences_admit(RaftNode *node, Bytes command, uint64_t origin, uint64_t index)
 	Assert(fence.nobjects > 0 && fence.nobjects <= COMMAND_FENCE_OBJECTS);
 	if (fences->changes == NULL)
 		fences->changes = xcalloc(NBUCKETS, sizeof(*fences->changes));
-	if (fence.base_index != 0 && is_overtaken(fences, &fence, origin))
+	if (fence.base_index != 0 && must_drop(node, &fence, origin))
 		return false;
-	last = &fences->changes[fence.objects[0] % NBUCKETS];
+	for (uint32_t i = 0; i < fence.nobjects; i++)
+	{
+		last = last_change(node, fence.objects[i]);
+		if (is_reserved(node, last) && last->reserved_for == origin)
+			give_turn(node, last, last->next_for);
+	}
+	last = last_change(node, fence.objects[0]);
 	if (last->origin != origin)
 		last->other_index = last->index;
 	last->origin = origin;
@@ -69,15 +88,53 @@ fences_admit(RaftNode *node, Bytes command, uint64_t origin, uint64_t index)
 	return true;
 }
 
+/* Also asks for a turn at each object that is in the command's way. */
 static bool
-is_overtaken(const Fences *fences, const CommandFence *fence, uint64_t origin)
+must_drop(RaftNode *node, const CommandFence *fence, uint64_t origin)
 {
+	bool		drops = node->fences.term_start > fence->base_index;
+
 	for (uint32_t i = 0; i < fence->nobjects; i++)
 	{
-		const LastChange *last = &fences->changes[fence->objects[i] % NBUCKETS];
+		LastChange *last = last_change(node, fence->objects[i]);
+		uint64_t	index = last->origin == origin ? last->other_index : last->index;
 
-		if ((last->origin == origin ? last->other_index : last->index) > fence->base_index)
-			return true;
+		if (index > fence->base_index ||
+			(i == 0 && is_reserved(node, last) && last->reserved_for != origin))
+		{
+			ask_for_turn(node, last, origin);
+			drops = true;
+		}
 	}
-	return fences->term_start > fence->base_index;
+	return drops;
+}
+
+static void
+ask_for_turn(const RaftNode *node, LastChange *last, uint64_t origin)
+{
+	if (!is_reserved(node, last))
+		give_turn(node, last, origin);
+	else if (last->reserved_for != origin && last->next_for == 0)
+		last->next_for = origin;
+}
+
+/* origin 0 ends the reservation. */
+static void
+give_turn(const RaftNode *node, LastChange *last, uint64_t origin)
+{
+	last->reserved_for = origin;
+	last->reserved_until_ms = origin != 0 ? node->now_ms + node->election_timeout_ms : 0;
+	last->next_for = 0;
+}
+
+static bool
+is_reserved(const RaftNode *node, const LastChange *last)
+{
+	return node->now_ms < last->reserved_until_ms;
+}
+
+static LastChange *
+last_change(const RaftNode *node, uint32_t object)
+{
+	return &node->fences.changes[object % NBUCKETS];
 }

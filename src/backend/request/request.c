@@ -11,7 +11,10 @@
  *
  *	take_base_index --> the event loop reads the socket --> submit_auth_change
  *	       ^                                                       |
- *	       '---------------- the leader has dropped it ------------'
+ *	       '-------------------- it was dropped -------------------'
+ *
+ * While input waits unread, the client's cancellation may be behind it.  Then a
+ * change that was dropped is not proposed again.
  */
 #include "server.h"
 
@@ -40,16 +43,22 @@
 /* a larger encoding buffer is freed after use, a smaller one is kept */
 #define ENTRY_KEEP_BYTES (256 * 1024)
 
+/* pause before the third and later proposals of a change of users or roles */
+#define AUTH_CHANGE_PAUSE_MS 5
+
 /* a change of users or roles, kept for another proposal */
 typedef struct AuthChange
 {
 	LogOp		op;				/* borrows from the request's memory only */
 	ReqCompletionFn on_completion;	/* the handler's */
 	int64_t		until_ms;		/* no further proposal after this time */
+	uint32_t	ndropped;
 } AuthChange;
 
 /* the entry being encoded; pending_submit_ring() copies it at once */
 static Buf	entry;
+
+static bool has_unread_input;
 
 static ReqResult propose_auth_change(Request *req, const LogOp *op);
 static ReqResult take_base_index(Request *req);
@@ -61,6 +70,12 @@ static ReqResult refuse_no_space(Request *req, const LogOp *refused);
 static ReqResult answer_no_space(Request *req, const Completion *done);
 static void go_on_with_verdict(Request *req, const Inquiry *inquiry,
 							   const Verdict *verdict);
+
+void
+requests_note_input(bool is_all_read)
+{
+	has_unread_input = !is_all_read;
+}
 
 ReqResult
 request_fail(Request *req, ErrCode error)
@@ -228,7 +243,7 @@ request_wait_until(Request *req, int64_t at_ms, ReqTimerFn on_timer)
 static ReqResult
 propose_auth_change(Request *req, const LogOp *op)
 {
-	AuthChange *change = mcx_alloc(req->mcx, sizeof(*change));
+	AuthChange *change = mcx_alloc0(req->mcx, sizeof(*change));
 	Buf			encoded;
 
 	buf_init(&encoded, req->mcx);
@@ -246,6 +261,7 @@ propose_auth_change(Request *req, const LogOp *op)
 static ReqResult
 take_base_index(Request *req)
 {
+	req->auth_change->op.base_us = (uint64_t) clock_monotonic_us();
 	req->auth_change->op.base_index = store_pin()->applied_index;
 	store_unpin();
 	return request_wait_until(req, 0, submit_auth_change);
@@ -254,17 +270,23 @@ take_base_index(Request *req)
 static ReqResult
 submit_auth_change(Request *req)
 {
-	return submit_entry(req, &req->auth_change->op);
+	const AuthChange *change = req->auth_change;
+
+	if (change->ndropped > 0 && has_unread_input)
+		return change->on_completion(req, &(Completion) {.error = ERR_PROPOSAL_DROPPED});
+	return submit_entry(req, &change->op);
 }
 
 static ReqResult
 on_auth_change(Request *req, const Completion *done)
 {
-	const AuthChange *change = req->auth_change;
+	AuthChange *change = req->auth_change;
+	int64_t		now_ms = clock_coarse_ms();
 
-	if (done->error == ERR_PROPOSAL_DROPPED && clock_coarse_ms() < change->until_ms)
-		return request_wait_until(req, 0, take_base_index);
-	return change->on_completion(req, done);
+	if (done->error != ERR_PROPOSAL_DROPPED || now_ms >= change->until_ms)
+		return change->on_completion(req, done);
+	return request_wait_until(req, change->ndropped++ == 0 ? 0 : now_ms + AUTH_CHANGE_PAUSE_MS,
+							  take_base_index);
 }
 
 /*

@@ -5,7 +5,8 @@
  * A request that takes long does a slice of its work in each turn, so that it
  * does not delay the other requests of the connection.  A request that waits
  * for an event which nothing reports looks again after some time.  There are
- * few such requests, so a list without order is enough.
+ * few such requests, so a list is enough.  Timers that are due run in the order in
+ * which they were set.
  *
  * A timer that is set during a turn runs in the next turn at the earliest.
  * Otherwise a request that always continues at once would never let the loop go
@@ -24,7 +25,7 @@
 #include "request/request_internal.h"
 #include "timer.h"
 
-static LIST_HEAD(, Request) timers;
+static TAILQ_HEAD(, Request) timers = TAILQ_HEAD_INITIALIZER(timers);
 static uint32_t ntimers;
 static uint64_t turn;
 
@@ -33,7 +34,7 @@ static Request *timer_find_due(int64_t now_ms);
 void
 timer_init(void)
 {
-	LIST_INIT(&timers);
+	TAILQ_INIT(&timers);
 	ntimers = 0;
 }
 
@@ -50,7 +51,7 @@ timer_set(Request *req, int64_t at_ms, ReqTimerFn on_timer)
 	timer->at_ms = at_ms;
 	timer->turn = turn;
 	timer->on_timer = on_timer;
-	LIST_INSERT_HEAD(&timers, req, timer.link);
+	TAILQ_INSERT_TAIL(&timers, req, timer.link);
 	ntimers++;
 }
 
@@ -66,7 +67,7 @@ timer_forget(Request *req)
 	if (!timer_has(req))
 		return;
 	req->timer.on_timer = NULL;
-	LIST_REMOVE(req, timer.link);
+	TAILQ_REMOVE(&timers, req, timer.link);
 	ntimers--;
 }
 
@@ -82,7 +83,7 @@ timer_next_ms(void)
 	int64_t		next = -1;
 	Request    *req;
 
-	LIST_FOREACH(req, &timers, timer.link)
+	TAILQ_FOREACH(req, &timers, timer.link)
 	{
 		if (next < 0 || req->timer.at_ms < next)
 			next = req->timer.at_ms;
@@ -117,7 +118,7 @@ timer_find_due(int64_t now_ms)
 {
 	Request    *req;
 
-	LIST_FOREACH(req, &timers, timer.link)
+	TAILQ_FOREACH(req, &timers, timer.link)
 	{
 		if (req->timer.at_ms <= now_ms && req->timer.turn < turn)
 			return req;

@@ -108,6 +108,8 @@ typedef struct LogOp
 	uint64_t	base_index;		/* logop_changes_auth(): a log index that was
 								 * applied while the client still waited
 								 * (raft/node_fence.c); 0: unknown */
+	uint64_t	base_us;		/* clock_monotonic_us() at that time; only from a
+								 * backend to its raft worker, else 0 */
 	union
 	{
 		PutOp		put;		/* LOGOP_PUT */

@@ -80,6 +80,9 @@ extern void requests_on_completions(void);
 extern int64_t requests_next_expiry_ms(void);
 extern void requests_expire(int64_t now_ms);
 
+/* Before each requests_expire(): has the loop read all that the client has sent? */
+extern void requests_note_input(bool is_all_read);
+
 /* How many requests wait for the raft worker, the authenticator or a timer? */
 extern uint32_t requests_outstanding(void);
 /* Does one of them clean up after a client (Request.must_arrive)? */

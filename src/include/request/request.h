@@ -93,7 +93,7 @@ typedef struct ReqTimer
 	ReqTimerFn	on_timer;		/* NULL: not set */
 	int64_t		at_ms;			/* CLOCK_MONOTONIC */
 	uint64_t	turn;			/* turn of the event loop that set it */
-	LIST_ENTRY(Request) link;
+	TAILQ_ENTRY(Request) link;
 } ReqTimer;
 
 typedef enum RpcId

@@ -22,9 +22,6 @@
  */
 #include "server.h"
 
-/* libraries */
-#include <isa-l/crc.h>
-
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/elog.h"
@@ -72,13 +69,6 @@
 #define QUOTA_SLACK_BYTES MAX_PENDING_BYTES
 /* of a lease, up to which its renewal is authorized here too: about 0.2 ms */
 #define RENEWAL_CHECKED_KEYS 1000
-
-typedef enum AuthObject
-{
-	OBJECT_AUTH_ENABLED,
-	OBJECT_USER,
-	OBJECT_ROLE
-} AuthObject;
 
 typedef struct Intake
 {
@@ -133,12 +123,10 @@ static RaftEntry *make_entry(const Submission *s);
 static void renew_lease(const Submission *s, const RaftWaiter *who);
 static void propose(RaftEntry **batch, uint32_t n);
 static bool is_abandoned(const RaftWaiter *waiter);
-static bool get_fence(Bytes command, CommandFence *fence);
-static void add_object(CommandFence *fence, AuthObject kind, Bytes name);
 
 const NodeOps submission_node_ops = {
 	.is_abandoned = is_abandoned,
-	.get_fence = get_fence,
+	.get_fence = authfence_get,
 };
 
 void
@@ -433,6 +421,7 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 		submission_answer(who, error);
 	}
 	else if ((error = memory_admit(&me.op)) != ERR_NONE ||
+			 (error = authfence_admit(&me.op)) != ERR_NONE ||
 			 (error = leases_admit(&me.op)) != ERR_NONE)
 		submission_answer(who, error);
 	else
@@ -626,7 +615,8 @@ open_peer_port(const RaftWaiter *who)
 
 /*
  * Appends the ceiling that reserve_admit() has chosen.  A checkpoint is encoded
- * again, because leases_admit() may have cut it.
+ * again, because leases_admit() may have cut it, and so is a change of users or
+ * roles, which has lost its base_us.
  */
 static RaftEntry *
 make_entry(const Submission *s)
@@ -634,7 +624,7 @@ make_entry(const Submission *s)
 	Buf			encoded;
 
 	buf_init(&encoded, me.scratch);
-	if (me.op.kind != LOGOP_LEASE_CHECKPOINT)
+	if (me.op.kind != LOGOP_LEASE_CHECKPOINT && !logop_changes_auth(me.op.kind))
 	{
 		logop_encode_ceiling(&me.op, &encoded);
 		return raft_entry_create_joined(s->payload, buf_bytes(&encoded));
@@ -696,46 +686,4 @@ static bool
 is_abandoned(const RaftWaiter *waiter)
 {
 	return ring_is_abandoned(waiter->slot, waiter->generation, waiter->request_id);
-}
-
-static bool
-get_fence(Bytes command, CommandFence *fence)
-{
-	LogOp		op;
-
-	/* These kinds have no arrays, so decoding needs no memory. */
-	if (!logop_changes_auth(logop_peek_kind(command)) || !logop_decode(command, &op, NULL))
-		return false;
-	*fence = (CommandFence) {.base_index = op.base_index};
-	switch (op.kind)
-	{
-		case LOGOP_AUTH_ENABLE:
-		case LOGOP_AUTH_DISABLE:
-			add_object(fence, OBJECT_AUTH_ENABLED, BYTES_EMPTY);
-			break;
-		case LOGOP_USER_ADD:
-		case LOGOP_USER_DELETE:
-		case LOGOP_USER_CHANGE_PASSWORD:
-			add_object(fence, OBJECT_USER, op.user.name);
-			break;
-		case LOGOP_USER_GRANT_ROLE:
-		case LOGOP_USER_REVOKE_ROLE:
-			add_object(fence, OBJECT_USER, op.grant.user);
-			add_object(fence, OBJECT_ROLE, op.grant.role);
-			break;
-		case LOGOP_ROLE_LIMIT:
-			add_object(fence, OBJECT_ROLE, op.limit.role);
-			break;
-		default:
-			add_object(fence, OBJECT_ROLE, op.role.name);
-			break;
-	}
-	return true;
-}
-
-static void
-add_object(CommandFence *fence, AuthObject kind, Bytes name)
-{
-	fence->objects[fence->nobjects++] =
-		crc32_iscsi((uint8_t *) (uintptr_t) name.data, (int) name.len, kind);
 }

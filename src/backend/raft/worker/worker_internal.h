@@ -114,6 +114,11 @@ extern bool roster_is_disputed(void);
 /* Begin to hand leadership over.  False: not leader, or no other voter is up. */
 extern bool roster_hand_over(void);
 
+/* ---- authfence.c.  Thread: consensus. ---- */
+
+extern ErrCode authfence_admit(LogOp *op);
+extern bool authfence_get(Bytes command, CommandFence *fence);
+
 /* ---- rollback.c.  Thread: consensus. ---- */
 
 extern void rollback_check_mark(const char *log_dir);
