@@ -304,6 +304,8 @@ receive(RaftNode *node, const EngineMessage *m)
 	take_update(node, &u, NULL);
 	if (m->kind == MESSAGE_FORWARD)
 		proposals_receive(node, m);
+	else if (m->kind == MESSAGE_FORWARD_RESULT)
+		proposals_receive_result(node, &m->forward_result);
 	else
 		reads_receive(node, m);
 	return true;
@@ -521,13 +523,14 @@ node_add_message(RaftNode *node, EngineMessageKind kind, uint64_t to)
 	return &node->messages[n];
 }
 
-void
+NodeAnswer *
 node_add_answer(RaftNode *node, const RaftWaiter *waiter, NodeOutcome outcome)
 {
 	uint32_t	n = node->update.nanswers++;
 
 	array_reserve(NULL, node->answers, node->cap_answers, n + 1);
 	node->answers[n] = (NodeAnswer) {.waiter = *waiter,.outcome = outcome};
+	return &node->answers[n];
 }
 
 void

@@ -120,13 +120,15 @@ extern void node_take_messages(RaftNode *node, const EngineUpdate *u);
 /* Returns the new message, which is valid until the next one is added. */
 extern EngineMessage *node_add_message(RaftNode *node, EngineMessageKind kind,
 									   uint64_t to);
-extern void node_add_answer(RaftNode *node, const RaftWaiter *waiter,
-							NodeOutcome outcome);
+/* The same for an answer. */
+extern NodeAnswer *node_add_answer(RaftNode *node, const RaftWaiter *waiter,
+								   NodeOutcome outcome);
 
 /* ---- node_proposals.c ---- */
 
 extern void proposals_add(RaftNode *node, RaftEntry *entry);
 extern void proposals_receive(RaftNode *node, const EngineMessage *forward);
+extern void proposals_receive_result(RaftNode *node, const ForwardResult *result);
 extern void proposals_note_replaced(RaftNode *node, const RaftEntry *entry);
 extern void proposals_note_committed(RaftNode *node, RaftEntry *entry);
 extern void proposals_advance(RaftNode *node);

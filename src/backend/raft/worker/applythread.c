@@ -431,6 +431,7 @@ apply_batch(RaftEntry *first)
 		for (uint32_t i = 0; i < n; i++)
 		{
 			answer(&applied[i]);
+			renewals_note_applied(applied[i].entry, &applied[i].result);
 			(void) INJECTION_POINT("apply-answered");
 			free(applied[i].entry);
 		}

@@ -166,6 +166,7 @@ consensus_run(void)
 			consensus_step(&(NodeEvent) {.kind = NODE_TIMER});
 		roster_turn();
 		overload_turn();
+		renewals_turn();
 		comparison_turn();
 		if (repair_is_marked() && !state.is_stopping)
 			begin_stop();
@@ -593,8 +594,8 @@ end_turn(void)
 }
 
 /*
- * Pass the outcome of a read or a failed proposal to its backend.  The worker's
- * own first read advances its start instead.
+ * Pass an outcome that does not come from apply to its backend.  The worker's own
+ * first read advances its start instead.
  */
 static void
 answer(const NodeAnswer *a)
@@ -616,6 +617,11 @@ answer(const NodeAnswer *a)
 		me.arrival = a->outcome == OUTCOME_READ ? ARRIVAL_PUBLISHING :
 			ARRIVAL_MUST_READ;
 		consensus_wake();
+		return;
+	}
+	if (a->outcome == OUTCOME_APPLIED)
+	{
+		submission_answer_count(&a->waiter, (int64_t) a->count);
 		return;
 	}
 	if (a->outcome == OUTCOME_NOT_LEADER || a->outcome == OUTCOME_NO_LEADER)

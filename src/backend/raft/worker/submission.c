@@ -172,6 +172,21 @@ submission_answer(const RaftWaiter *who, ErrCode error)
 	});
 }
 
+/* A success without a body, at this member's revision. */
+void
+submission_answer_count(const RaftWaiter *who, int64_t count)
+{
+	Completion	done = {
+		.request_id = who->request_id,
+		.revision = store_pin()->kv_revision,
+		.count = count,
+	};
+
+	store_unpin();
+	admission_refund(who);
+	ring_complete(who->slot, who->generation, &done);
+}
+
 /*
  * Take one batch out of the backends' rings and propose it.  has_more: the
  * rings hold more that can be taken at once.
@@ -364,9 +379,13 @@ static bool
 may_take(void)
 {
 	RaftLoad	load = submission_unapplied_load();
-	bool		is_full = load.entries >= MAX_PENDING_ENTRIES ||
-		load.bytes >= MAX_PENDING_BYTES;
+	bool		is_full;
 
+	/* the leader's entries must not stop keepalives at a slow disk (renewals.c) */
+	if (consensus->role == ENGINE_FOLLOWER)
+		load.entries -= size_min(consensus->held.entries,
+								 consensus->last_index - consensus->commit_index);
+	is_full = load.entries >= MAX_PENDING_ENTRIES || load.bytes >= MAX_PENDING_BYTES;
 	if (is_full && !me.is_throttled)
 	{
 		me.is_throttled = true;

@@ -72,6 +72,12 @@ extern bool submission_may_sleep(void);
 extern bool submission_awaits_apply(void);
 extern RaftLoad submission_unapplied_load(void);
 extern void submission_answer(const RaftWaiter *who, ErrCode error);
+extern void submission_answer_count(const RaftWaiter *who, int64_t count);
+
+/* ---- renewals.c ---- */
+
+extern void renewals_note_applied(const RaftEntry *entry, const ApplyResult *result);
+extern void renewals_turn(void);
 
 /* ---- leases.c.  Thread: consensus. ---- */
 
