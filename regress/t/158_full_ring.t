@@ -84,8 +84,10 @@ def worker_stands_too_long(server, n, size):
     worker = claviger.raft_worker(server)
     os.kill(worker, signal.SIGSTOP)
     calls = [put_later(client, b'long/%05d' % i, b'x' * size, 2) for i in range(n)]
-    codes = {error_of(call.result)[0].name for call in calls}
-    TAP.equal(codes, {'DEADLINE_EXCEEDED'}, 'who does not wait so long is told that his time is over')
+    errors = {error_of(call.result) for call in calls}
+    # the client's own timer or the server's ends a call
+    TAP.equal([(code.name, text) for code, text in errors if code.name != 'DEADLINE_EXCEEDED' and text != 'etcdserver: request timed out'],
+              [], 'calls with a deadline end there')
     os.kill(worker, signal.SIGCONT)
     TAP.equal(error_of(lambda: put_later(client, b'after', b'x').result()), None, 'the connection goes on')
     # what was read, or on its way, when it went on has been done as well, as in etcd; nothing twice

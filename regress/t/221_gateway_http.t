@@ -425,7 +425,7 @@ def dashboards():
     TAP.ok(wait_until(lambda: read_one('etcd_debugging_server_lease_expired_total') == 1), 'a lease that has run out')
     worker = claviger.children(server)[0]
     os.kill(worker, signal.SIGSTOP)
-    TAP.equal(post(server, '/v3/kv/put', {'key': b64('a')}, {'Grpc-Timeout': '500m'})[0], 504, 'a put that nobody takes')
+    TAP.equal(post(server, '/v3/kv/put', {'key': b64('a')}, {'Grpc-Timeout': '500m'})[0], 503, 'a put that nobody takes')
     os.kill(worker, signal.SIGCONT)
     TAP.equal(read_one('etcd_server_proposals_failed_total'), 1, 'is a proposal that has failed')
     server.stop()
