@@ -125,11 +125,20 @@ test_only_reads(void **state)
 static void
 test_reads_keys_in_any_spelling(void **state)
 {
-	Statement	statement;
-	EngineQuery *query = prepare("SELECT count(*) FROM \"KEYS\"", &statement);
+	static const char *const texts[] = {
+		"SELECT count(*) FROM \"KEYS\"",
+		"SELECT count(*) FROM (SELECT 'k' AS key) x JOIN keys USING (key)",
+		"SELECT count(*) FROM (SELECT 'k' AS key) x NATURAL JOIN history",
+	};
 
-	assert_true(engine_reads_keys(query));
-	engine_forget(query);
+	for (size_t i = 0; i < lengthof(texts); i++)
+	{
+		Statement	statement;
+		EngineQuery *query = prepare(texts[i], &statement);
+
+		assert_true(engine_reads_keys(query));
+		engine_forget(query);
+	}
 }
 
 /* ---- users ---- */

@@ -58,8 +58,7 @@ struct Engine
 	sqlite3    *db;
 	const RowView *view;		/* of the query that runs SQLite at this moment; else NULL */
 	const EngineQuery *paused;	/* the one that fiber.c holds; NULL: none */
-	bool		reads_tokens;	/* the query that is being prepared */
-	bool		reads_keys;
+	RowNeeds	needs;			/* of the query that is being prepared */
 	LIST_HEAD(, EngineQuery) holders;	/* queries that hold a version */
 };
 
@@ -73,8 +72,7 @@ struct EngineQuery
 	size_t	   *offsets;		/* of values in text; see put_value() */
 	Buf			text;			/* of the row, as far as SQLite does not have it */
 
-	bool		reads_tokens;
-	bool		reads_keys;
+	RowNeeds	needs;
 	bool		is_running;
 	bool		is_expired;		/* the query runs, but has lost its version */
 	bool		is_recalled;	/* to the raft worker, and not by its age */
@@ -88,7 +86,7 @@ struct EngineQuery
 static int64_t value_bytes(void);
 static bool set_up(Engine *engine);
 static void set_limits(sqlite3 *db);
-static int	authorize_action(void *arg, int action, const char *a, const char *b,
+static int	authorize_action(void *unused, int action, const char *a, const char *b,
 							 const char *database, const char *trigger);
 static int	on_progress(void *unused);
 static void complete_columns(EngineQuery *query, Statement *statement, MemContext *mcx);
@@ -163,8 +161,7 @@ engine_prepare(Engine *engine, Statement *statement, MemContext *mcx, ConsoleErr
 
 	Assert(statement->sqlite != NULL);
 	Assert(!fiber_is_paused());
-	engine->reads_tokens = false;
-	engine->reads_keys = false;
+	engine->needs = (RowNeeds) {0};
 	rc = sqlite3_prepare_v3(engine->db, statement->sqlite, -1, SQLITE_PREPARE_PERSISTENT,
 							&stmt, NULL);
 	if (rc != SQLITE_OK)
@@ -174,8 +171,7 @@ engine_prepare(Engine *engine, Statement *statement, MemContext *mcx, ConsoleErr
 	}
 	query = mcx_alloc0(mcx, sizeof(*query));
 	query->engine = engine;
-	query->reads_tokens = engine->reads_tokens;
-	query->reads_keys = engine->reads_keys;
+	query->needs = engine->needs;
 	query->stmt = stmt;
 	buf_init(&query->text, NULL);
 	complete_columns(query, statement, mcx);
@@ -185,13 +181,13 @@ engine_prepare(Engine *engine, Statement *statement, MemContext *mcx, ConsoleErr
 bool
 engine_reads_tokens(const EngineQuery *query)
 {
-	return query->reads_tokens;
+	return query->needs.tokens;
 }
 
 bool
 engine_reads_keys(const EngineQuery *query)
 {
-	return query->reads_keys;
+	return query->needs.stored_keys;
 }
 
 /*
@@ -362,7 +358,7 @@ set_up(Engine *engine)
 	if (rc == SQLITE_OK)
 		rc = functions_register(db, &engine->view);
 	for (uint32_t i = 0; rc == SQLITE_OK && (source = tables_get(i)) != NULL; i++)
-		rc = rowsource_register(db, source, &engine->view);
+		rc = rowsource_register(db, source, &engine->view, &engine->needs);
 	/*
 	 * this table declares itself at its first use, which the authorizer
 	 * would refuse
@@ -370,7 +366,7 @@ set_up(Engine *engine)
 	if (rc == SQLITE_OK)
 		rc = sqlite3_exec(db, "SELECT 1 FROM json_each('[]')", NULL, NULL, NULL);
 	if (rc == SQLITE_OK)
-		rc = sqlite3_set_authorizer(db, authorize_action, engine);
+		rc = sqlite3_set_authorizer(db, authorize_action, NULL);
 	sqlite3_progress_handler(db, INSTRUCTIONS_BETWEEN_RESTS, on_progress, NULL);
 	return rc == SQLITE_OK;
 }
@@ -398,11 +394,9 @@ set_limits(sqlite3 *db)
  * of sqlfunctionlist.h.
  */
 static int
-authorize_action(void *arg, int action, const char *a, const char *b, const char *database,
+authorize_action(void *unused, int action, const char *a, const char *b, const char *database,
 				 const char *trigger)
 {
-	Engine	   *engine = arg;
-
 	if (rowsource_is_declaring())
 		return SQLITE_OK;
 	switch (action)
@@ -411,10 +405,6 @@ authorize_action(void *arg, int action, const char *a, const char *b, const char
 		case SQLITE_RECURSIVE:
 			return SQLITE_OK;
 		case SQLITE_READ:
-			/* if no column is read, the table is spelt as in the query */
-			engine->reads_tokens |= sqlite3_stricmp(a, "tokens") == 0;
-			engine->reads_keys |= sqlite3_stricmp(a, "keys") == 0 || sqlite3_stricmp(a, "history") == 0 ||
-				sqlite3_stricmp(a, "lease_keys") == 0;
 			/*
 			 * of many tables it is an address in shared memory, which would
 			 * help an attacker

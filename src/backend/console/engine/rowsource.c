@@ -51,6 +51,7 @@ typedef struct Binding
 {
 	const RowSource *source;
 	const RowView *const *view;
+	RowNeeds   *needs;
 } Binding;
 
 typedef struct Table
@@ -143,12 +144,13 @@ static const sqlite3_module module = {
 };
 
 int
-rowsource_register(sqlite3 *db, const RowSource *source, const RowView *const *view)
+rowsource_register(sqlite3 *db, const RowSource *source, const RowView *const *view,
+				   RowNeeds *needs)
 {
 	Binding    *binding = xmalloc(sizeof(*binding));
 	char		name[128];
 
-	*binding = (Binding) {source, view};
+	*binding = (Binding) {source, view, needs};
 	snprintf(name, sizeof(name), "%s%s",
 			 strcmp(source->schema, "information_schema") == 0 ? "information_schema_" : "",
 			 source->name);
@@ -229,11 +231,15 @@ table_disconnect(sqlite3_vtab *table)
 static int
 table_plan(sqlite3_vtab *table, sqlite3_index_info *info)
 {
-	const RowSource *source = ((const Table *) table)->binding->source;
+	const Binding *binding = ((const Table *) table)->binding;
+	const RowSource *source = binding->source;
 	double		rows = source->usual_rows > 0 ? source->usual_rows : USUAL_ROWS;
 	char		plan[PLAN_MAX_CONDITIONS + 1] = "";
 	int			n = 0;
 
+	/* SQLite's authorizer is not told of a table that is only joined with USING */
+	binding->needs->stored_keys |= source->has_stored_keys;
+	binding->needs->tokens |= source->has_tokens;
 	for (int i = 0; i < info->nConstraint && n < PLAN_MAX_CONDITIONS; i++)
 	{
 		char		letter = !info->aConstraint[i].usable ? '\0' :

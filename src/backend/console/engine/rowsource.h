@@ -107,6 +107,7 @@ struct RowSource
 	uint32_t	key_column;
 	uint32_t	number_column;
 	bool		has_stored_keys;	/* RowView.on_scan is told of each scan */
+	bool		has_tokens;		/* it needs RowView.tokens */
 	bool		is_sorted;		/* by key_column, whose values all differ */
 	uint32_t	usual_rows;		/* for SQLite's plans; 0: a few */
 
@@ -118,13 +119,21 @@ struct RowSource
 
 #define ROW_COLUMNS(array) .columns = (array), .ncolumns = lengthof(array)
 
+/* what the tables of a query need before it runs */
+typedef struct RowNeeds
+{
+	bool		stored_keys;
+	bool		tokens;
+} RowNeeds;
+
 /*
- * Make the table known to SQLite.  *view is read when a scan begins.  Returns an error code
- * of SQLite.  The table is found under any schema; one of information_schema has the name
+ * Make the table known to SQLite.  *view is read when a scan begins, and *needs is
+ * added to when SQLite plans one.  Returns an error code of SQLite.  The table is
+ * found under any schema; one of information_schema has the name
  * information_schema_NAME.  It has a hidden column more, tableoid.
  */
 extern int	rowsource_register(sqlite3 *db, const RowSource *source,
-							   const RowView *const *view);
+							   const RowView *const *view, RowNeeds *needs);
 
 /*
  * For the authorizer: SQLite reads the declaration of a table at its first use as if it

@@ -68,6 +68,7 @@ const RowSource table_tokens = {
 	.oid = 20021,
 	.comment = "Simple tokens that are valid now.",
 	ROW_COLUMNS(tokens_columns),
+	.has_tokens = true,
 	.usual_rows = 100,
 	.state_bytes = sizeof(TokensScan),
 	.next = tokens_next,
