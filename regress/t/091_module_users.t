@@ -50,9 +50,9 @@ def text_of(call):
 
 def answer_login(handler, body):
     """The web service of auth_http."""
-    if json.loads(body).get('user') != 'web':
-        return 404, ''
-    return 200, json.dumps({'user': 'web', 'roles': ACTIVE_DIRECTORY + ['r']})
+    user = json.loads(body).get('user')
+    roles = {'web': ACTIVE_DIRECTORY + ['r'], 'webmaster': ['unwanted', 'r']}.get(user)
+    return (404, '') if roles is None else (200, json.dumps({'user': user, 'roles': roles}))
 
 
 def read_with(token, server=None):
@@ -139,12 +139,14 @@ def test_many_groups():
 
 def test_groups_that_become_roles():
     """The server asks about a token again after a minute; these changes count sooner."""
-    client = claviger.Client(SERVER, token=sign('carol', 'r', 'late', 'unwanted'))
+    client = claviger.Client(SERVER, token=sign('carol', 'r', 'late', 'unwanted', *ENTRA))
+    token = token_of(SERVER, 'webmaster', 'x')
     TAP.equal(text_of(lambda: get(client, b'z')), DENIED, 'a group that is no role gives nothing')
     ROOT.ask("CREATE ROLE late; GRANT READ ON KEY 'z' TO late")
     TAP.ok(wait_until(lambda: text_of(lambda: get(client, b'z')) is None, 20), 'until the role is added')
     set_rules('host +unwanted all reject\n' + RULES)
     TAP.ok(wait_until(lambda: text_of(lambda: get(client, b'z')) == INVALID, 20), 'a new host rule for a group ends the token')
+    TAP.ok(wait_until(lambda: read_with(token) == INVALID, 20), 'also that of a password login with few groups')
 
 
 def test_rule_about_a_group():
@@ -156,7 +158,7 @@ def test_rule_about_a_group():
 
     def read(*groups):
         return read_with(sign('carol', 'r', *groups), server)
-    TAP.ok(wait_until(lambda: read('contractors') == DENIED), 'a deny rule about a group that is no role lets nobody in')
+    TAP.ok(wait_until(lambda: read('contractors', *ENTRA[100:]) == DENIED), 'a deny rule about a group that is no role lets nobody in')
     TAP.ok('"contractors", which does not exist' in claviger.log_since(server, 0), 'the log names the role')
     console.Client(server, path=server.socket_path).ask('CREATE ROLE contractors')
     TAP.equal([read('contractors'), read()], [DENIED, None], 'with the role it denies the group only')

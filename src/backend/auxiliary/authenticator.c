@@ -232,8 +232,10 @@ identity_of_grant(const ModuleReport *grant, const StoreVersion *v, Identity *id
 		.kind = grant->is_stored ? IDENTITY_TOKEN : IDENTITY_GRANT,
 		.user = grant->user,
 		.cred_rev = user == NULL ? 0 : user->cred_rev,
-		.roles = grant->is_stored ? BYTES_EMPTY : known_roles(v, grant->roles),
+		.roles = grant->is_stored ? BYTES_EMPTY : grant->roles,
 	};
+	if (!token_owner_fits(identity->user, identity->roles))
+		identity->roles = known_roles(v, identity->roles);
 	if (grant->is_stored && user == NULL)
 		reason = "no stored user has this name";
 	else if (!grant->is_stored && user != NULL)

@@ -151,10 +151,10 @@ extern void clav_grant_stored_user(ClavGrant *grant, const char *user);
 extern void clav_grant_user(ClavGrant *grant, const char *user);
 
 /*
- * The server ignores a name that is neither a stored or predefined role nor named
- * by a host rule.  The login is refused if the others have more than 1024 bytes
- * together with the user's name, or all have more than 60 kB.  Each name counts 4
- * bytes more than its length.
+ * The roles may have 1024 bytes together with the user's name; each counts 4 bytes
+ * more than its length.  If they have more, the server keeps only stored and
+ * predefined roles and those that a host rule names.  The login is refused if these
+ * do not fit either, or if all have more than 60 kB.
  */
 extern void clav_grant_role(ClavGrant *grant, const char *role);
 
@@ -195,9 +195,9 @@ extern const char *clav_subject_user(const ClavSubject *subject);
 extern const char *clav_subject_address(const ClavSubject *subject);
 
 /*
- * The server forgets the groups of a module's user that it does not know as roles
- * (clav_grant_role()).  If this is asked about such a name, it cannot be answered,
- * and the server denies that user all access.
+ * The server may forget the groups of a module's user that it does not know as
+ * roles (clav_grant_role()).  If the answer for such a name is false, it is not
+ * reliable, and the server denies that user all access.
  */
 extern bool clav_subject_has_role(const ClavSubject *subject, const char *role);
 
