@@ -148,7 +148,9 @@ outcome(const ClavLogin *login, ClavResult result)
 	if (result == CLAV_OK && !is_locked(origin.canonical_pair, origin.now_ms))
 	{
 		clear_pair(origin.canonical_pair, user);
-		clear_pair(origin.pair, clav_login_user(login));
+		/* an alias may also be the name of another user */
+		if (!is_alias)
+			clear_pair(origin.pair, clav_login_user(login));
 		return CLAV_OK;
 	}
 	count_pair(login, &origin, origin.canonical_pair, user);

@@ -32,7 +32,7 @@ EVENTS = os.path.join(AUDIT, 'events')
 
 
 class Directory:
-    """Accepts the password "right".  Names ignore case, and NAME@mail is an alias."""
+    """Accepts the password "right".  Names ignore case, and NAME@mail is an alias.  An API key decides alone."""
 
     def __init__(self):
         self.asked = []
@@ -46,6 +46,8 @@ class Directory:
         self.asked.append(login['user'])
         self.is_open.wait()
         time.sleep(self.seconds)
+        if login['password'] == 'key of frank':
+            return 200, json.dumps({'user': 'frank', 'roles': ['r']})
         if login['password'] != 'right':
             return 401, ''
         return 200, json.dumps({'user': login['user'].lower().strip().split('@')[0], 'roles': ['r']})
@@ -160,6 +162,8 @@ def test_names():
     TAP.equal([Login(name, 'right').error() for name in ('Bob', 'bob ', 'bob@mail', 'Carol@mail')], [FAILED] * 3 + [None],
               'a lock holds for other spellings and aliases')
     TAP.equal([Login(name, 'right').error() for name in ('Mallory', 'mallory@mail')], [FAILED] * 2, 'and so does a host rule')
+    TAP.equal([Login('erin', password).error() for password in ['guess'] * 4 + ['key of frank', 'guess', 'right']],
+              [FAILED] * 4 + [None] + [FAILED] * 2, 'a login as another user does not clear the count of the name')
 
 
 # ---- the audit ----
