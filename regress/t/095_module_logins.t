@@ -267,6 +267,29 @@ def test_backlog():
     TAP.equal([applied() - before, len(lines)], [1000, 1000], 'each applied write has its event')
 
 
+def test_stuck_sink():
+    """Without audit_required."""
+    pipe = os.path.join(AUDIT, 'stuck')
+    os.mkfifo(pipe)
+    reload(modules='naughty events=' + pipe, module_timeout=120000)
+    client = claviger.Client(SERVER, token=faults.token_of(SERVER, 'root', 'root'))
+    faults.only_worker_left(SERVER)
+    lost = lambda: claviger.metric(SERVER, 'claviger_audit_lost_total')
+    before = lost()
+    for _ in range(10):
+        faults.put(client, b'k', b'')
+    for backend in claviger.backends(SERVER):
+        os.kill(backend, signal.SIGKILL)
+    TAP.ok(wait_until(lambda: lost() - before == 9, 30), 'the unsent events of a killed backend are counted', lost() - before)
+    client.close()
+    guess = Login('alice', 'guess')
+    wait_until_read()
+    TAP.equal(select.select([guess], [], [], 1)[0], [], 'a refusal waits for its event, and a successful login does not')
+    with open(os.open(pipe, os.O_RDWR)):
+        TAP.equal(guess.error(), FAILED, 'then it has its usual error')
+        TAP.equal(SERVER.stop(), 0, 'the server stops cleanly')
+
+
 def main():
     faults.set_up_auth(SERVER)
     with open(os.path.join(SERVER.data, 'claviger_hba.conf'), 'w') as file:
@@ -281,7 +304,7 @@ def main():
     test_hang_up_early()
     test_no_event()
     test_backlog()
-    TAP.equal(SERVER.stop(), 0, 'the server stops cleanly')
+    test_stuck_sink()
     TAP.done()
 
 

@@ -777,13 +777,16 @@ on_outcome(void *arg, const ModuleReport *report)
 	tell_next_outcome(work);
 }
 
-/* With audit_required, the login goes on only when its event is kept. */
+/*
+ * With audit_required, the login goes on only when its event is kept.  A refusal
+ * always waits for the sink, so that a flood of them displaces no other events.
+ */
 static void
 audit_login(PasswordWork *work)
 {
 	Bytes		name = work->error == ERR_NONE ? work->identity.user : loggable_name(work);
 
-	if (guc_audit_required)
+	if (guc_audit_required || work->error != ERR_NONE)
 		audits_note_login(&work->origin, name, work->error, on_audited, work);
 	else
 	{
@@ -798,7 +801,7 @@ on_audited(void *arg, ErrCode error)
 {
 	PasswordWork *work = arg;
 
-	if (error != ERR_NONE)
+	if (error != ERR_NONE && guc_audit_required)
 		refuse(work, error);
 	else if (work->error != ERR_NONE)
 		refuse(work, work->error);

@@ -859,7 +859,6 @@ end_process(int status)
 	/* a stranger has no cleanup, and a newcomer may wait for its place */
 	if (backend.has_rings && !(backend.is_ending && stranger_is_limited()))
 		say_last_words();
-	requests_count_lost_events();
 	exit(status);
 }
 

@@ -73,6 +73,7 @@ static void put_key(Buf *out, const char *name, Bytes key);
 static bool add_event(Request *req, Bytes text);
 static void send_events(void);
 static void on_kept(Request *none, const Inquiry *inquiry, const Verdict *verdict);
+static void publish_unsent(void);
 static void finish_first(bool is_kept);
 
 /* A refusal is noted for the console even if no module keeps an audit. */
@@ -159,13 +160,6 @@ bool
 requests_need_audit(void)
 {
 	return guc_audit_required && nevents > 0;
-}
-
-void
-requests_count_lost_events(void)
-{
-	if (nevents > nsent)
-		counter_add(COUNTER_AUDIT_LOST, nevents - nsent);
 }
 
 /* The event of a login that has failed or was cancelled before the authenticator got it. */
@@ -383,6 +377,7 @@ add_event(Request *req, Bytes text)
 	}
 	if (nsent == 0)
 		send_events();
+	publish_unsent();
 	return true;
 }
 
@@ -423,6 +418,15 @@ on_kept(Request *none, const Inquiry *inquiry, const Verdict *verdict)
 	for (; nsent > 0; nsent--)
 		finish_first(verdict->error == ERR_NONE);
 	send_events();
+	publish_unsent();
+}
+
+/* The postmaster counts them as lost if this process ends or is killed. */
+static void
+publish_unsent(void)
+{
+	if (control_self() != NULL)
+		atomic_store(&control_self()->unsent_events, nevents - nsent);
 }
 
 /*

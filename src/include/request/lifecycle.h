@@ -89,8 +89,6 @@ extern uint32_t requests_outstanding(void);
 extern bool requests_are_cleaning_up(void);
 /* Do events wait for the audit that audit_required forbids to lose? */
 extern bool requests_need_audit(void);
-/* The process ends: count the events that it has not sent as lost. */
-extern void requests_count_lost_events(void);
 
 /*
  * Does too much of this connection wait for room in the ring?  Then the event

@@ -307,6 +307,7 @@ control_reap_slot(int slot_number)
 		if (subsystems[i].reap != NULL)
 			subsystems[i].reap(slot_number);
 	}
+	counter_add(COUNTER_AUDIT_LOST, atomic_load(&slot->unsent_events));
 	blank_slot(slot);
 	atomic_store(&slot->state, SLOT_FREE);
 }
@@ -662,6 +663,7 @@ blank_slot(ProcSlot *slot)
 	atomic_store(&slot->wants_place, false);
 	atomic_store(&slot->wants_permit, false);
 	atomic_store(&slot->has_permit, false);
+	atomic_store(&slot->unsent_events, 0);
 	atomic_store(&slot->nstreams, 0);
 	atomic_store(&slot->nwatches, 0);
 	atomic_store(&slot->current_rpc, 0);

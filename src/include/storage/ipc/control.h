@@ -96,6 +96,9 @@ typedef struct ProcSlot
 	/* atomic: the postmaster's answer; it never reads this back */
 	_Atomic bool has_permit;
 
+	/* atomic: the owner writes; control_reap_slot() counts them as lost */
+	_Atomic uint32_t unsent_events; /* for the audit */
+
 	/* written by the owner; a torn read only shows in the activity view */
 	int64_t		started_ms;		/* CLOCK_REALTIME */
 	_Atomic uint32_t nstreams;
