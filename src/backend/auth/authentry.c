@@ -121,8 +121,7 @@ auth_is_limited(const StoreVersion *v, const Identity *identity,
 	if (user != NULL)
 		names = user_roles(user);
 	else if (identity->roles.len > 0)
-		names = (RoleNameCursor) {
-			identity->roles.data, identity->roles.data + identity->roles.len};
+		names = role_names_begin(identity->roles);
 	if (roles != NULL)
 		*roles = names;
 	return !role_names_contain(names, BYTES_LITERAL(AUTH_ROOT_ROLE));

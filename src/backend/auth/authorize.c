@@ -218,7 +218,7 @@ caller_set_user(Caller *caller, const UserEntry *user)
 static void
 caller_set_roles(Caller *caller, Bytes roles)
 {
-	caller->role_names = (RoleNameCursor) {roles.data, roles.data + roles.len};
+	caller->role_names = role_names_begin(roles);
 	caller->is_admin = role_names_contain(caller->role_names, BYTES_LITERAL(AUTH_ROOT_ROLE));
 }
 

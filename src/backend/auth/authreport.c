@@ -50,8 +50,7 @@ static AccessGrant
 find_grant(const StoreVersion *v, const Identity *identity, const AccessOp *op)
 {
 	const AccessGrant none = {.role = BYTES_EMPTY};
-	RoleNameCursor names = {
-		identity->roles.data, identity->roles.data + identity->roles.len};
+	RoleNameCursor names = role_names_begin(identity->roles);
 
 	if (!v->auth_enabled || identity->kind == IDENTITY_INTERNAL ||
 		op->need == NEED_NOBODY || op->need == NEED_ANY_NAME ||

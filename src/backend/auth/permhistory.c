@@ -167,7 +167,7 @@ concerns(const PermChange *change, Bytes user, const KeyRange *range)
 static void
 remove_role(Buf *roles, Bytes role)
 {
-	RoleNameCursor names = {roles->data, roles->data + roles->len};
+	RoleNameCursor names = role_names_begin(buf_bytes(roles));
 	Buf			others;
 	Bytes		name;
 

@@ -193,9 +193,7 @@ person_has_role(const HbaUser *user, Bytes role)
 	const UserEntry *stored;
 
 	if (person->who->kind == IDENTITY_GRANT)
-		return role_names_contain((RoleNameCursor) {
-			person->who->roles.data, person->who->roles.data + person->who->roles.len
-		}, role);
+		return role_names_contain(role_names_begin(person->who->roles), role);
 	stored = auth_user(person->v, user->name);
 	return stored != NULL && role_names_contain(user_roles(stored), role);
 }

@@ -265,7 +265,7 @@ static Bytes
 known_roles(const StoreVersion *v, Bytes roles)
 {
 	static Buf	known;
-	RoleNameCursor names = {roles.data, roles.data + roles.len};
+	RoleNameCursor names = role_names_begin(roles);
 	Bytes		name;
 
 	known.len = 0;

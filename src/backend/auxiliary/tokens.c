@@ -572,7 +572,7 @@ static bool
 are_all_kept(Bytes roles)
 {
 	const StoreVersion *v = store_pin();
-	RoleNameCursor names = {roles.data, roles.data + roles.len};
+	RoleNameCursor names = role_names_begin(roles);
 	Bytes		name;
 	bool		is_kept = true;
 

@@ -452,7 +452,7 @@ show_roles(Line *line, const char *name, Bytes roles)
 
 	if (roles.len == 0)
 		return;
-	names = (RoleNameCursor) {roles.data, roles.data + roles.len};
+	names = role_names_begin(roles);
 	line_open(line, name, '[');
 	while (role_names_next(&names, &role))
 		line_bytes(line, NULL, role);

@@ -101,6 +101,13 @@ typedef struct RoleNameCursor
 	const uint8_t *pos;
 	const uint8_t *end;
 } RoleNameCursor;
+
+/* A cursor at the first of these names.  An empty list may have no data. */
+static inline RoleNameCursor
+role_names_begin(Bytes names)
+{
+	return (RoleNameCursor) {names.data, names.len == 0 ? names.data : names.data + names.len};
+}
 extern RoleNameCursor user_roles(const UserEntry *user);
 extern bool role_names_next(RoleNameCursor *cursor, Bytes *name);
 extern bool role_names_contain(RoleNameCursor names, Bytes role);

@@ -88,7 +88,7 @@ add_readable(RangeList *list, const RowScan *scan)
 	Bytes		name;
 
 	if (reader->kind == IDENTITY_GRANT)
-		names = (RoleNameCursor) {reader->roles.data, reader->roles.data + reader->roles.len};
+		names = role_names_begin(reader->roles);
 	else if (user != NULL)
 		names = user_roles(user);
 	while (role_names_next(&names, &name))

@@ -369,8 +369,7 @@ next_user(RowScan *scan)
 	{
 		s->is_last = true;
 		s->user = reader->user;
-		s->names = (RoleNameCursor) {
-			reader->roles.data, reader->roles.data + reader->roles.len};
+		s->names = role_names_begin(reader->roles);
 	}
 	return true;
 }
