@@ -375,6 +375,18 @@ make_store(void)
 	is_store_changed = false;
 }
 
+extern const char *__lsan_default_suppressions(void);
+
+/*
+ * The store outlives the last input.  Only its page table points to a full chunk,
+ * and LeakSanitizer does not scan mapped memory.
+ */
+const char *
+__lsan_default_suppressions(void)
+{
+	return "leak:^chunk_create$";
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
