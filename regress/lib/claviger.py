@@ -30,6 +30,8 @@ if 'CLAVIGER_GUARD' not in os.environ and os.path.isfile(sys.argv[0]):
 
 import grpc
 
+import certs
+
 BUILDDIR = os.environ.get('BUILDDIR', os.path.join(TOP, 'build'))
 BINDIR = os.environ.get('CLAVIGER_BINDIR', os.path.join(BUILDDIR, 'bin'))
 SANITIZER = next((s for s in ('asan', 'tsan') if os.path.basename(BUILDDIR) == 'build-' + s), None)
@@ -98,8 +100,7 @@ def free_port():
 
     It is none of those that the kernel gives to clients: one of these could be
     anybody's in the moment before the server binds it, or while it restarts.
-    The lock on a file keeps other tests away; lib/Claviger/Server.pm uses the
-    same ones.
+    The lock on a file keeps other tests away.
     """
     os.makedirs(PORT_LOCKS, exist_ok=True)
     first, beyond = 10000, _first_ephemeral_port()
@@ -300,14 +301,11 @@ def let_everybody_run():
 def make_certificates(directory, *clients):
     """A CA, the server's certificate and clients' by their CN; returns the CA's file.  "NAME|cn|CN|san|SAN"
     gives the files of a client another name than its certificate."""
-    subprocess.run(['perl', '-I' + os.path.join(TOP, 'regress', 'lib'), '-e', '''
-        use Claviger::Certs; use File::Copy;
-        my $ca = Claviger::Certs->new; my $to = shift;
-        $ca->issue(split /[|]/) for "server", @ARGV;
-        s/[|].*// for @ARGV;
-        copy("$ca->{dir}/$_", "$to/$_") for "ca.crt", map { ("$_.crt", "$_.key") } "server", @ARGV;
-        ''', directory, *clients], check=True)
-    return os.path.join(directory, 'ca.crt')
+    authority = certs.Authority(directory)
+    for client in ('server', *clients):
+        name, *options = client.split('|')
+        authority.issue(name, **dict(zip(options[::2], options[1::2])))
+    return authority.ca
 
 
 def _be_as_nice(pid):
@@ -382,6 +380,9 @@ class Server:
         if len(lines) < 3 or lines[0] != str(self.process.pid):
             return None
         return lines[2]
+
+    def etcdctl(self, *arguments):
+        return etcdctl('--endpoints=' + self.url, *arguments)
 
     def stop(self, signo=signal.SIGTERM, seconds=60):
         self.process.send_signal(signo)
@@ -519,6 +520,21 @@ def etcdctl_environment():
                 ETCDCTL_COMMAND_TIMEOUT='%ds' % (20 * SLOW))
 
 
+def run(*command, **more):
+    """(exit status, standard output and standard error together) of a command."""
+    done = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                          text=True, errors='replace', timeout=300 * SLOW, **more)
+    return done.returncode, done.stdout
+
+
+def etcdctl(*arguments):
+    """(exit status, output) of etcdctl, without its JSON warnings, which contain times and random names.
+    The time limits suit a busy machine; `arguments` may override them."""
+    limits = ['--%s-timeout=%ds' % (name, 60 * SLOW) for name in ('dial', 'command')]
+    status, output = run('etcdctl', *limits, *arguments, env=dict(os.environ, ETCDCTL_API='3'))
+    return status, re.sub(r'(?m)^\{"level":.*\n', '', output)
+
+
 def metric(server, name):
     """The value of one without labels, of a server without TLS."""
     with urllib.request.urlopen(server.url + '/metrics', timeout=60 * SLOW) as page:
@@ -557,6 +573,16 @@ class Tap:
 
     def equal(self, got, want, name):
         return self.ok(got == want, name, 'got:  %r\nwant: %r' % (got, want))
+
+    def like(self, text, pattern, name):
+        return self.ok(re.search(pattern, text), name, 'got:  %s\nwant: %s' % (text, pattern))
+
+    def unlike(self, text, pattern, name):
+        return self.ok(not re.search(pattern, text), name, 'got:  %s\nwant no %s' % (text, pattern))
+
+    def skip(self, reason):
+        self.n += 1
+        print('ok %d # SKIP %s' % (self.n, reason), flush=True)
 
     def done(self):
         print('1..%d' % self.n, flush=True)

@@ -1,8 +1,8 @@
 """The rules and the dashboard of doc/monitoring, and a cluster that has all their metrics."""
 import json
 import os
-import subprocess
 
+import certs
 import claviger
 import yaml
 from cluster import Cluster
@@ -21,11 +21,9 @@ def start_cluster(size):
     """With certificates, a revocation list, archives and authentication.  cluster.eve is the token of a plain user."""
     cluster = Cluster(size, ['--quota-backend-bytes=%d' % QUOTA], peer_tls=True)
     files = os.path.join(cluster.certificates, 'clients')
-    subprocess.run(['perl', '-I' + os.path.dirname(__file__), '-MClaviger::Certs', '-e', '''
-        my $ca = Claviger::Certs->new;
-        $ca->issue("server");
-        $ca->crl;
-        exit(system("cp", "-r", $ca->{dir}, shift) != 0)''', files], check=True)
+    authority = certs.Authority(files)
+    authority.issue('server')
+    authority.crl()
     for member in cluster:
         member.metrics_endpoint = '127.0.0.1:%d' % claviger.free_port()
         member.archive = os.path.join(member.dir, 'archive')

@@ -30,11 +30,6 @@ import claviger
 print('# server %%d' %% claviger.Server().start().process.pid, file=sys.stderr, flush=True)
 time.sleep(600)
 ''' % LIB
-PERL_SERVER = '''#!/usr/bin/perl
-use Test::More; use Claviger::Server;
-print STDERR '# server ', Claviger::Server->new->start->pid, "\\n";
-sleep 600;
-'''
 
 
 def write_program(name, text):
@@ -89,10 +84,9 @@ def start_test(command):
 
 
 def test_nothing_left_behind():
-    python, perl = write_program('python.t', PYTHON_SERVER), write_program('perl.t', PERL_SERVER)
+    python = write_program('python.t', PYTHON_SERVER)
     for command, signo in ((['prove', python], signal.SIGTERM), (['prove', python], signal.SIGKILL),
-                           ([python], signal.SIGTERM), ([python], signal.SIGINT), ([python], signal.SIGHUP),
-                           (['perl', '-I', LIB, perl], signal.SIGTERM)):
+                           ([python], signal.SIGTERM), ([python], signal.SIGINT), ([python], signal.SIGHUP)):
         test, server = start_test(command)
         test.send_signal(signo)
         test.wait()

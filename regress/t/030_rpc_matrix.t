@@ -5,7 +5,6 @@ role, root, CN, CN that no user has} against the table rpc_matrix.tsv.
 With --json the same is asked through the JSON gateway (220_gateway_matrix.t),
 but for what has no path there."""
 import os
-import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
@@ -32,13 +31,7 @@ ANSWERS = {
 
 def make_certificates(directory):
     """A CA, the server's certificate, and clients' by the name of their CN."""
-    subprocess.run(['perl', '-I' + os.path.join(claviger.TOP, 'regress', 'lib'), '-e', '''
-        use Claviger::Certs; use File::Copy;
-        my $ca = Claviger::Certs->new; my $to = shift;
-        $ca->issue($_) for qw(server role stranger);
-        $ca->issue('nameless', cn => '');
-        copy("$ca->{dir}/$_", "$to/$_") for 'ca.crt', map { ("$_.crt", "$_.key") } qw(server role stranger nameless);
-        ''', directory], check=True)
+    claviger.make_certificates(directory, 'role', 'unknown', 'nameless|cn|')
 
 
 def txn(compare=(), success=(), failure=()):
@@ -453,7 +446,7 @@ def main():
     run('norole', log_in('norole'))
     run('role', log_in('role'))
     run('cn', client('role'))
-    run('stranger', client('stranger'))
+    run('unknown', client('unknown'))
     run('root', log_in('root'))     # ends with auth disable
 
     TAP.equal(server.stop(), 0, 'stops in order')

@@ -1,149 +1,153 @@
-# clav_ctl: init, start, status, reload, stop; and the installed tree.
-use strict;
-use warnings;
-use Cwd qw(getcwd);
-use File::Temp qw(tempdir);
-use IO::Socket::INET;
-use Test::More;
-use Claviger::Server;
+#!/usr/bin/python3
+"""clav_ctl: init, start, status, reload, stop; and the installed tree."""
+import os
+import pathlib
+import re
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
 
-my $dir = tempdir('ctl-XXXXXX', TMPDIR => 1, CLEANUP => 1);
-my $cwd = getcwd();
-my $data = "$dir/data";
-my $port = Claviger::Server::free_port();
-my $ctl = "$Claviger::Server::BINDIR/clav_ctl";
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
+import claviger
 
-sub ctl
-{
-	my ($status, $out) = Claviger::Server->run($ctl, @_);
-	return ($status, $out);
-}
+TAP = claviger.Tap()
+DIR = os.path.realpath(tempfile.mkdtemp(prefix='ctl-'))
+DATA = DIR + '/data'
+PORT = claviger.free_port()
+URL = 'https://127.0.0.1:%d' % PORT
+URLS = ['--listen-client-urls', URL, '--advertise-client-urls', URL]
+IS_INSTALLED = 'CLAVIGER_BINDIR' in os.environ
+ENVIRONMENT = {**claviger.SANITIZER_ENV, 'CLAVIGER_LOG_FOR_PEOPLE': '1', **os.environ}
 
-sub is_ctl
-{
-	my ($args, $want_status, $like) = @_;
-	my ($status, $out) = ctl(@$args);
-	like($out, $like, "clav_ctl @$args");
-	is($status, $want_status, "  exit status $want_status");
-	return $out;
-}
 
-sub stop_leftovers
-{
-	ctl('stop', '-D', $data, '-m', 'immediate') if $data;
-	return;
-}
-END { my $status = $?; stop_leftovers(); $? = $status; }
+def ctl(*arguments, cwd=None, **environment):
+    return claviger.run(os.path.abspath(os.path.join(claviger.BINDIR, 'clav_ctl')), *arguments, cwd=cwd,
+                        env={**ENVIRONMENT, **environment})
 
-is_ctl(['status', '-D', $data], 3, qr/no server runs/);
-is_ctl(['stop', '-D', $data], 3, qr/no server runs/);
-is_ctl(['frobnicate', '-D', $data], 2, qr/unknown command "frobnicate"/);
-is_ctl(['start'], 2, qr/no data directory/);
-is_ctl(['start', '-D', $data, 'x'], 2, qr/behind "--"/);
 
-# a settings file of etcd names the data directory itself
-open(my $yaml, '>', "$dir/etcd.yaml") or die;
-print $yaml "data-dir: $dir/other\n";
-close $yaml;
-is_ctl(['start', '-D', $data, '--', '--config-file', "$dir/etcd.yaml"], 1, qr/names the data directory .*other, not/);
-ok(!-e "$dir/other", 'no server was started');
+def expect(arguments, want_status, pattern, **more):
+    """Check the exit status and the output of clav_ctl, and return the output."""
+    status, output = ctl(*arguments, **more)
+    TAP.like(output, pattern, 'clav_ctl ' + ' '.join(arguments))
+    TAP.equal(status, want_status, '  exit status %d' % want_status)
+    return output
 
-# a relative name, as most people type it: the settings must hold from anywhere
-chdir($dir) or die;
-my $shown = is_ctl(['init', '-D', 'data', '--tls'], 0, qr/data directory \Q$data\E is ready/);
-chdir($cwd) or die;
-ok(-f "$data/claviger.conf", 'a settings file is there');
-ok(-f "$data/tls/$_", "tls/$_ is there") for qw(ca.crt ca.key server.crt server.key root.crt root.key);
-is((stat "$data/tls/ca.key")[2] & 0777, 0600, 'keys are for the owner only');
-is((stat $data)[2] & 0777, 0700, 'and so is the directory');
-is_ctl(['init', '-D', $data, '--tls'], 1, qr/has certificates already/);
 
-my $url = "https://127.0.0.1:$port";
-is_ctl(['start', '-D', $data, '-l', "$dir/log", '--', '--listen-client-urls', $url, '--advertise-client-urls', $url,
-	'--log-outputs', 'default'], 0, qr/server started \(process \d+\), listening on https:\/\/127\.0\.0\.1:$port/);
-ok(!-e 'default', 'the log output "default" is no file');
-is_ctl(['start', '-D', $data], 1, qr/already runs/);
-my ($command) = $shown =~ /^  etcdctl (--endpoints=.*)$/m;
-$command =~ s/localhost:2379/127.0.0.1:$port/;
-like((Claviger::Server->run('etcdctl', split(' ', $command)))[1], qr/is healthy/, 'the command that init shows connects');
-is_ctl(['status', '-D', $data], 0, qr/ready, listening on https:/);
+def etcdctl(arguments):
+    return claviger.etcdctl('--endpoints=' + URL, '--cacert', DATA + '/tls/ca.crt', '--cert', DATA + '/tls/root.crt',
+                            '--key', DATA + '/tls/root.key', *arguments.split())[1]
 
-sub etcdctl
-{
-	my ($status, $out) = Claviger::Server->run('etcdctl', "--endpoints=$url", '--cacert', "$data/tls/ca.crt", '--cert',
-		"$data/tls/root.crt", '--key', "$data/tls/root.key", Claviger::Server::patience(), @_);
-	$out =~ s/^\{"level":.*\n//mg;
-	return $out;
-}
-is(etcdctl(qw(user add root --no-password)), "User root created\n", 'the certificates work');
-is(etcdctl(qw(auth enable)), "Authentication Enabled\n", 'and CN=root is the administrator');
-is(etcdctl(qw(put a b)), "OK\n", 'who may write');
 
-# reload: a good change takes effect, a mistake changes nothing, and clav_ctl says which
-sub add_setting
-{
-	my $line = shift;
-	open(my $conf, '>>', "$data/claviger.conf") or die;
-	print $conf "$line\n";
-	close $conf;
-}
-add_setting('log_level = "debug";');
-is(is_ctl(['reload', '-D', $data], 0, qr/settings reloaded/), "settings reloaded\n", 'nothing else to say');
-add_setting('max_txn_ops = 7;');
-is_ctl(['reload', '-D', $data], 0, qr/these changes need a restart: max_txn_ops$/);
-system('sed', '-i', 's/^max_txn_ops = 7/max_txn_ops = "many"/', "$data/claviger.conf");
-is_ctl(['reload', '-D', $data], 1, qr/not reloaded: .*claviger\.conf:\d+: .*max_txn_ops/);
-is(etcdctl(qw(get a)), "a\nb\n", 'and the server goes on');
+def test_usage():
+    expect(['status', '-D', DATA], 3, 'no server runs')
+    expect(['stop', '-D', DATA], 3, 'no server runs')
+    expect(['frobnicate', '-D', DATA], 2, 'unknown command "frobnicate"')
+    expect(['start'], 2, 'no data directory')
+    expect(['start', '-D', DATA, 'x'], 2, 'behind "--"')
 
-# a certificate that is broken at reload leaves the old one in force
-rename("$data/tls/server.crt", "$data/tls/kept.crt");
-open(my $broken, '>', "$data/tls/server.crt") or die;
-print $broken "garbage\n";
-close $broken;
-system('sed', '-i', '/max_txn_ops = "many"/d', "$data/claviger.conf");
-is_ctl(['reload', '-D', $data], 1, qr/not reloaded: .*server\.crt/);
-is(etcdctl(qw(get a)), "a\nb\n", 'and new connections get the old one');
-rename("$data/tls/kept.crt", "$data/tls/server.crt");
-is_ctl(['reload', '-D', $data], 0, qr/settings reloaded/);
+    # A settings file of etcd names the data directory itself.
+    pathlib.Path(DIR, 'etcd.yaml').write_text('data-dir: %s/other\n' % DIR)
+    expect(['start', '-D', DATA, '--', '--config-file', DIR + '/etcd.yaml'], 1, 'names the data directory .*other, not')
+    TAP.ok(not os.path.exists(DIR + '/other'), 'no server was started')
 
-# a server that stands still does not make clav_ctl wait for ever
-my ($pid) = (ctl('status', '-D', $data))[1] =~ /process (\d+)/;
-kill('STOP', $pid);
-is_ctl(['reload', '-D', $data, '-t', '1'], 1, qr/has not said within 1 seconds/);
-kill('CONT', $pid);
 
-is_ctl(['stop', '-D', $data, '-m', 'gently'], 2, qr/unknown mode/);
-is_ctl(['stop', '-D', $data], 0, qr/server stopped/);
-is_ctl(['status', '-D', $data], 3, qr/no server runs/);
+def test_init_and_start():
+    # Most people type a relative name.  The settings must hold in any working directory.
+    shown = expect(['init', '-D', 'data', '--tls'], 0, 'data directory %s is ready' % re.escape(DATA), cwd=DIR)
+    for name in 'claviger.conf tls/ca.crt tls/ca.key tls/server.crt tls/server.key tls/root.crt tls/root.key'.split():
+        TAP.ok(os.path.isfile(os.path.join(DATA, name)), name + ' is there')
+    TAP.equal(os.stat(DATA + '/tls/ca.key').st_mode & 0o777, 0o600, 'keys are for the owner only')
+    TAP.equal(os.stat(DATA).st_mode & 0o777, 0o700, 'and so is the directory')
+    expect(['init', '-D', DATA, '--tls'], 1, 'has certificates already')
 
-# a start that fails says why, wherever the log goes; lines of earlier starts are not shown again
-is_ctl(['start', '-D', $data, '-l', "$dir/log2", '--', '--max-txn-ops=none'], 1, qr/max.txn.ops/);
-is_ctl(['start', '-D', $data, '--', '--max-txn-ops=none'], 1, qr/max.txn.ops/);
-my @elsewhere = ('--', "--listen-client-urls=$url", "--advertise-client-urls=$url", "--log-outputs=$dir/log2");
-my $socket = IO::Socket::INET->new(LocalAddr => '127.0.0.1', LocalPort => $port, Listen => 1, ReuseAddr => 1) or die;
-unlike(is_ctl(['start', '-D', $data, @elsewhere], 1, qr/could not listen on .*:$port/), qr/max.txn.ops/, 'only that');
-close $socket;
+    expect(['start', '-D', DATA, '-l', DIR + '/log', '--', *URLS, '--log-outputs', 'default'], 0,
+           r'server started \(process \d+\), listening on ' + re.escape(URL))
+    TAP.ok(not os.path.exists('default'), 'the log output "default" is no file')
+    expect(['start', '-D', DATA], 1, 'already runs')
+    command = re.search(r'(?m)^  etcdctl (--endpoints=.*)$', shown)[1].replace('localhost:2379', '127.0.0.1:%d' % PORT)
+    TAP.like(claviger.etcdctl(*command.split())[1], 'is healthy', 'the command that init shows connects')
+    expect(['status', '-D', DATA], 0, 'ready, listening on https:')
 
-# also one that does not come to an end
-{
-	local $ENV{CLAVIGER_INJECT} = 'consensus-before-ready=sleep:600000';
-	is_ctl(['start', '-D', $data, '-t', '2', @elsewhere], 1, qr/does not serve after 2 seconds.*tables stand at index/s)
-	  if !$ENV{CLAVIGER_BINDIR};
-	ctl('stop', '-D', $data, '-m', 'immediate');
-}
+    TAP.equal(etcdctl('user add root --no-password'), 'User root created\n', 'the certificates work')
+    TAP.equal(etcdctl('auth enable'), 'Authentication Enabled\n', 'CN=root is the administrator')
+    TAP.equal(etcdctl('put a b'), 'OK\n', 'and may write')
 
-# make install gives a tree that works
-SKIP: {
-	skip 'tests run against an installed tree', 6 if $ENV{CLAVIGER_BINDIR};
-	my $prefix = "$dir/installed";
-	my ($status, $out) = Claviger::Server->run('make', '-s', '-C', $Claviger::Server::TOP, 'install', "prefix=$prefix",
-		$Claviger::Server::BUILDDIR =~ /build-(\w+)$/ ? "FLAVOUR=$1" : ());
-	is($status, 0, 'make install') or diag $out;
-	ok(-x "$prefix/bin/$_", "bin/$_ is there") for qw(claviger clav_ctl clav_bench);
-	($status, $out) = Claviger::Server->run("$prefix/bin/claviger", '--version');
-	like($out, qr/^etcd Version: 3\.\d+\.\d+\nGit SHA: \S+\nclaviger \d+\.\d+\.\d+ \(commit \S+, Linux \S+\)\n$/,
-		'and runs; etcd\'s lines come first');
-	($status, $out) = Claviger::Server->run('grep', '-c', 'CLAVIGER_INJECT names', "$prefix/bin/claviger");
-	is($status, $Claviger::Server::SANITIZER ? 0 : 1, 'without injection points, but for a flavour asked for by name');
-}
-done_testing();
+
+def test_reload():
+    """A good change takes effect, a mistake changes nothing, and clav_ctl says which happened."""
+    reload = ['reload', '-D', DATA]
+    conf = pathlib.Path(DATA, 'claviger.conf')
+    good = conf.read_text() + 'log_level = "debug";\n'
+    conf.write_text(good)
+    expect(reload, 0, r'\Asettings reloaded\n\Z')
+    conf.write_text(good + 'max_txn_ops = 7;\n')
+    expect(reload, 0, 'these changes need a restart: max_txn_ops$')
+    conf.write_text(good + 'max_txn_ops = "many";\n')
+    expect(reload, 1, r'not reloaded: .*claviger\.conf:\d+: .*max_txn_ops')
+    TAP.equal(etcdctl('get a'), 'a\nb\n', 'and the server goes on')
+    conf.write_text(good)
+
+    certificate = pathlib.Path(DATA, 'tls/server.crt')
+    kept = certificate.rename(DATA + '/tls/kept.crt')
+    certificate.write_text('garbage\n')
+    expect(reload, 1, r'not reloaded: .*server\.crt')
+    TAP.equal(etcdctl('get a'), 'a\nb\n', 'and new connections get the old certificate')
+    kept.rename(certificate)
+    expect(reload, 0, 'settings reloaded')
+
+    # clav_ctl does not wait for ever for a stopped postmaster.
+    pid = int(re.search(r'process (\d+)', ctl('status', '-D', DATA)[1])[1])
+    os.kill(pid, signal.SIGSTOP)
+    expect(reload + ['-t', '1'], 1, 'has not said within 1 seconds')
+    os.kill(pid, signal.SIGCONT)
+
+
+def test_stop():
+    expect(['stop', '-D', DATA, '-m', 'gently'], 2, 'unknown mode')
+    expect(['stop', '-D', DATA], 0, 'server stopped')
+    expect(['status', '-D', DATA], 3, 'no server runs')
+
+
+def test_failed_start():
+    """clav_ctl says why, wherever the log goes, and does not repeat the lines of earlier starts."""
+    expect(['start', '-D', DATA, '-l', DIR + '/log2', '--', '--max-txn-ops=none'], 1, 'max.txn.ops')
+    expect(['start', '-D', DATA, '--', '--max-txn-ops=none'], 1, 'max.txn.ops')
+    elsewhere = ['--', *URLS, '--log-outputs=%s/log2' % DIR]
+    with socket.create_server(('127.0.0.1', PORT)):
+        output = expect(['start', '-D', DATA, *elsewhere], 1, 'could not listen on .*:%d' % PORT)
+    TAP.unlike(output, 'max.txn.ops', '  without the earlier error')
+
+    if IS_INSTALLED:
+        return TAP.skip('an installed server has no injection points')
+    expect(['start', '-D', DATA, '-t', '2', *elsewhere], 1, '(?s)does not serve after 2 seconds.*tables stand at index',
+           CLAVIGER_INJECT='consensus-before-ready=sleep:600000')
+    ctl('stop', '-D', DATA, '-m', 'immediate')
+
+
+def test_make_install():
+    if IS_INSTALLED:
+        return TAP.skip('the tests run against an installed tree')
+    prefix = DIR + '/installed'
+    flavour = ['FLAVOUR=' + name for name in re.findall(r'build-(\w+)$', claviger.BUILDDIR)]
+    # without the time limit of claviger.run(), because make may have to build a whole flavour
+    status = subprocess.run(['make', '-s', '-C', claviger.TOP, 'install', 'prefix=' + prefix, *flavour],
+                            stdout=sys.stderr).returncode
+    TAP.equal(status, 0, 'make install')
+    for name in 'claviger', 'clav_ctl', 'clav_bench':
+        TAP.ok(os.access(prefix + '/bin/' + name, os.X_OK), 'bin/%s is there' % name)
+    TAP.like(claviger.run(prefix + '/bin/claviger', '--version', env=ENVIRONMENT)[1],
+             r'^etcd Version: 3\.\d+\.\d+\nGit SHA: \S+\nclaviger \d+\.\d+\.\d+ \(commit \S+, Linux \S+\)\n$',
+             "and runs; etcd's lines come first")
+    TAP.equal(b'CLAVIGER_INJECT names' in pathlib.Path(prefix, 'bin/claviger').read_bytes(), bool(claviger.SANITIZER),
+              'the server has injection points only in a flavour that was asked for by name')
+
+
+test_usage()
+test_init_and_start()
+test_reload()
+test_stop()
+test_failed_start()
+test_make_install()
+TAP.done()

@@ -6,12 +6,12 @@ import os
 import re
 import shutil
 import signal
-import subprocess
 import sys
 import tempfile
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
+import certs
 import claviger
 import grpc
 from claviger import error_of
@@ -21,17 +21,14 @@ TAP = claviger.Tap()
 
 def make_files(directory):
     """Certificates of alice and bob, lists with and without alice, and another CA."""
-    subprocess.run(['perl', '-I' + os.path.join(claviger.TOP, 'regress', 'lib'), '-e', '''
-        use Claviger::Certs; use File::Copy;
-        my $to = shift;
-        my $ca = Claviger::Certs->new;
-        $ca->issue($_) for qw(server alice bob);
-        copy($ca->crl, "$to/nobody.pem");
-        $ca->revoke('alice');
-        copy($ca->crl, "$to/alice.pem");
-        copy($ca->file($_), "$to/$_") for 'ca.crt', map { ("$_.crt", "$_.key") } qw(server alice bob);
-        copy(Claviger::Certs->new('another')->ca, "$to/other.crt");
-        ''', directory], check=True)
+    authority = certs.Authority(directory)
+    for name in 'server', 'alice', 'bob':
+        authority.issue(name)
+    authority.crl('nobody.pem')
+    authority.revoke('alice')
+    authority.crl('alice.pem')
+    other = certs.Authority(name='another')
+    shutil.copy(other.ca, authority.file('other.crt'))
 
 
 def reload(server):

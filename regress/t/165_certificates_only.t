@@ -7,6 +7,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'fault'))
 import faults
+import certs
 import claviger
 import grpc
 from claviger import error_of
@@ -22,15 +23,11 @@ def at(name):
 
 
 def make_files():
-    subprocess.run(['perl', '-I' + os.path.join(claviger.TOP, 'regress', 'lib'), '-e', '''
-        use Claviger::Certs; use File::Copy;
-        my $to = shift;
-        my $ca = Claviger::Certs->new;
-        $ca->issue($_) for qw(server root alice);
-        $ca->revoke('alice');
-        copy($ca->crl, "$to/crl.pem");
-        copy($ca->file($_), "$to/$_") for 'ca.crt', map { ("$_.crt", "$_.key") } qw(server root alice);
-        ''', DIR], check=True)
+    authority = certs.Authority(DIR)
+    for name in 'server', 'root', 'alice':
+        authority.issue(name)
+    authority.revoke('alice')
+    authority.crl()
 
 
 def health(url, name):

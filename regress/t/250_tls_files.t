@@ -11,6 +11,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
+import certs
 import claviger
 import grpc
 
@@ -24,19 +25,14 @@ def at(name):
 
 def make_files():
     """Three certificates for servers, clients, and lists with and without alice."""
-    os.mkdir(DIRECTORY)
-    subprocess.run(['perl', '-I' + os.path.join(claviger.TOP, 'regress', 'lib'), '-e', '''
-        use Claviger::Certs; use File::Copy;
-        my $to = shift;
-        my $ca = Claviger::Certs->new;
-        $ca->issue($_) for qw(first second alice bob);
-        $ca->issue('late', expired => 1);
-        copy($ca->crl(expired => 1), "$to/nobody.crl");
-        $ca->revoke('alice');
-        copy($ca->crl, "$to/alice.crl");
-        copy($ca->crl(expired => 1), "$to/alice-late.crl");
-        copy($ca->file($_), "$to/$_") for 'ca.crt', map { ("$_.crt", "$_.key") } qw(first second late alice bob);
-        ''', DIRECTORY], check=True)
+    authority = certs.Authority(DIRECTORY)
+    for name in 'first', 'second', 'alice', 'bob':
+        authority.issue(name)
+    authority.issue('late', expired=True)
+    authority.crl('nobody.crl', expired=True)
+    authority.revoke('alice')
+    authority.crl('alice.crl')
+    authority.crl('alice-late.crl', expired=True)
 
 
 class Volume:

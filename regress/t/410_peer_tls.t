@@ -11,6 +11,7 @@ import tempfile
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', 'lib'))
+import certs
 import claviger
 import peerwire
 from claviger import wait_until
@@ -26,20 +27,19 @@ def at(name):
 
 
 def make_files():
-    subprocess.run(['perl', '-I' + os.path.join(claviger.TOP, 'regress', 'lib'), '-e', '''
-        use Claviger::Certs; use File::Copy;
-        my ($to, $ca, $other) = (shift, Claviger::Certs->new, Claviger::Certs->new);
-        $ca->issue($_, cn => "member") for qw(first second);
-        $ca->issue("named", cn => "member2", san => "DNS:localhost");
-        $ca->issue("elsewhere", cn => "member", san => "IP:192.0.2.1");
-        $ca->issue("hostless", san => "email:a\\@b");
-        $ca->issue("client", usage => "clientAuth");
-        $ca->issue("expired", expired => 1);
-        copy($_, $to) for $other->issue("foreign", cn => "member"), glob("$ca->{dir}/*.{crt,key}");
-        copy($ca->crl, "$to/list.crl");
-        $ca->revoke("second");
-        copy($ca->crl, "$to/second.crl");
-        ''', DIR], check=True)
+    authority, other = certs.Authority(DIR), certs.Authority()
+    for name in 'first', 'second':
+        authority.issue(name, cn='member')
+    authority.issue('named', cn='member2', san='DNS:localhost')
+    authority.issue('elsewhere', cn='member', san='IP:192.0.2.1')
+    authority.issue('hostless', san='email:a@b')
+    authority.issue('client', usage='clientAuth')
+    authority.issue('expired', expired=True)
+    for path in other.issue('foreign', cn='member'):
+        shutil.copy(path, DIR)
+    authority.crl('list.crl')
+    authority.revoke('second')
+    authority.crl('second.crl')
     set_clock(0)
 
 

@@ -1,0 +1,81 @@
+"""Certificates for a test, made with the openssl command."""
+import os
+import shutil
+import subprocess
+import tempfile
+
+_NEW_KEY = ('-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes')
+_PAST = ('20200101000000Z', '20200201000000Z')
+_CONFIG = '''\
+[req]
+distinguished_name = dn
+[dn]
+[ca]
+default_ca = own
+[own]
+database = index.txt
+serial = serial
+new_certs_dir = .
+certificate = ca.crt
+private_key = ca.key
+default_md = sha256
+default_crl_days = 30
+policy = any
+copy_extensions = copy
+unique_subject = no
+[any]
+commonName = optional
+organizationName = optional
+[ca_ext]
+basicConstraints = critical,CA:true
+keyUsage = critical,keyCertSign,cRLSign
+'''
+
+
+class Authority:
+    """A CA.  Its certificate (`ca`) and the files that it issues lie in `directory`, by default a temporary one."""
+
+    def __init__(self, directory=None, name='test CA'):
+        # openssl's own files stay apart, so that a later CA can use the same directory
+        self._work = tempfile.TemporaryDirectory(prefix='certs-')
+        self.directory = directory or os.path.join(self._work.name, 'issued')
+        os.makedirs(self.directory, exist_ok=True)
+        for file_name, text in ('openssl.cnf', _CONFIG), ('index.txt', ''), ('serial', '1000\n'):
+            with open(os.path.join(self._work.name, file_name), 'w') as file:
+                file.write(text)
+        self._openssl('req', '-x509', *_NEW_KEY, '-keyout', 'ca.key', '-out', 'ca.crt', '-days', '30',
+                      '-subj', '/CN=' + name, '-extensions', 'ca_ext')
+        self.ca = self._publish('ca.crt', 'ca.crt')
+
+    def file(self, name):
+        return os.path.abspath(os.path.join(self.directory, name))
+
+    def issue(self, name, cn=None, san='DNS:localhost,IP:127.0.0.1', usage=None, expired=False):
+        """Write NAME.crt and NAME.key, and return their paths.  The CN is NAME by default; with cn='' the
+        subject has none.  `usage` is the extended key usage."""
+        cn = name if cn is None else cn
+        extensions = ['-addext', 'subjectAltName=' + san] + (['-addext', 'extendedKeyUsage=' + usage] if usage else [])
+        self._openssl('req', *_NEW_KEY, '-keyout', 'new.key', '-out', 'new.csr',
+                      '-subj', '/O=test' + ('/CN=' + cn if cn else ''), *extensions)
+        dates = ('-startdate', _PAST[0], '-enddate', _PAST[1]) if expired else ('-days', '30')
+        self._openssl('ca', '-batch', '-in', 'new.csr', '-out', 'new.crt', '-notext', *dates)
+        return self._publish('new.crt', name + '.crt'), self._publish('new.key', name + '.key')
+
+    def revoke(self, name):
+        """Put NAME.crt on all later revocation lists."""
+        self._openssl('ca', '-batch', '-revoke', self.file(name + '.crt'))
+
+    def crl(self, name='crl.pem', expired=False):
+        """Write a revocation list, and return its path.  An expired list is past its nextUpdate."""
+        dates = ('-crl_lastupdate', _PAST[0], '-crl_nextupdate', _PAST[1]) if expired else ()
+        self._openssl('ca', '-batch', '-gencrl', '-out', 'new.crl', *dates)
+        return self._publish('new.crl', name)
+
+    def _publish(self, source, name):
+        return shutil.copyfile(os.path.join(self._work.name, source), self.file(name))
+
+    def _openssl(self, command, *arguments):
+        done = subprocess.run(['openssl', command, '-config', 'openssl.cnf', *arguments], cwd=self._work.name,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        if done.returncode != 0:
+            raise RuntimeError('%s:\n%s' % (' '.join(done.args), done.stdout))
