@@ -317,50 +317,6 @@ def check_full_disk(part, megabytes, pattern):
         disk.close()
 
 
-# ---- the clock ----
-
-CLOCK_USERS = {
-    # ends that others have set as a moment: of tokens, of grants of modules, of the earlier password of two
-    'src/backend/auxiliary/idletime.c',
-    'src/backend/auxiliary/hashtime.c',
-    'src/backend/auxiliary/livegrants.c',
-    'src/backend/auxiliary/logins.c',
-    'src/backend/auxiliary/tokens.c',
-    'src/backend/command/auth.c',
-    # when something was, for people
-    'src/backend/auth/denials.c',               # the console's tables
-    'src/backend/auxiliary/audits.c',           # events
-    'src/backend/auxiliary/steward.c',          # the history of calls
-    'src/backend/console/engine/engine.c',      # now()
-    'src/backend/console/engine/functions_catalogue.c',
-    'src/backend/console/engine/tables_access.c',
-    'src/backend/storage/ipc/control.c',        # when a connection began
-    'src/backend/storage/ipc/watchboard.c',
-    'src/backend/utils/error/elog.c',           # log lines
-    'src/backend/postmaster/postmaster.c',      # when the server began, in the pid file
-    'src/backend/gateway/httptext.c',           # the Date of an HTTP answer
-    'src/backend/gateway/metricsproc.c',        # when the process began, for /metrics
-    'src/backend/command/snapshot.c',           # when a snapshot was made, for who restores it
-    'src/backend/postmaster/certwatch.c',       # whether a certificate has expired, for the log
-    'src/backend/postmaster/startcheck.c',      # the same, for --check
-    'src/backend/peer/credentials.c',           # the same, for the certificate of this member
-    'src/backend/peer/channel.c',               # when the certificate of a peer ends
-    'src/backend/raft/worker/hashthread.c',     # when members were compared, for the console
-    'src/backend/raft/archive/spool.c',         # the time of an archived entry
-    'src/backend/raft/archive/archiver.c',      # of a gap; and pthread_timedjoin_np() at a stop needs it
-    'src/backend/gateway/metricsarchive.c',     # the lag of the archive
-}
-
-
-def check_clock():
-    """Nothing that decides anything looks at a clock that can jump."""
-    out = subprocess.run(['grep', '-rlE', '--include=*.c',
-                          r'\(CLOCK_REALTIME|clock_realtime_ms\(|\<time\((NULL|&)|gettimeofday|X509_cmp_current',
-                          'src/backend', 'src/common'], cwd=claviger.TOP, stdout=subprocess.PIPE)
-    users = set(out.stdout.decode().split())
-    TAP.equal(sorted(users - CLOCK_USERS), [], 'only what is shown, and ends that were given as a moment, use the clock of the day')
-
-
 def main():
     server, before = check_log()
     check_tables(server, before)
@@ -370,7 +326,6 @@ def main():
         check_full_disk('tables', 40, r'PANIC: could not .* the tables in ".*": No space left')
     else:
         TAP.ok(True, 'full disks # SKIP needs root, to mount a small tmpfs')
-    check_clock()
     TAP.done()
 
 

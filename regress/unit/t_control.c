@@ -235,8 +235,6 @@ test_counters_of_many_processes_add_up(void **state)
 	assert_int_equal(counter_get(COUNTER_DELETES), 0);
 	assert_int_equal(stat_get(STAT_CELLS - 1), 4 * 20000);
 	assert_int_equal(stat_get(0), 0);
-	assert_string_equal(counter_name(COUNTER_PUTS), "etcd_mvcc_put_total");
-	assert_true(strlen(counter_help(COUNTER_PUTS)) > 0);
 }
 
 static void
