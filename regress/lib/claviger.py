@@ -232,7 +232,9 @@ def wait_restart(server, position, seconds=60):
     ready again; what the log says since `position` tells, because until the
     postmaster gets to run the pid file says what was true before."""
     begun_again = re.compile(r'raft worker (was )?ended .*ready to serve', re.DOTALL)
-    wait_until(lambda: server.process.poll() is not None or begun_again.search(log_since(server, position)), seconds)
+    # the pid file may change after the log
+    wait_until(lambda: server.process.poll() is not None or
+               begun_again.search(log_since(server, position)) and server.state() == 'ready', seconds)
     return server.process.poll() is None and server.state() == 'ready'
 
 
