@@ -80,7 +80,7 @@ comparison_turn(void)
 	int64_t		now_ms;
 	bool		needs_alarm;
 
-	if (roster_is_alone())
+	if (consensus_is_alone())
 		return;
 	now_ms = clock_coarse_ms();
 	take_round(now_ms);

@@ -6,7 +6,8 @@
  * their clients from their own apply.  So nothing slows them down when the leader
  * falls behind.  The leader would gather their entries until its memory is full.
  * It would also let no lease expire, because it judges leases by its own state.
- * As a follower the same member harms only its own clients (replicate.c).
+ * As a follower the same member harms only its own clients
+ * (replicate_receive.c).
  *
  * Thread: consensus.
  */
@@ -35,7 +36,7 @@ static bool log_is_late(void);
 void
 overload_turn(void)
 {
-	if (consensus->role != ENGINE_LEADER || roster_is_alone())
+	if (consensus->role != ENGINE_LEADER || consensus_is_alone())
 	{
 		awaited_index = 0;
 		return;

@@ -1,29 +1,21 @@
 /*
  * replicate.c
- *	  Carries the node's messages to and from the other members.
+ *	  Carries the node's messages to the other members.
  *
  * The node names the entries that a member is to get; this file loads them when
  * the member's stream has room.  Mostly that is at once, and the node still has
  * them.  For a member that lags, the log thread reads them from disk.  So a slow
  * member costs the leader a few megabytes, however far behind it is.
  *
- * A follower whose log or apply cannot keep up leaves the leader's stream unread,
- * and becomes such a slow member.
- *
  * Thread: consensus.
  */
 #include "server.h"
 
 /* lib and utils */
-#include "utils/elog.h"
 #include "utils/guc.h"
-#include "utils/mmgr.h"
 
 /* this layer and below */
-#include "common/logop.h"
-#include "comparison.h"
 #include "peer/peer.h"
-#include "transfer.h"
 #include "worker_internal.h"
 
 /* a stream with so many unsent bytes takes no more entries */
@@ -31,8 +23,6 @@
 /* a message takes no further entry when it has so much */
 #define MESSAGE_BYTES ((size_t) 1024 * 1024)
 #define MESSAGE_ENTRIES 1024
-/* a follower stops reading when so much waits for its log and apply */
-#define FOLLOWER_BYTES ((uint64_t) 64 * 1024 * 1024)
 /* the log is kept for a connected member that lags so many checkpoints at most */
 #define KEPT_CHECKPOINTS 16
 
@@ -51,15 +41,8 @@ static Backlog *reader;			/* for which the log thread reads; NULL: none */
 static uint64_t read_up_to;		/* later entries may be replaced meanwhile */
 static uint32_t next_reader;	/* the backlogs take turns */
 
-static uint64_t paused;			/* the member that is not read; 0: none */
-static MemContext *scratch;		/* of the message that has come */
 static Buf	encoded;			/* the message that leaves */
 
-static bool on_frame(uint64_t from, PeerFrameKind kind, Bytes frame);
-static void on_connected(uint64_t id);
-static bool take_message(uint64_t from, Bytes frame);
-static bool commands_are_sound(const EngineMessage *m);
-static void pause_if_behind(void);
 static void add_to_backlog(const EngineMessage *m);
 static Backlog *find_backlog(uint64_t id);
 static bool has_room(const Backlog *backlog);
@@ -69,21 +52,6 @@ static void read_from_disk(Backlog *backlog);
 static void send_from_disk(void);
 static void send_piece(Backlog *backlog, const LogEntry *entries, uint32_t n);
 static bool send_message(const EngineMessage *m);
-
-/* Give the peer station its callbacks. */
-void
-replicate_init(void)
-{
-	static const PeerOps ops = {
-		.on_frame = on_frame,
-		.on_connected = on_connected,
-		.on_call = transfer_serve,
-	};
-
-	scratch = mcx_create(NULL, "message of a peer");
-	peer_init(atomic_load(&store_raft_status()->cluster_id), consensus->own_id,
-			  &ops);
-}
 
 void
 replicate_send(const EngineMessage *m)
@@ -109,13 +77,6 @@ replicate_flush(void)
 		while (send_backlog(&backlogs[(first + i) % nbacklogs]))
 			peer_flush();
 	}
-	pause_if_behind();
-}
-
-bool
-replicate_is_paused(void)
-{
-	return paused != 0;
 }
 
 /*
@@ -144,90 +105,6 @@ replicate_entries_to_keep(uint64_t index)
 	*oldest = index;
 	return (uint32_t) size_min(keep, UINT32_MAX);
 }
-
-/* ---- from the other members ---- */
-
-static bool
-on_frame(uint64_t from, PeerFrameKind kind, Bytes frame)
-{
-	switch (kind)
-	{
-		case PEER_FRAME_RAFT:
-			return take_message(from, frame);
-		case PEER_FRAME_PROGRESS:
-			return roster_take_progress(from, frame);
-		case PEER_FRAME_MATCH:
-			return rollback_take_match(from, frame);
-		case PEER_FRAME_HASH:
-			return comparison_on_frame(from, frame);
-		default:
-			/* a later release may have more to say */
-			return true;
-	}
-}
-
-static void
-on_connected(uint64_t id)
-{
-	consensus_step(&(NodeEvent) {.kind = NODE_CONNECTED,.connected_to = id});
-	comparison_on_connected();
-}
-
-/*
- * Decode and check a frame, and pass it to the node.  Returns false if the
- * frame is invalid.
- */
-static bool
-take_message(uint64_t from, Bytes frame)
-{
-	EngineMessage m;
-
-	mcx_reset(scratch);
-	if (engine_message_decode(frame, &m, scratch) && m.from == from &&
-		(m.kind != MESSAGE_FORWARD || commands_are_sound(&m)))
-	{
-		/* the follower repeats what it does not find in the log */
-		if (m.kind == MESSAGE_FORWARD && overload_is_full())
-			return true;
-		if (consensus_step(&(NodeEvent) {.kind = NODE_MESSAGE,.message = &m}))
-			return true;
-	}
-	elog_error("member %" PRIx64 " has sent a message that makes no sense: "
-			   "kind %d, %zu bytes", from, (int) m.kind, frame.len);
-	return false;
-}
-
-/* A command that apply cannot decode would end every member, for good. */
-static bool
-commands_are_sound(const EngineMessage *m)
-{
-	LogOp		op;
-
-	for (uint32_t i = 0; i < m->forward.ncommands; i++)
-	{
-		Bytes		command = m->forward.commands[i];
-
-		/* empty: the client has given up */
-		if (command.len > 0 && !logop_decode(command, &op, scratch))
-			return false;
-	}
-	return true;
-}
-
-static void
-pause_if_behind(void)
-{
-	uint64_t	id = 0;
-
-	if (consensus->role == ENGINE_FOLLOWER &&
-		logthread_queued_bytes() + applythread_load().bytes > FOLLOWER_BYTES)
-		id = consensus->leader_id != 0 ? consensus->leader_id : paused;
-	if (id != paused)
-		peer_pause(id);
-	paused = id;
-}
-
-/* ---- to the other members ---- */
 
 /*
  * If the entries do not follow the backlog, the node has gone back in the log.

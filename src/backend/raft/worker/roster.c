@@ -83,6 +83,7 @@ roster_note_configuration(Bytes configuration)
 {
 	applied.n = engine_configuration_decode(configuration, applied.members,
 											ENGINE_MAX_MEMBERS);
+	consensus_state_set_applied(applied.members, applied.n);
 	has_changed = true;
 }
 
@@ -136,13 +137,6 @@ roster_take_progress(uint64_t from, Bytes frame)
 		atomic_store(&status->is_caught_up, caught_up != 0);
 	}
 	return true;
-}
-
-bool
-roster_is_alone(void)
-{
-	return applied.n == 1 && applied.members[0].id == consensus->own_id &&
-		engine_nmembers(node_engine(consensus->node)) == 1;
 }
 
 /* An election would make a second cluster of the members of one list. */

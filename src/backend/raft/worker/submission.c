@@ -162,31 +162,6 @@ submission_unapplied_load(void)
 	return load;
 }
 
-void
-submission_answer(const RaftWaiter *who, ErrCode error)
-{
-	admission_refund(who);
-	ring_complete(who->slot, who->generation, &(Completion) {
-		.request_id = who->request_id,
-		.error = error,
-	});
-}
-
-/* A success without a body, at this member's revision. */
-void
-submission_answer_count(const RaftWaiter *who, int64_t count)
-{
-	Completion	done = {
-		.request_id = who->request_id,
-		.revision = store_pin()->kv_revision,
-		.count = count,
-	};
-
-	store_unpin();
-	admission_refund(who);
-	ring_complete(who->slot, who->generation, &done);
-}
-
 /*
  * Take one batch out of the backends' rings and propose it.  has_more: the
  * rings hold more that can be taken at once.

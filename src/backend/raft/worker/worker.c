@@ -121,13 +121,6 @@ RaftWorkerMain(int slot)
 	_exit(0);
 }
 
-/* Any thread.  As after SIGQUIT, the log has all acknowledged entries. */
-void
-worker_start_over(void)
-{
-	_exit(RAFT_EXIT_START_OVER);
-}
-
 /* What the engine needs of tables and vote file.  FATAL without a sound vote. */
 EngineStart
 worker_engine_start(const char *vote_dir, const PersistMeta *meta,

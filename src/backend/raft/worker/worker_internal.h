@@ -15,14 +15,29 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <unistd.h>
 
 #include "apply/apply.h"
 #include "common/logop.h"
 #include "lib/buf.h"
 #include "raft/log.h"
 #include "raft/node.h"
+#include "raft/worker.h"
 
-/* ---- consensus.c ---- */
+/*
+ * End at once, and let the postmaster start a new worker with new memory.  As
+ * after SIGQUIT, the log has all acknowledged entries.  Any thread.
+ */
+static inline NORETURN void
+worker_start_over(void)
+{
+	_exit(RAFT_EXIT_START_OVER);
+}
+
+/* ---- consensus_loop.c ---- */
+
+/* the consensus thread looks at the clock at least so often */
+#define CONSENSUS_MAX_SLEEP_MS 1000
 
 typedef struct ConsensusStart
 {
@@ -31,6 +46,30 @@ typedef struct ConsensusStart
 	const char *log_dir;		/* of the vote file */
 	int			death_fd;		/* -1: none */
 } ConsensusStart;
+
+extern void consensus_init(const ConsensusStart *start);
+/* Returns when the worker is to end. */
+extern void consensus_run(void);
+/* Thread: persist.  A checkpoint has made the tables durable up to index. */
+extern void consensus_durable(uint64_t index, uint64_t term);
+
+/* ---- consensus.c.  Thread: consensus. ---- */
+
+extern void consensus_begin(const ConsensusStart *start,
+							const NodeUpdate *first);
+/* Give the node an event and carry out its update.  False: it was refused. */
+extern bool consensus_step(const NodeEvent *event);
+/* Has this thread written entries itself, and not told the node yet? */
+extern bool consensus_has_written(void);
+/* Tell the node which entries have been synced since the last call. */
+extern void consensus_take_persisted(void);
+extern void consensus_advance_startup(void);
+/* Does the node or the startup wait for the progress of apply? */
+extern bool consensus_awaits_apply(void);
+/* The postmaster is gone.  Any thread. */
+extern void consensus_end_as_orphan(void) NORETURN;
+
+/* ---- consensus_state.c.  Thread: consensus. ---- */
 
 /* as of the node's last update; see NodeUpdate */
 typedef struct ConsensusState
@@ -44,22 +83,27 @@ typedef struct ConsensusState
 	uint64_t	commit_index;
 	RaftLoad	held;
 	bool		is_ready;
+	bool		wants_applied;	/* the node waits for apply */
 	bool		is_stopping;	/* CONTROL_STOP_SIGNAL has come */
 } ConsensusState;
 
-/* Thread: consensus. */
 extern const ConsensusState *const consensus;
 
-extern void consensus_init(const ConsensusStart *start);
-/* Returns when the worker is to end. */
-extern void consensus_run(void);
-/* Give the node an event and carry out its update.  False: it was refused. */
-extern bool consensus_step(const NodeEvent *event);
+extern void consensus_state_init(RaftNode *node, uint64_t own_id);
+extern void consensus_state_take(const NodeUpdate *update);
+/* the members of the configuration that was applied last */
+extern void consensus_state_set_applied(const EngineMember *members,
+										uint32_t n);
+extern void consensus_state_set_stopping(void);
+/* Is this the only member, in the log and in what is applied? */
+extern bool consensus_is_alone(void);
 
+/* ---- consensus_wake.c ---- */
+
+/* Returns the eventfd to which consensus_wake() writes. */
+extern int	consensus_wake_open(void);
 /* Any thread: make consensus look at what the other threads have done. */
 extern void consensus_wake(void);
-/* Thread: persist.  A checkpoint has made the tables durable up to index. */
-extern void consensus_durable(uint64_t index, uint64_t term);
 
 /* ---- submission.c.  Thread: consensus. ---- */
 
@@ -71,6 +115,9 @@ extern bool submission_may_sleep(void);
 /* Do submissions stay in the rings until apply gets on? */
 extern bool submission_awaits_apply(void);
 extern RaftLoad submission_unapplied_load(void);
+
+/* ---- submission_reply.c.  Thread: consensus. ---- */
+
 extern void submission_answer(const RaftWaiter *who, ErrCode error);
 extern void submission_answer_count(const RaftWaiter *who, int64_t count);
 
@@ -92,15 +139,20 @@ extern void leases_end_batch(void);
 /* Must a renewal on this version go through the log? */
 extern bool leases_need_log(const StoreVersion *v);
 
-/* ---- replicate.c.  Thread: consensus. ---- */
+/* ---- replicate_receive.c.  Thread: consensus. ---- */
 
 extern void replicate_init(void);
+/* after replicate_flush() */
+extern void replicate_pause_if_behind(void);
+/* Do the leader's messages stay unread until log and apply get on? */
+extern bool replicate_is_paused(void);
+
+/* ---- replicate.c.  Thread: consensus. ---- */
+
 /* a message of the node's last update */
 extern void replicate_send(const EngineMessage *message);
 /* at the end of each turn */
 extern void replicate_flush(void);
-/* Do the leader's messages stay unread until log and apply get on? */
-extern bool replicate_is_paused(void);
 /* NodeEvent.checkpoint.keep; to be called once for each checkpoint */
 extern uint32_t replicate_entries_to_keep(uint64_t index);
 
@@ -113,8 +165,6 @@ extern void roster_note_configuration(Bytes configuration);
 extern void roster_turn(void);
 /* False if the frame is malformed. */
 extern bool roster_take_progress(uint64_t from, Bytes frame);
-/* Is this the only member, in the log and in what is applied? */
-extern bool roster_is_alone(void);
 /* Is the cluster new, and one of its members part of another cluster? */
 extern bool roster_is_disputed(void);
 /* Begin to hand leadership over.  False: not leader, or no other voter is up. */
@@ -210,8 +260,6 @@ extern bool memory_is_short(void);
 
 /* ---- worker.c ---- */
 
-/* End at once, and let the postmaster start a new worker with new memory. */
-extern void worker_start_over(void) __attribute__((noreturn));
 extern EngineStart worker_engine_start(const char *vote_dir,
 									   const PersistMeta *meta,
 									   uint64_t last_index);
