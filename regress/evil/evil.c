@@ -40,6 +40,7 @@
 #include "storage/cow/store.h"
 #include "storage/cow/store_private.h"
 #include "storage/ipc/mailbox.h"
+#include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 #include "storage/ipc/ring_shmem.h"
 #include "storage/ipc/wakeup.h"

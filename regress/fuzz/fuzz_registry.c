@@ -11,6 +11,7 @@
 
 /* this layer and below */
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 #include "watch/registry.h"
 

@@ -37,6 +37,7 @@
 #include "snapshot/walk.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
+#include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 #include "watch/watch.h"
 
@@ -451,7 +452,7 @@ store_hold(StoreHold *hold)
 bool
 store_hold_is_recalled(const StoreHold *hold)
 {
-	return atomic_load(&store_raft_status()->recalled_epoch) != 0;
+	return false;
 }
 
 void

@@ -22,6 +22,7 @@
 #include "gateway/metrics.h"
 #include "request/lifecycle.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 
 #include "guc_double.h"
 #include "request_double.h"

@@ -2,7 +2,7 @@
  * t_change.c
  *	  The rules for changes of the member table.
  */
-/* needs: member storage/cow */
+/* needs: member storage/ipc/raftstatus storage/cow */
 #include "server.h"
 
 /* system */
@@ -14,6 +14,7 @@
 
 /* this layer and below */
 #include "member/change.h"
+#include "storage/ipc/raftstatus.h"
 
 #define B(text) bytes_from_cstr(text)
 #define EXPECT(error, kind, ...) \

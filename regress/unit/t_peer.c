@@ -29,7 +29,7 @@
 /* this layer and below */
 #include "../../src/backend/peer/dial.h"
 #include "peer/peer.h"
-#include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 
 #define CLUSTER 0xc1
 #define REMOVED 9

@@ -18,6 +18,7 @@
 
 /* this layer and below */
 #include "compare/round.h"
+#include "storage/ipc/raftstatus.h"
 
 #define INDEX 70
 

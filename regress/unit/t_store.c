@@ -5,7 +5,7 @@
  * The test program is the postmaster here: it creates the store and forks the
  * writer and the readers.  A child says what it found by its exit status.
  */
-/* needs: storage/cow */
+/* needs: storage/ipc/raftstatus storage/cow */
 #include "server.h"
 
 /* system */
@@ -31,6 +31,7 @@
 #include "storage/cow/slab.h"
 #include "storage/cow/store.h"
 #include "storage/cow/store_private.h"
+#include "storage/ipc/raftstatus.h"
 
 #define MB ((size_t) 1024 * 1024)
 #define NREADERS 4

@@ -9,7 +9,7 @@
  * and turns happen late.  Each watch must be told exactly the versions of its
  * range from its start on, each revision as a whole; or that it has ended.
  */
-/* needs: watch mvcc lease/lease storage/cow common */
+/* needs: watch mvcc lease/lease storage/ipc/raftstatus storage/cow common */
 #include "server.h"
 
 /* system */
@@ -24,6 +24,7 @@
 #include "mvcc/mvcc.h"
 #include "mvcc/vlog.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 #include "watch/registry.h"
 #include "watch/watch.h"

@@ -38,6 +38,7 @@
 #include "raft/worker/firstmembers.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 #include "watch/registry.h"
 

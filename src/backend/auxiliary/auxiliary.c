@@ -33,8 +33,8 @@
 
 /* this layer and below */
 #include "auxiliary/auxiliary.h"
-#include "storage/cow/store.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "storage/ipc/takesettings.h"
 #include "storage/ipc/wakeup.h"
 

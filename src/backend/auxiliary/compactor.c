@@ -23,6 +23,7 @@
 #include "auxiliary/auxiliary.h"
 #include "compactpolicy.h"
 #include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 
 /* between looks while the store is not loaded */
 #define NOT_READY_MS 100

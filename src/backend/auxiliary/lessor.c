@@ -63,6 +63,7 @@
 #include "auxiliary/auxiliary.h"
 #include "lease/lease.h"
 #include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 
 /* between walks; less than the minimum time to live of a lease */
 #define SCAN_MS 1000

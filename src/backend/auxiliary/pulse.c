@@ -13,6 +13,7 @@
 #include "authenticator.h"
 #include "auxiliary/auxiliary.h"
 #include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 
 #define AGAIN_MS 100
 

@@ -45,6 +45,7 @@
 #include "auxiliary/auxiliary.h"
 #include "common/limits.h"
 #include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 #include "storage/ipc/wakeup.h"
 
 /* of a list of tokens, which must fit into a mailbox with one token more */

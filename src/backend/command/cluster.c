@@ -35,6 +35,7 @@
 #include "member/urls.h"
 #include "memberlist.h"
 #include "request/handler.h"
+#include "storage/ipc/raftstatus.h"
 
 typedef struct Change
 {

@@ -23,6 +23,7 @@
 #include "mvcc/mvcc.h"
 #include "request/handler.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 
 /* between two checks whether the old versions are removed */
 #define REMOVAL_POLL_MS 5

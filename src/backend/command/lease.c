@@ -25,6 +25,7 @@
 #include "lease/lease.h"
 #include "leaserequest.h"
 #include "request/handler.h"
+#include "storage/ipc/raftstatus.h"
 
 /* LeaseGrantResponse, LeaseTimeToLiveResponse, LeaseLeasesResponse */
 enum

@@ -20,6 +20,7 @@
 #include "command/command.h"
 #include "member/member.h"
 #include "request/handler.h"
+#include "storage/ipc/raftstatus.h"
 
 enum
 {

@@ -35,6 +35,7 @@
 #include "command/command.h"
 #include "request/handler.h"
 #include "snapshot/walk.h"
+#include "storage/ipc/raftstatus.h"
 
 /* the size of etcd's chunks */
 #define CHUNK_BYTES ((size_t) 32 * 1024)

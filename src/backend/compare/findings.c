@@ -10,6 +10,7 @@
 
 /* this layer and below */
 #include "compare/findings.h"
+#include "storage/ipc/raftstatus.h"
 
 typedef struct SharedFindings
 {

@@ -17,6 +17,7 @@
 #include "console/pgsession.h"
 #include "execute_internal.h"
 #include "request/identify.h"
+#include "storage/ipc/raftstatus.h"
 
 static int64_t renewal_interval_ms(void);
 static bool catch_up(ConsoleSession *session);

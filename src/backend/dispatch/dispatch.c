@@ -28,7 +28,7 @@
 #include "request/pending.h"
 #include "request/request_internal.h"
 #include "request/rpcstats.h"
-#include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 
 static ReqResult decode_and_run(Request *req, Bytes wire);
 static ReqResult run_handler(Request *req, ErrCode decoded);

@@ -29,6 +29,7 @@
 #include "request/lifecycle.h"
 #include "request/status.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 
 /* probes give up after 5 to 10 seconds themselves */
 #define READ_TIMEOUT_MS 5000

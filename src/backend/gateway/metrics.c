@@ -22,6 +22,7 @@
 #include "request/rpcstats.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/namedcounter.h"
+#include "storage/ipc/raftstatus.h"
 
 /* the state that the gauges are read from, at one moment */
 typedef struct Sight
@@ -71,8 +72,8 @@ GAUGE_GET(get_claimed, meter_store_claimed(s->v))
 GAUGE_GET(get_disk, atomic_load(&s->status->usage.disk_bytes))
 GAUGE_GET(get_disk_free, atomic_load(&s->status->usage.disk_free_bytes))
 GAUGE_GET(get_store_limit, atomic_load(&s->status->store_data_limit_bytes))
-GAUGE_GET(get_store_used, atomic_load(&s->status->store_used_bytes))
-GAUGE_GET(get_store_retired, atomic_load(&s->status->store_retired_bytes))
+GAUGE_GET(get_store_used, atomic_load(&store_status()->used_bytes))
+GAUGE_GET(get_store_retired, atomic_load(&store_status()->retired_bytes))
 GAUGE_GET(get_store_answers, atomic_load(&s->status->store_answer_bytes))
 GAUGE_GET(get_store_full, atomic_load(&s->status->store_is_full))
 GAUGE_GET(get_revision, s->v->kv_revision)

@@ -9,7 +9,7 @@
 
 /* this layer and below */
 #include "metrics.h"
-#include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 
 static void put(Buf *out, const char *name, const char *type, const char *help, double value);
 

@@ -8,7 +8,7 @@
 
 /* this layer and below */
 #include "metrics.h"
-#include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 
 typedef struct TrafficCounter
 {

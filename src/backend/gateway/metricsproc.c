@@ -14,7 +14,7 @@
 
 /* this layer and below */
 #include "metrics.h"
-#include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 
 static void put_seconds(Buf *out, const char *name, const char *type,
 						const char *help, double seconds);

@@ -39,6 +39,7 @@
 #include "metrics.h"
 #include "request/status.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 
 #define OLD_PREFIX "/v3beta/"
 #define METRICS_CONTENT "text/plain; version=0.0.4; charset=utf-8"

@@ -11,6 +11,7 @@
 /* this layer and below */
 #include "metrics.h"
 #include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 
 static void put_raft_status(Buf *out);
 

@@ -13,6 +13,7 @@
 
 /* this layer and below */
 #include "lease/lease.h"
+#include "storage/ipc/raftstatus.h"
 
 static void postpone(const LeaseEntry *lease, int64_t until_ms);
 static int64_t full_ms(const LeaseEntry *lease);

@@ -15,6 +15,7 @@
 /* this layer and below */
 #include "member/change.h"
 #include "member/urls.h"
+#include "storage/ipc/raftstatus.h"
 
 static ErrCode check_add(const StoreVersion *v, const MemberChangeOp *change);
 static ErrCode check_remove(const StoreVersion *v, const MemberChangeOp *change,

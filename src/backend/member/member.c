@@ -16,6 +16,7 @@
 /* this layer and below */
 #include "member/member.h"
 #include "storage/bdb/tables.h"
+#include "storage/ipc/raftstatus.h"
 
 /* the flags of a record */
 #define FLAG_LEARNER 1

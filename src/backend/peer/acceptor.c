@@ -21,7 +21,7 @@
 #include "acceptor.h"
 #include "admit.h"
 #include "credentials.h"
-#include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 #include "task.h"
 #include "trouble.h"
 

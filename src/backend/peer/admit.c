@@ -30,7 +30,7 @@
 #include "call.h"
 #include "handover.h"
 #include "origin.h"
-#include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 #include "task.h"
 #include "trouble.h"
 

@@ -30,6 +30,7 @@
 #include "handover.h"
 #include "links.h"
 #include "peerstream.h"
+#include "storage/ipc/raftstatus.h"
 #include "task.h"
 
 #define MIN_SILENCE_MS 1000

@@ -21,7 +21,7 @@
 #include "admit.h"
 #include "credentials.h"
 #include "links.h"
-#include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 #include "task.h"
 #include "trouble.h"
 

@@ -7,7 +7,7 @@
 
 #include "channel.h"
 #include "peer/peer.h"
-#include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 
 /* Part of the protocol: members with different settings rely on it. */
 #define STREAM_TICK_MS 200

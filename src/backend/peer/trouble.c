@@ -15,7 +15,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 #include "trouble.h"
 
 #define QUIET_MS 60000

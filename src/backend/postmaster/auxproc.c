@@ -24,8 +24,8 @@
 #include "auxproc.h"
 #include "certwatch.h"
 #include "stallwatch.h"
-#include "storage/cow/store.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 
 #define PAUSE_MIN_MS 100
 /* a process that has run for so long is started again at once */

@@ -512,7 +512,7 @@ review_backend(Gate *gate, Visitor *visitor)
 static bool
 has_identity(int slot)
 {
-	return !atomic_load(&store_raft_status()->auth_enabled) || proof_has_user(slot);
+	return !atomic_load(&store_status()->auth_enabled) || proof_has_user(slot);
 }
 
 /*
@@ -639,7 +639,7 @@ choose_kind(const Gate *gate)
 		count_holders(gate, WANT_PLACE) > 0)
 		return gate->kind;
 	/* without authentication nothing tells an administrator from others */
-	if (atomic_load(&store_raft_status()->auth_enabled) &&
+	if (atomic_load(&store_status()->auth_enabled) &&
 		(children_count(CHILD_RESERVED) < guc_reserved_connections ||
 		 count_holders(gate, WANT_RESERVED_PLACE) > 0))
 		return CHILD_RESERVED;

@@ -52,7 +52,7 @@ void
 exposure_check_listeners(const Listener *listeners, int n)
 {
 	static bool was_off;
-	bool		is_off = !atomic_load(&store_raft_status()->auth_enabled);
+	bool		is_off = !atomic_load(&store_status()->auth_enabled);
 
 	if (is_off == was_off)
 		return;

@@ -23,6 +23,7 @@
 #include "memlimit.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 
 /*
  * Added to the inherited oom_score_adj, in thousandths of the machine's memory.

@@ -93,6 +93,7 @@
 #include "storage/ipc/control.h"
 #include "storage/ipc/published.h"
 #include "storage/ipc/logboard.h"
+#include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 #include "tokencheck.h"
 

@@ -33,6 +33,7 @@
 #include "request/identify.h"
 #include "request/pending.h"
 #include "request/request_internal.h"
+#include "storage/ipc/raftstatus.h"
 
 /* between two looks of a waiting request whether the member is cut off */
 #define LOOK_MS 100

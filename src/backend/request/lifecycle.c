@@ -36,6 +36,7 @@
 #include "request/slowlog.h"
 #include "request/status.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "timer.h"
 #include "watch/watch.h"
 

@@ -38,6 +38,7 @@
 #include "request/request_internal.h"
 #include "result.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "timer.h"
 
 /* a larger encoding buffer is freed after use, a smaller one is kept */

@@ -35,6 +35,7 @@
 #include "request/pending.h"
 #include "request/request_internal.h"
 #include "request/rpcstats.h"
+#include "storage/ipc/raftstatus.h"
 
 /* a larger message buffer is freed after use, a smaller one is kept */
 #define MESSAGE_KEEP_BYTES (256 * 1024)

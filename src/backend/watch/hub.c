@@ -50,6 +50,7 @@
 /* this layer and below */
 #include "mvcc/vlog.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "watch/registry.h"
 #include "watch/watch.h"
 

@@ -28,6 +28,7 @@
 /* this layer and below */
 #include "mvcc/vlog.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 #include "watch/registry.h"
 #include "watch/watchtree.h"

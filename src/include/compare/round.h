@@ -10,6 +10,7 @@
 
 #include "compare/digest.h"
 #include "lib/buf.h"
+#include "storage/ipc/raftstatus.h"
 
 typedef enum Standing
 {

@@ -15,6 +15,7 @@
 #include "lib/buf.h"
 #include "storage/cow/cowtree.h"
 #include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 
 #define MEMBER_KEY_BYTES sizeof(uint64_t)
 

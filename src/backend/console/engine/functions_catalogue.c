@@ -21,6 +21,7 @@
 #include "console/timetext.h"
 #include "functions.h"
 #include "rowaccess.h"
+#include "storage/ipc/raftstatus.h"
 #include "tables.h"
 
 /* A function whose result is always the same. */

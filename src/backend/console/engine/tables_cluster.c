@@ -18,6 +18,7 @@
 #include "rowaccess.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/namedcounter.h"
+#include "storage/ipc/raftstatus.h"
 #include "tables.h"
 
 typedef struct ClusterScan
@@ -165,8 +166,8 @@ storage_next(RowScan *scan, RowValue *row)
 	row[3] = row_number((int64_t) cowtree_living(&v->keys));
 	row[4] = row_number((int64_t) store_bytes_in_use(v));
 	row[5] = row_number(guc_effective_quota());
-	row[6] = row_number((int64_t) atomic_load(&status->store_used_bytes));
-	row[7] = row_number((int64_t) atomic_load(&status->store_retired_bytes));
+	row[6] = row_number((int64_t) atomic_load(&store_status()->used_bytes));
+	row[7] = row_number((int64_t) atomic_load(&store_status()->retired_bytes));
 	row[8] = row_number((int64_t) atomic_load(&status->db_size_bytes));
 	return ROW_FOUND;
 }

@@ -13,6 +13,7 @@
 /* this layer and below */
 #include "lease/lease.h"
 #include "rowaccess.h"
+#include "storage/ipc/raftstatus.h"
 #include "tables.h"
 
 typedef struct LeaseScan

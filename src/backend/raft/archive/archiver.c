@@ -25,6 +25,7 @@
 /* this layer and below */
 #include "raft/archiver.h"
 #include "spool.h"
+#include "storage/ipc/raftstatus.h"
 
 #define RETRY_MS 1000
 /* between two warnings about failures in a row */

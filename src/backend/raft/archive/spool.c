@@ -31,6 +31,7 @@
 /* this layer and below */
 #include "raft/archiver.h"
 #include "spool.h"
+#include "storage/ipc/raftstatus.h"
 
 /* a larger batch is written in parts */
 #define WRITE_BYTES ((size_t) 256 * 1024)

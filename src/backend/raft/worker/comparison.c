@@ -31,6 +31,7 @@
 #include "comparison.h"
 #include "peer/peer.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "worker_internal.h"
 
 /* A connected member may take so long, and so many times our own hashing. */

@@ -31,6 +31,7 @@
 /* this layer and below */
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 #include "transfer.h"
 #include "worker_internal.h"

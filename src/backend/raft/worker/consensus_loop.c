@@ -34,8 +34,8 @@
 /* this layer and below */
 #include "comparison.h"
 #include "peer/peer.h"
-#include "storage/cow/store.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 #include "storage/ipc/takesettings.h"
 #include "transfer.h"

@@ -11,8 +11,8 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "storage/cow/store.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "worker_internal.h"
 
 static ConsensusState state;

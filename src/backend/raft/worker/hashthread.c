@@ -26,6 +26,7 @@
 
 /* this layer and below */
 #include "comparison.h"
+#include "storage/ipc/raftstatus.h"
 #include "worker_internal.h"
 
 #define NICE_VALUE 2
@@ -188,7 +189,7 @@ begin_round(Round *round, const StoreVersion *v)
 static bool
 may_go_on(void)
 {
-	uint64_t	retired = atomic_load(&store_raft_status()->store_retired_bytes);
+	uint64_t	retired = atomic_load(&store_status()->retired_bytes);
 	bool		is_wanted;
 
 	if (store_hold_is_recalled(hashed))

@@ -28,6 +28,7 @@
 
 /* this layer and below */
 #include "lease/lease.h"
+#include "storage/ipc/raftstatus.h"
 #include "worker_internal.h"
 
 /* an entry that renews or revokes a lease */

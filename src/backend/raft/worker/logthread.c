@@ -27,8 +27,8 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "storage/cow/store.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "worker_internal.h"
 
 /* after so long without work the thread prepares a spare segment */

@@ -34,6 +34,7 @@
 #include "mvcc/mvcc.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 #include "storage/ipc/wakeup.h"
 #include "worker_internal.h"
@@ -347,14 +348,12 @@ epoch_before_removal(int64_t now_ms)
 static void
 recall(uint64_t epoch)
 {
-	RaftStatus *status = store_raft_status();
-
 	/* a backend that was taken over can claim an old epoch at any time */
 	me.has_debtors |= epoch != 0;
-	if (epoch <= atomic_load(&status->recalled_epoch) ||
+	if (epoch <= atomic_load(&store_status()->recalled_epoch) ||
 		store_epoch_passed(epoch))
 		return;
-	atomic_store(&status->recalled_epoch, epoch);
+	atomic_store(&store_status()->recalled_epoch, epoch);
 	if (may_warn())
 		elog_warning("ending the readers of old snapshots, to free memory");
 }
@@ -394,7 +393,7 @@ look_at_processes(bool wants_answers, int64_t now_ms)
 static bool
 keeps_version(uint32_t slot, uint64_t generation, int64_t now_ms)
 {
-	uint64_t	recalled = atomic_load(&store_raft_status()->recalled_epoch);
+	uint64_t	recalled = atomic_load(&store_status()->recalled_epoch);
 	Debtor	   *debtor = &me.debtors[slot];
 
 	if (debtor->generation != generation || !reads_up_to(slot, debtor->epoch))

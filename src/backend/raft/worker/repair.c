@@ -29,6 +29,7 @@
 #include "datadir.h"
 #include "member/member.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "transfer.h"
 #include "worker_internal.h"
 

@@ -18,6 +18,7 @@
 #include "common/logop.h"
 #include "comparison.h"
 #include "peer/peer.h"
+#include "storage/ipc/raftstatus.h"
 #include "transfer.h"
 #include "worker_internal.h"
 

@@ -30,6 +30,7 @@
 #include "member/member.h"
 #include "member/urls.h"
 #include "peer/peer.h"
+#include "storage/ipc/raftstatus.h"
 #include "worker_internal.h"
 
 static_assert(STATUS_MAX_MEMBERS >= ENGINE_MAX_MEMBERS,

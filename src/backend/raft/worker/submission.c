@@ -43,6 +43,7 @@
 #include "storage/bdb/persist.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 #include "worker_internal.h"
 

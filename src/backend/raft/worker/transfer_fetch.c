@@ -32,6 +32,7 @@
 #include "snapshot/statewire.h"
 #include "storage/bdb/bulk.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "swap.h"
 #include "transfer.h"
 #include "worker_internal.h"

@@ -31,6 +31,7 @@
 #include "raft/engine.h"
 #include "snapshot/statelist.h"
 #include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 #include "transfer.h"
 #include "worker_internal.h"
 

@@ -25,7 +25,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
 #include "worker_internal.h"
 
 #define INTERVAL_SEC 1

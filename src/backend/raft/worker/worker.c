@@ -37,6 +37,7 @@
 #include "storage/bdb/persist.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 #include "swap.h"
 #include "transfer.h"

@@ -226,11 +226,18 @@ store_destroy(void)
 	reserved_bytes = 0;
 }
 
-RaftStatus *
-store_raft_status(void)
+StoreStatus *
+store_status(void)
 {
 	Assert(store_header != NULL);
-	return &store_header->raft_status;
+	return &store_header->status;
+}
+
+void *
+store_fixed_area(void)
+{
+	Assert(store_header != NULL);
+	return store_header->fixed_area;
 }
 
 size_t

@@ -29,10 +29,13 @@ typedef struct StoreHeader
 	_Atomic uint64_t epoch;		/* from 1 */
 
 	/* atomic, each field by itself */
-	alignas(64) RaftStatus raft_status;
+	alignas(64) StoreStatus status;
 
 	/* the version of an empty store, so that the root is never NULL */
 	alignas(64) StoreVersion first;
+
+	/* see store_fixed_area() */
+	alignas(64) uint8_t fixed_area[STORE_FIXED_AREA_BYTES];
 } StoreHeader;
 
 /* read-only outside the raft worker; NULL: no store */

@@ -201,14 +201,14 @@ bool
 store_hold_is_recalled(const StoreHold *hold)
 {
 	Assert(hold->version != NULL);
-	return hold->epoch <= atomic_load(&store_header->raft_status.recalled_epoch);
+	return hold->epoch <= atomic_load(&store_header->status.recalled_epoch);
 }
 
 bool
 store_pin_is_recalled(void)
 {
 	return pin_depth > 0 && atomic_load(&own_pin_word->epoch) <=
-		atomic_load(&store_header->raft_status.recalled_epoch);
+		atomic_load(&store_header->status.recalled_epoch);
 }
 
 /* Any thread.  As in store_pin(), the epoch is shown before the root is read. */
@@ -300,7 +300,7 @@ store_publish(void)
 	atomic_store(&store_header->root, published);
 	(void) INJECTION_POINT("store-root-replaced");
 	if (published->auth_enabled != old->auth_enabled)
-		atomic_store(&store_header->raft_status.auth_enabled,
+		atomic_store(&store_header->status.auth_enabled,
 					 published->auth_enabled);
 	/* the first one lies in the header */
 	if (old != &store_header->first)
@@ -459,11 +459,11 @@ free_before(uint64_t epoch)
 static void
 show_usage(void)
 {
-	RaftStatus *status = &store_header->raft_status;
+	StoreStatus *status = &store_header->status;
 
-	atomic_store_explicit(&status->store_used_bytes, store_bytes_used(),
+	atomic_store_explicit(&status->used_bytes, store_bytes_used(),
 						  memory_order_relaxed);
-	atomic_store_explicit(&status->store_retired_bytes, retired_bytes,
+	atomic_store_explicit(&status->retired_bytes, retired_bytes,
 						  memory_order_relaxed);
 }
 

@@ -1,0 +1,22 @@
+/*
+ * raftstatus.c
+ *	  The location of the raft worker's status.
+ *
+ * The status lies in store memory, and not in the control area, which every
+ * process can write.  A backend that could set reads_are_local or is_ready
+ * would make all backends serve stale data and stale permissions.
+ */
+#include "server.h"
+
+/* this layer and below */
+#include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
+
+static_assert(sizeof(RaftStatus) <= STORE_FIXED_AREA_BYTES,
+			  "RaftStatus must fit into the fixed area of the store");
+
+RaftStatus *
+store_raft_status(void)
+{
+	return store_fixed_area();
+}

@@ -1,0 +1,154 @@
+/*
+ * raftstatus.h
+ *	  What the raft worker shows to all other processes: the state of raft, the
+ *	  members, the peer connections and the archive.
+ *
+ * Only the raft worker can write the status; see raftstatus.c.
+ */
+#ifndef STORAGE_IPC_RAFTSTATUS_H
+#define STORAGE_IPC_RAFTSTATUS_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/*
+ * The resources that the raft worker uses, measured once a second.  0: the
+ * system did not tell.
+ */
+typedef struct ProcessUsage
+{
+	_Atomic int64_t started_ms; /* CLOCK_BOOTTIME */
+	_Atomic uint64_t cpu_us;
+	_Atomic uint64_t virtual_bytes;
+	_Atomic uint64_t resident_bytes;
+	_Atomic uint64_t open_fds;
+	_Atomic uint64_t max_fds;
+	_Atomic uint64_t disk_bytes;	/* the file system of the data directory */
+	_Atomic uint64_t disk_free_bytes;
+} ProcessUsage;
+
+#define STATUS_MAX_MEMBERS 64
+#define STATUS_MAX_EVICTIONS 64
+
+/*
+ * A member of the raft configuration that has been applied here, as this member
+ * sees it.  A member keeps its place in RaftStatus.members until it is removed.
+ */
+typedef struct MemberStatus
+{
+	_Atomic uint64_t id;		/* 0: the place is free */
+	_Atomic bool is_voter;
+	_Atomic bool is_other_cluster;	/* another cluster answers at its URL */
+	/* CLOCK_MONOTONIC; 0: not connected.  This member: since its start. */
+	_Atomic int64_t connected_since_ms;
+
+	/* as the leader has last reported */
+	_Atomic uint64_t match_index;
+	_Atomic bool is_caught_up;	/* enough to become a voter */
+} MemberStatus;
+
+/* the streams to and from one other member; written by the consensus thread */
+typedef struct PeerTraffic
+{
+	_Atomic uint64_t id;		/* 0: the place is free */
+	_Atomic uint64_t sent_bytes;
+	_Atomic uint64_t received_bytes;
+	_Atomic uint64_t sent_failures; /* frames that found no stream */
+	_Atomic uint64_t received_failures; /* frames that ended a stream */
+	_Atomic uint64_t disconnects;
+} PeerTraffic;
+
+/* written by the threads of peer/ */
+typedef struct PeerStatus
+{
+	_Atomic bool has_peers;		/* so the peer settings must be right */
+	_Atomic bool has_tls;		/* a reload may not take these two away */
+	_Atomic bool has_ca;
+	_Atomic uint64_t failed_handshakes; /* in both directions */
+	_Atomic uint64_t refused_hellos;	/* in both directions */
+	/* a cluster that has lately dialled this member or answered it; 0: none */
+	_Atomic uint64_t other_cluster_id;
+	_Atomic int64_t valid_until_s;	/* of its certificates and CAs; 0: none */
+	PeerTraffic traffic[STATUS_MAX_MEMBERS];
+} PeerStatus;
+
+/* written by raft/archive; times are since 1970, and 0 means none */
+typedef struct ArchiveStatus
+{
+	_Atomic uint64_t timeline;	/* 0: archiving is off */
+	_Atomic uint64_t archived_index;
+	_Atomic uint64_t pending_bytes; /* in the spool */
+	_Atomic int64_t pending_since_ms;
+	_Atomic uint64_t failures;
+	_Atomic int64_t gap_ms;		/* when entries were last found missing */
+} ArchiveStatus;
+
+/* a process that does not give memory back; see raft/worker/memory.c */
+typedef struct Eviction
+{
+	_Atomic uint32_t slot;
+	_Atomic uint64_t generation;	/* 0: none, also while slot changes */
+} Eviction;
+
+/*
+ * Each field is atomic by itself: a reader may briefly see a new term with the
+ * old leader.
+ */
+typedef struct RaftStatus
+{
+	_Atomic uint64_t cluster_id;	/* set before the first backend, then fixed */
+	_Atomic uint64_t member_id;
+	_Atomic uint64_t term;
+	_Atomic uint64_t leader_id; /* 0: none known */
+	_Atomic uint64_t commit_index;
+	_Atomic uint64_t last_index;
+	_Atomic uint64_t db_size_bytes; /* Berkeley DB files on disk */
+	_Atomic uint64_t store_answer_bytes;	/* that no backend has taken yet */
+	_Atomic uint64_t store_data_limit_bytes;	/* more data makes the store full */
+	_Atomic bool store_is_full; /* this member refuses writes */
+	Eviction	evictions[STATUS_MAX_EVICTIONS];	/* for the postmaster */
+	_Atomic int64_t removed_revision;	/* versions that a compaction up to
+										 * this revision made unreachable were
+										 * removed */
+	/*
+	 * backends were notified of all positions of the version log before this
+	 * one
+	 */
+	_Atomic uint64_t watch_notified;
+	_Atomic uint64_t watch_ranges;	/* registered by backends */
+	_Atomic uint64_t defragmented;	/* ticket of the last defragmentation
+									 * that was finished */
+	_Atomic bool is_learner;
+	_Atomic bool is_removed;	/* from the cluster: the server has to stop */
+	MemberStatus members[STATUS_MAX_MEMBERS];
+	ProcessUsage usage;
+	struct SharedFindings *_Atomic findings;	/* compare/findings.c */
+	PeerStatus	peers;
+	ArchiveStatus archive;
+
+	/* for the postmaster, which detects a worker that makes no progress */
+	_Atomic uint64_t consensus_turns;	/* grows once a second at least */
+	_Atomic uint64_t log_writes;	/* odd while the log thread waits for
+									 * the disk */
+	_Atomic uint64_t table_waits;	/* odd while apply waits for the tables */
+
+	/*
+	 * True while this member is the leader and the only voter, and has applied
+	 * an entry of its term.  Then no write is acknowledged before it is
+	 * published, so a read of the published version is linearizable without
+	 * asking the raft worker.
+	 */
+	_Atomic bool reads_are_local;
+
+	/*
+	 * tables loaded, log replayed, and a leader was known: backends may serve
+	 * clients
+	 */
+	_Atomic bool is_ready;
+} RaftStatus;
+
+/* After store_create().  Read-only outside the raft worker. */
+extern RaftStatus *store_raft_status(void);
+
+#endif							/* STORAGE_IPC_RAFTSTATUS_H */
