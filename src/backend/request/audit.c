@@ -62,6 +62,9 @@ static STAILQ_HEAD(, AuditEvent) events = STAILQ_HEAD_INITIALIZER(events);
 static uint32_t nevents;
 static uint32_t nsent;			/* of them, the first ones are with the authenticator */
 
+/* set by audit_init() */
+static AuditSettleFn settle;
+
 static void add_unchecked_login(Request *req);
 static bool is_on(const Request *req);
 static const char *class_of(const Request *req, const AccessList *access, ErrCode error);
@@ -75,6 +78,12 @@ static void send_events(void);
 static void on_kept(Request *none, const Inquiry *inquiry, const Verdict *verdict);
 static void publish_unsent(void);
 static void finish_first(bool is_kept);
+
+void
+audit_init(AuditSettleFn fn)
+{
+	settle = fn;
+}
 
 /* A refusal is noted for the console even if no module keeps an audit. */
 ErrCode
@@ -439,7 +448,7 @@ finish_first(bool is_kept)
 	AuditEvent *event = STAILQ_FIRST(&events);
 	Request    *req = event->req;
 
-	Assert(nevents > 0);
+	Assert(nevents > 0 && settle != NULL);
 	STAILQ_REMOVE_HEAD(&events, link);
 	nevents--;
 	buf_free(&event->who);
@@ -454,7 +463,7 @@ finish_first(bool is_kept)
 	/* a stream does not go on without its audit */
 	if (req->audit_failed && guc_audit_required && request_is_stream(req) &&
 		!req->waits_for_audit)
-		request_settle(req, request_fail(req, ERR_NOT_AUDITED));
+		settle(req, request_fail(req, ERR_NOT_AUDITED));
 	else if (req->waits_for_audit && (req->naudits == 0 || req->audit_failed))
-		request_settle(req, request_end(req));
+		settle(req, request_end(req));
 }

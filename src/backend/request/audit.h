@@ -15,6 +15,14 @@
 #include "request/request.h"
 
 /*
+ * request_settle(), which stands above this file.  The audit calls it for a
+ * request that has waited for its events, and for a stream that has lost one.
+ */
+typedef void (*AuditSettleFn) (Request *req, ReqResult result);
+
+extern void audit_init(AuditSettleFn fn);
+
+/*
  * The decision about a request, or about a message of a stream.  Returns the
  * decision, or ERR_NOT_AUDITED if audit_required is on and no event can be queued.
  */

@@ -26,7 +26,6 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "auth/authstate.h"
 #include "auth/freshness.h"
 #include "confirm.h"
 #include "request/handler.h"
@@ -37,22 +36,17 @@
 
 /* between two looks of a waiting request whether the member is cut off */
 #define LOOK_MS 100
-/* as a value of auth_max_staleness */
-#define STALENESS_UNLIMITED (-1)
 
 static ReqResult run_unconfirmed(Request *req);
 static ReqResult begin_wait(Request *req);
 static ReqResult on_barrier(Request *req, const Completion *done);
 static ReqResult run_cut_off(Request *req);
-static bool is_doubtful(Request *req, const StoreVersion *v, const AccessList *access);
-static bool reads_keys(const AccessList *access);
-static bool may_lag(void);
 static bool is_cut_off(void);
 
 ReqResult
 request_run(Request *req, ReqEventFn handler)
 {
-	if (!may_lag())
+	if (!confirm_may_lag())
 		return request_identify(req, handler);
 	req->on_confirmed = handler;
 	req->confirmation = CONFIRM_TENTATIVE;
@@ -62,51 +56,12 @@ request_run(Request *req, ReqEventFn handler)
 ReqResult
 request_run_confirmed(Request *req, ReqEventFn handler)
 {
-	if (!may_lag())
+	if (!confirm_may_lag())
 		return request_identify(req, handler);
 	if (req->state == REQ_RECEIVED)
 		request_move(req, REQ_IDENTIFYING);
 	req->on_confirmed = handler;
 	return begin_wait(req);
-}
-
-ErrCode
-confirm_refusal(Request *req, ErrCode error)
-{
-	Assert(error != ERR_NONE);
-	if (req->confirmation == CONFIRM_SETTLED)
-		return error;
-	if (req->confirmation == CONFIRM_TENTATIVE)
-		req->confirmation = CONFIRM_WANTED;
-	return ERR_NO_LEADER;
-}
-
-ErrCode
-confirm_decision(Request *req, const StoreVersion *v, const AccessList *access,
-				 ErrCode error)
-{
-	if (req->confirmation == CONFIRM_SETTLED ||
-		(error == ERR_NONE && !is_doubtful(req, v, access)))
-		return error;
-	return confirm_refusal(req, ERR_NO_LEADER);
-}
-
-/*
- * Authentication may be on by the time of the entry.  So the entry names the
- * user of the certificate even if this member needs none; that costs no
- * barrier.
- */
-Identity
-confirm_proposer(Request *req)
-{
-	const Credentials *credentials = &req->credentials;
-
-	if (!req->auth_was_off || !may_lag() || credentials->has_token ||
-		credentials->common_name.len == 0 ||
-		credentials->common_name.len > AUTH_MAX_NAME_BYTES ||
-		credentials_to_check(credentials, request_scratch(req)).len > 0)
-		return req->identity;
-	return (Identity) {.kind = IDENTITY_CN,.user = credentials->common_name};
 }
 
 ReqResult
@@ -171,37 +126,6 @@ run_cut_off(Request *req)
 		return request_fail(req, ERR_NO_LEADER);
 	req->confirmation = CONFIRM_CUT_OFF;
 	return request_identify(req, run_unconfirmed);
-}
-
-/* This member permits the request.  Must the leader be asked all the same? */
-static bool
-is_doubtful(Request *req, const StoreVersion *v, const AccessList *access)
-{
-	/* the entry would lack its user, if auth has been enabled elsewhere */
-	if (access->op != NULL)
-		return req->auth_was_off &&
-			credentials_to_check(&req->credentials, request_scratch(req)).len > 0;
-	if (!reads_keys(access) || guc_auth_max_staleness == STALENESS_UNLIMITED)
-		return false;
-	return guc_auth_max_staleness == 0 ||
-		(v->auth_enabled && freshness_age_ms() > guc_auth_max_staleness * 1000);
-}
-
-static bool
-reads_keys(const AccessList *access)
-{
-	for (uint32_t i = 0; i < access->n; i++)
-	{
-		if (access->ops[i].need == NEED_READ)
-			return true;
-	}
-	return false;
-}
-
-static bool
-may_lag(void)
-{
-	return !atomic_load(&store_raft_status()->reads_are_local);
 }
 
 /* Is the leader missing for longer than an election takes? */

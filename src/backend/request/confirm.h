@@ -7,6 +7,11 @@
 
 #include "request/request.h"
 
+/* ---- authbarrier_check.c ---- */
+
+/* Could another member have applied a change that this one lacks? */
+extern bool confirm_may_lag(void);
+
 /*
  * This member's state refuses the request with `error`.  Returns the error for
  * the handler.  If req->confirmation is CONFIRM_WANTED afterwards, the handler
@@ -20,6 +25,8 @@ extern ErrCode confirm_decision(Request *req, const StoreVersion *v,
 
 /* The identity for the log entry of a request; borrows from the request. */
 extern Identity confirm_proposer(Request *req);
+
+/* ---- confirm.c ---- */
 
 /* A request in CONFIRM_WAITING has reached its expires_ms. */
 extern ReqResult confirm_on_expiry(Request *req, int64_t now_ms);

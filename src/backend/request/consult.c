@@ -30,9 +30,8 @@
 typedef struct Consultation
 {
 	STAILQ_ENTRY(Consultation) link;
-	Request    *req;			/* NULL: no request waits for the verdict */
+	PendingCaller caller;
 	ConsultDoneFn done;
-	bool		is_abandoned;	/* the request has ended while it waited */
 	Buf			text;			/* the inquiry */
 } Consultation;
 
@@ -70,26 +69,18 @@ consult(Request *req, const Inquiry *inquiry, ConsultDoneFn done)
 	if (lane == MAILBOX_PASSWORDS && line->length > guc_auth_hash_queue / 2)
 		return ERR_TOO_MANY_LOGINS;
 	last = xcalloc(1, sizeof(*last));
-	last->req = req;
+	last->caller.req = req;
 	last->done = done;
 	buf_init(&last->text, NULL);
 	inquiry_encode(inquiry, &last->text);
 	STAILQ_INSERT_TAIL(&line->waiting, last, link);
 	line->length++;
 	if (req != NULL)
-		pending_consultation(req, last, lane == MAILBOX_TOKENS ?
+		pending_consultation(&last->caller, lane == MAILBOX_TOKENS ?
 							 TOKEN_TIMEOUT_MS : PASSWORD_TIMEOUT_MS);
 	if (STAILQ_FIRST(&line->waiting) == last)
 		send_first(lane);
 	return ERR_NONE;
-}
-
-void
-consult_abandon(Consultation *consultation)
-{
-	Assert(!consultation->is_abandoned);
-	consultation->req = NULL;
-	consultation->is_abandoned = true;
 }
 
 void
@@ -152,12 +143,13 @@ send_first(MailboxLane lane)
 	Line	   *line = &lines[lane];
 	Consultation *first;
 
-	while ((first = STAILQ_FIRST(&line->waiting)) != NULL && first->is_abandoned)
+	while ((first = STAILQ_FIRST(&line->waiting)) != NULL &&
+		   first->caller.is_abandoned)
 		destroy(remove_first(line));
 	if (first == NULL)
 		return;
-	if (first->req != NULL)
-		first->req->login_name = NULL;
+	if (first->caller.req != NULL)
+		first->caller.req->login_name = NULL;
 	mailbox_ask(lane, buf_bytes(&first->text));
 }
 
@@ -176,7 +168,7 @@ remove_first(Line *line)
 static void
 hand_over(Consultation *first, MailboxState state, Bytes answer)
 {
-	Request    *req = first->req;
+	Request    *req = first->caller.req;
 	Inquiry		inquiry;
 	Verdict		verdict = {.error = ERR_NONE};
 

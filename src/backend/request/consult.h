@@ -28,9 +28,6 @@ typedef void (*ConsultDoneFn) (Request *req, const Inquiry *inquiry,
 extern ErrCode consult(Request *req, const Inquiry *inquiry,
 					   ConsultDoneFn done);
 
-/* The request of this consultation no longer waits.  Called by pending.c only. */
-extern void consult_abandon(struct Consultation *consultation);
-
 /* Take the verdicts that have come, and call the function `done` of each. */
 extern void consult_on_verdicts(void);
 

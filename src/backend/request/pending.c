@@ -29,7 +29,6 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "consult.h"
 #include "request/pending.h"
 #include "storage/ipc/control.h"
 
@@ -120,11 +119,12 @@ pending_unsent_bytes(void)
 }
 
 void
-pending_consultation(Request *req, struct Consultation *consultation,
-					 int64_t timeout_ms)
+pending_consultation(PendingCaller *caller, int64_t timeout_ms)
 {
+	Request    *req = caller->req;
+
 	Assert(!pending_has(req));
-	req->consultation = consultation;
+	req->consultation = caller;
 	nconsultations++;
 	enter(req, timeout_ms);
 }
@@ -156,7 +156,8 @@ pending_forget(Request *req)
 	}
 	if (req->consultation != NULL)
 	{
-		consult_abandon(req->consultation);
+		Assert(!req->consultation->is_abandoned);
+		*req->consultation = (PendingCaller) {.is_abandoned = true};
 		req->consultation = NULL;
 		nconsultations--;
 	}

@@ -1,7 +1,7 @@
 /*
  * request.c
- *	  The functions that a handler calls to fail, to propose, to wait for a
- *	  linearizable read, and to ask the authenticator.
+ *	  The functions that a handler calls to propose, to wait for a linearizable
+ *	  read, and to ask the authenticator.
  *
  * Every change of data goes through request_propose(), which checks the
  * client's rights first.  So no handler can forget the check.
@@ -17,9 +17,6 @@
  * change that was dropped is not proposed again.
  */
 #include "server.h"
-
-/* system */
-#include <stdarg.h>
 
 /* lib and utils */
 #include "utils/clock.h"
@@ -39,7 +36,6 @@
 #include "result.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
-#include "timer.h"
 
 /* a larger encoding buffer is freed after use, a smaller one is kept */
 #define ENTRY_KEEP_BYTES (256 * 1024)
@@ -76,32 +72,6 @@ void
 requests_note_input(bool is_all_read)
 {
 	has_unread_input = !is_all_read;
-}
-
-ReqResult
-request_fail(Request *req, ErrCode error)
-{
-	Assert(error != ERR_NONE);
-	/* release builds have no assertions: never turn a failure into a success */
-	req->error = error == ERR_NONE ? ERR_INTERNAL : error;
-	req->error_text = NULL;
-	req->error_grpc_code = -1;
-	return REQ_FAILED;
-}
-
-ReqResult
-request_fail_text(Request *req, ErrCode error, int grpc_code, const char *fmt,...)
-{
-	char		text[512];
-	va_list		args;
-
-	va_start(args, fmt);
-	vsnprintf(text, sizeof(text), fmt, args);
-	va_end(args);
-	request_fail(req, error);
-	req->error_text = mcx_strdup(req->mcx, text);
-	req->error_grpc_code = grpc_code;
-	return REQ_FAILED;
 }
 
 ErrCode
@@ -229,14 +199,6 @@ request_submit(Request *req, SubmitKind kind, Bytes rest,
 	identity_encode(&req->identity, &entry);
 	buf_append(&entry, rest.data, rest.len);
 	pending_submit_ring(req, kind, buf_bytes(&entry));
-	return begin_wait(req);
-}
-
-ReqResult
-request_wait_until(Request *req, int64_t at_ms, ReqTimerFn on_timer)
-{
-	Assert(request_is_permitted(req));
-	timer_set(req, at_ms, on_timer);
 	return begin_wait(req);
 }
 

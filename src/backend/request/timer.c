@@ -29,7 +29,7 @@ static TAILQ_HEAD(, Request) timers = TAILQ_HEAD_INITIALIZER(timers);
 static uint32_t ntimers;
 static uint64_t turn;
 
-static Request *timer_find_due(int64_t now_ms);
+static void timer_set(Request *req, int64_t at_ms, ReqTimerFn on_timer);
 
 void
 timer_init(void)
@@ -38,21 +38,13 @@ timer_init(void)
 	ntimers = 0;
 }
 
-void
-timer_set(Request *req, int64_t at_ms, ReqTimerFn on_timer)
+ReqResult
+request_wait_until(Request *req, int64_t at_ms, ReqTimerFn on_timer)
 {
-	ReqTimer   *timer = &req->timer;
-
-	Assert(on_timer != NULL);
-	timer_forget(req);
-	/* fail the request at the client's deadline, not later */
-	if (req->deadline_ms > 0 && req->deadline_ms < at_ms)
-		at_ms = req->deadline_ms;
-	timer->at_ms = at_ms;
-	timer->turn = turn;
-	timer->on_timer = on_timer;
-	TAILQ_INSERT_TAIL(&timers, req, timer.link);
-	ntimers++;
+	Assert(request_is_permitted(req));
+	timer_set(req, at_ms, on_timer);
+	request_move(req, REQ_WAITING);
+	return REQ_PENDING;
 }
 
 bool
@@ -92,28 +84,16 @@ timer_next_ms(void)
 }
 
 void
-timer_run(int64_t now_ms)
+timer_begin_iteration(void)
 {
-	Request    *req;
-
 	turn++;
-	while ((req = timer_find_due(now_ms)) != NULL)
-	{
-		ReqTimerFn	on_timer = req->timer.on_timer;
-
-		timer_forget(req);
-		if (req->deadline_ms > 0 && req->deadline_ms <= now_ms)
-			request_settle(req, request_fail(req, ERR_DEADLINE_EXCEEDED));
-		else
-			request_settle(req, on_timer(req));
-	}
 }
 
 /*
  * Searches from the front each time, because a timer function may end other
  * requests.
  */
-static Request *
+Request *
 timer_find_due(int64_t now_ms)
 {
 	Request    *req;
@@ -124,4 +104,22 @@ timer_find_due(int64_t now_ms)
 			return req;
 	}
 	return NULL;
+}
+
+/* Replaces an earlier timer of the request. */
+static void
+timer_set(Request *req, int64_t at_ms, ReqTimerFn on_timer)
+{
+	ReqTimer   *timer = &req->timer;
+
+	Assert(on_timer != NULL);
+	timer_forget(req);
+	/* fail the request at the client's deadline, not later */
+	if (req->deadline_ms > 0 && req->deadline_ms < at_ms)
+		at_ms = req->deadline_ms;
+	timer->at_ms = at_ms;
+	timer->turn = turn;
+	timer->on_timer = on_timer;
+	TAILQ_INSERT_TAIL(&timers, req, timer.link);
+	ntimers++;
 }

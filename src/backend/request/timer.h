@@ -2,7 +2,7 @@
  * timer.h
  *	  Requests that continue at a given time.  For the files of request/.
  *
- * A request has one timer at most.
+ * request_wait_until() sets the timer of a request, which has one at most.
  */
 #ifndef REQUEST_TIMER_H
 #define REQUEST_TIMER_H
@@ -14,11 +14,6 @@
 
 extern void timer_init(void);
 
-/*
- * Call on_timer at at_ms (CLOCK_MONOTONIC).  Replaces an earlier timer of the
- * request.  If the client's deadline comes first, the request fails then.
- */
-extern void timer_set(Request *req, int64_t at_ms, ReqTimerFn on_timer);
 extern bool timer_has(const Request *req);
 
 /* Has no effect if the request has no timer. */
@@ -28,7 +23,11 @@ extern uint32_t timer_count(void);
 /* the time of the earliest timer; -1: there is none */
 extern int64_t timer_next_ms(void);
 
-/* Call the functions of all timers that are due. */
-extern void timer_run(int64_t now_ms);
+/*
+ * timer_find_due() returns a request whose timer is due and was set before the
+ * last timer_begin_iteration(), or NULL.
+ */
+extern void timer_begin_iteration(void);
+extern Request *timer_find_due(int64_t now_ms);
 
 #endif							/* REQUEST_TIMER_H */

@@ -16,6 +16,13 @@
 
 #include "request/request.h"
 
+/* The request of a service call.  Part of the call, which may outlive it. */
+typedef struct PendingCaller
+{
+	Request    *req;			/* NULL: no request waits for the reply */
+	bool		is_abandoned;	/* the request has left the table */
+} PendingCaller;
+
 extern void pending_init(void);
 
 /*
@@ -33,8 +40,7 @@ extern void pending_send_unsent(void);
 extern size_t pending_unsent_bytes(void);
 
 /* Add a request that waits for a verdict of the authenticator (consult.h). */
-extern void pending_consultation(Request *req, struct Consultation *consultation,
-								 int64_t timeout_ms);
+extern void pending_consultation(PendingCaller *caller, int64_t timeout_ms);
 
 /* Change the time when a request in the table expires. */
 extern void pending_set_expiry(Request *req, int64_t at_ms);

@@ -263,7 +263,7 @@ struct Request
 	uint64_t	ring_id;		/* of its record in the ring; 0: it has none */
 	SubmitKind	ring_kind;		/* kind of that record */
 	uint64_t	ring_position;	/* for ring_withdraw() */
-	struct Consultation *consultation;	/* its inquiry to the authenticator, or
+	struct PendingCaller *consultation;	/* its inquiry to the authenticator, or
 										 * NULL */
 	int64_t		expires_ms;		/* CLOCK_MONOTONIC */
 	LIST_ENTRY(Request) bucket_link;

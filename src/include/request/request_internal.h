@@ -14,10 +14,16 @@
 extern void request_begin(Request *req);
 
 /*
- * Go to the next state, which must be one that lifecycle.c allows after this
+ * Go to the next state, which must be one that reqstate.c allows after this
  * one.
  */
 extern void request_move(Request *req, ReqState next);
+
+/* Set whether requests_are_awaited() counts the request. */
+extern void request_set_awaited(Request *req, bool is_awaited);
+
+/* Make the whole response of a unary request that has succeeded. */
+extern void request_make_response(Request *req);
 
 /*
  * Act on the result of a handler or a continuation.  After DONE and FAILED the
@@ -35,9 +41,9 @@ extern void identify_on_revocations(void);
 extern void request_act_as(Request *req, const Identity *identity);
 
 /*
- * Streams whose client requires a leader (stream.c).  stream_check_leader()
- * ends them when there has been no leader for some time; it is due at
- * stream_next_check_ms() (-1: there are no such streams).
+ * Streams whose client requires a leader (stream_abort.c).
+ * stream_check_leader() ends them when there has been no leader for some time;
+ * it is due at stream_next_check_ms() (-1: there are no such streams).
  */
 extern void stream_guard(Request *req);
 extern void stream_unguard(Request *req);
@@ -46,7 +52,8 @@ extern void stream_check_leader(int64_t now_ms);
 
 /*
  * Requests that may go on for any time: streams, and RPCs with RPC_FLAG_ENDLESS
- * (stream.c).  stream_end_token() ends those that were begun with this token.
+ * (stream_abort.c).  stream_end_token() ends those that were begun with this
+ * token.
  */
 extern void stream_keep(Request *req);
 extern void stream_forget(Request *req);

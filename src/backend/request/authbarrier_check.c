@@ -1,0 +1,95 @@
+/*
+ * authbarrier_check.c
+ *	  Tells whether a member that may lag can decide about a request alone.
+ *
+ * request_authorize() and request_permit() ask here.  If the member cannot
+ * decide, confirm.c passes the auth barrier and runs the handler again.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "auth/authstate.h"
+#include "auth/freshness.h"
+#include "confirm.h"
+#include "request/handler.h"
+#include "storage/ipc/raftstatus.h"
+
+/* as a value of auth_max_staleness */
+#define STALENESS_UNLIMITED (-1)
+
+static bool is_doubtful(Request *req, const StoreVersion *v,
+						const AccessList *access);
+static bool reads_keys(const AccessList *access);
+
+bool
+confirm_may_lag(void)
+{
+	return !atomic_load(&store_raft_status()->reads_are_local);
+}
+
+ErrCode
+confirm_refusal(Request *req, ErrCode error)
+{
+	Assert(error != ERR_NONE);
+	if (req->confirmation == CONFIRM_SETTLED)
+		return error;
+	if (req->confirmation == CONFIRM_TENTATIVE)
+		req->confirmation = CONFIRM_WANTED;
+	return ERR_NO_LEADER;
+}
+
+ErrCode
+confirm_decision(Request *req, const StoreVersion *v, const AccessList *access,
+				 ErrCode error)
+{
+	if (req->confirmation == CONFIRM_SETTLED ||
+		(error == ERR_NONE && !is_doubtful(req, v, access)))
+		return error;
+	return confirm_refusal(req, ERR_NO_LEADER);
+}
+
+/*
+ * Authentication may be on by the time of the entry.  So the entry names the
+ * user of the certificate even if this member needs none; that costs no
+ * barrier.
+ */
+Identity
+confirm_proposer(Request *req)
+{
+	const Credentials *credentials = &req->credentials;
+
+	if (!req->auth_was_off || !confirm_may_lag() || credentials->has_token ||
+		credentials->common_name.len == 0 ||
+		credentials->common_name.len > AUTH_MAX_NAME_BYTES ||
+		credentials_to_check(credentials, request_scratch(req)).len > 0)
+		return req->identity;
+	return (Identity) {.kind = IDENTITY_CN,.user = credentials->common_name};
+}
+
+/* This member permits the request.  Must the leader be asked all the same? */
+static bool
+is_doubtful(Request *req, const StoreVersion *v, const AccessList *access)
+{
+	/* the entry would lack its user, if auth has been enabled elsewhere */
+	if (access->op != NULL)
+		return req->auth_was_off &&
+			credentials_to_check(&req->credentials, request_scratch(req)).len > 0;
+	if (!reads_keys(access) || guc_auth_max_staleness == STALENESS_UNLIMITED)
+		return false;
+	return guc_auth_max_staleness == 0 ||
+		(v->auth_enabled && freshness_age_ms() > guc_auth_max_staleness * 1000);
+}
+
+static bool
+reads_keys(const AccessList *access)
+{
+	for (uint32_t i = 0; i < access->n; i++)
+	{
+		if (access->ops[i].need == NEED_READ)
+			return true;
+	}
+	return false;
+}

@@ -1,0 +1,164 @@
+/*
+ * settle.c
+ *	  Acts on the result of a handler: the request goes on waiting, or returns
+ *	  to its protocol.
+ *
+ * finish() ensures that no request succeeds without permission.  It checks the
+ * state, which only request_authorize() and request_permit_stream() can move to
+ * PERMITTED.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "audit.h"
+#include "request/activity.h"
+#include "request/handler.h"
+#include "request/lifecycle.h"
+#include "request/pending.h"
+#include "request/request_internal.h"
+#include "request/rpcstats.h"
+#include "request/slowlog.h"
+#include "request/status.h"
+#include "settle.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
+#include "timer.h"
+
+static uint64_t response_bytes;
+
+static bool goes_on(Request *req);
+static void finish(Request *req);
+static bool has_missed_leader(const Request *req);
+static void count_failure(ErrCode error);
+
+/* The answer may be held back until the audit has kept the request's events. */
+void
+request_settle(Request *req, ReqResult result)
+{
+	ErrCode		audit_error;
+
+	Assert(req->state != REQ_ANSWERED);
+	if (result == REQ_PENDING && req->error == ERR_NONE)
+	{
+		if (goes_on(req))
+			return;
+		/* nothing would ever continue this request */
+		elog_error("%s waits for nothing", req->rpc->method);
+		request_fail(req, ERR_INTERNAL);
+	}
+	else if (result == REQ_FAILED && req->error == ERR_NONE)
+	{
+		elog_error("%s failed without an error", req->rpc->method);
+		request_fail(req, ERR_INTERNAL);
+	}
+	if (audit_is_awaited(req, &audit_error))
+	{
+		pending_give_up(req);
+		timer_forget(req);
+		return;
+	}
+	if (audit_error != ERR_NONE && req->error == ERR_NONE)
+		request_fail(req, audit_error);
+	finish(req);
+}
+
+uint32_t
+requests_outstanding(void)
+{
+	return pending_count() + timer_count() + audit_pending();
+}
+
+uint64_t
+settle_response_bytes(void)
+{
+	return response_bytes;
+}
+
+void
+settle_report_end(const Request *req, int code, int64_t end_us)
+{
+	rpcstats_handled(req, code, end_us);
+	slowlog_request(req, code, end_us);
+}
+
+/*
+ * Will the request continue, although its handler has returned PENDING?  If the
+ * door has kept back a message of a stream that was busy, tell the door when
+ * the stream is ready for it.
+ */
+static bool
+goes_on(Request *req)
+{
+	if (pending_has(req) || timer_has(req) || req->is_parked)
+		return true;
+	if (req->rpc->kind == RPC_BIDI && req->has_refused_message &&
+		request_takes_messages(req))
+		req->ops->ready(req);
+	return req->rpc->kind == RPC_BIDI || req->on_writable != NULL;
+}
+
+/*
+ * Complete the answer, count the request, and return it to its protocol, which
+ * may destroy it.  A success that was never authorized becomes an error.
+ */
+static void
+finish(Request *req)
+{
+	int64_t		end_us = clock_monotonic_us();
+
+	if (req->error == ERR_NONE && !request_is_permitted(req))
+	{
+		elog_error("%s was about to be answered without permission",
+				   req->rpc->method);
+		request_fail(req, ERR_INTERNAL);
+	}
+	if (has_missed_leader(req))
+		request_fail(req, ERR_NO_LEADER);
+	pending_give_up(req);
+	timer_forget(req);
+	request_move(req, REQ_ANSWERED);
+	if (req->error != ERR_NONE)
+	{
+		/* an error must not be sent with a part of the answer */
+		buf_free(&req->body);
+		count_failure(req->error);
+	}
+	else if (!request_is_stream(req))
+	{
+		request_make_response(req);
+		response_bytes += req->answer.len;
+		rpcstats_sent(req, req->answer.len);
+	}
+	settle_report_end(req, req->error == ERR_NONE ? GRPC_OK :
+					  status_of_request(req).code, end_us);
+	if (requests_outstanding() == 0)
+		activity_show_rpc(RPC_NONE);
+	req->ops->finished(req);
+}
+
+/* etcd sends these three to its leader, and reports a timeout as "no leader". */
+static bool
+has_missed_leader(const Request *req)
+{
+	if (req->error != ERR_TIMEOUT && req->error != ERR_DEADLINE_EXCEEDED)
+		return false;
+	return (req->rpc->id == RPC_LEASE_LEASE_KEEP_ALIVE ||
+			req->rpc->id == RPC_LEASE_LEASE_TIME_TO_LIVE ||
+			req->rpc->id == RPC_CLUSTER_MEMBER_PROMOTE) &&
+		atomic_load(&store_raft_status()->leader_id) == 0;
+}
+
+/* Refusals for lack of room share one code of gRPC, but need different remedies. */
+static void
+count_failure(ErrCode error)
+{
+	counter_add(COUNTER_REQUESTS_FAILED, 1);
+	if (error == ERR_NO_SPACE)
+		counter_add(COUNTER_NO_SPACE, 1);
+	else if (error == ERR_BYTE_LIMIT || error == ERR_LEASE_LIMIT || error == ERR_TOO_MANY_LEASES)
+		counter_add(COUNTER_OVER_LIMIT, 1);
+}

@@ -1,0 +1,143 @@
+/*
+ * stream_abort.c
+ *	  Ends long requests when their token is revoked or the leader is missing.
+ *
+ * A client may require that the cluster has a leader (metadata hasleader).  Such
+ * a stream ends when this member has seen no leader for three election
+ * timeouts, as in etcd, so that the client tries another member.
+ */
+#include "server.h"
+
+/* system */
+#include <sys/queue.h>
+
+/* lib and utils */
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "request/handler.h"
+#include "request/identify.h"
+#include "request/pending.h"
+#include "request/request_internal.h"
+#include "storage/ipc/raftstatus.h"
+
+#define LEADERLESS_TIMEOUTS 3
+
+/* requests that may go on for any time */
+static LIST_HEAD(, Request) lasting;
+static uint64_t nrevocations;	/* calls of stream_end_token() */
+
+/* streams whose client requires a leader */
+static LIST_HEAD(, Request) guarded;
+static int64_t next_check_ms;	/* valid while the list is not empty */
+static int64_t leaderless_ms;	/* when the leader was missed first; 0: there is
+								 * a leader */
+
+void
+stream_guard(Request *req)
+{
+	Assert(request_is_stream(req));
+	if (!req->require_leader || req->is_guarded)
+		return;
+	if (LIST_EMPTY(&guarded))
+	{
+		leaderless_ms = 0;
+		next_check_ms = req->started_ms + guc_election_timeout;
+	}
+	req->is_guarded = true;
+	LIST_INSERT_HEAD(&guarded, req, guarded_link);
+}
+
+void
+stream_unguard(Request *req)
+{
+	Assert(!req->is_guarded || !LIST_EMPTY(&guarded));
+	if (!req->is_guarded)
+		return;
+	LIST_REMOVE(req, guarded_link);
+	req->is_guarded = false;
+}
+
+void
+stream_keep(Request *req)
+{
+	Assert(!req->is_lasting);
+	req->is_lasting = true;
+	LIST_INSERT_HEAD(&lasting, req, lasting_link);
+}
+
+void
+stream_forget(Request *req)
+{
+	if (req->is_lasting)
+		LIST_REMOVE(req, lasting_link);
+	req->is_lasting = false;
+}
+
+uint64_t
+requests_count_revocations(void)
+{
+	return nrevocations;
+}
+
+/* Fail all lasting requests that use this token, because it was revoked. */
+void
+stream_end_token(Bytes token)
+{
+	Request    *req = LIST_FIRST(&lasting);
+
+	nrevocations++;
+	while (req != NULL)
+	{
+		if (!credentials_are(&req->credentials, token))
+		{
+			req = LIST_NEXT(req, lasting_link);
+			continue;
+		}
+		stream_forget(req);
+		pending_give_up(req);
+		/* a client that may still come logs in again, and its watches go on */
+		request_settle(req, request_fail(req, ERR_TOKEN_REVOKED));
+		/* start at the front: request_settle() may destroy other requests too */
+		req = LIST_FIRST(&lasting);
+	}
+}
+
+int64_t
+stream_next_check_ms(void)
+{
+	return LIST_EMPTY(&guarded) ? -1 : next_check_ms;
+}
+
+/*
+ * Fail the streams that require a leader, after LEADERLESS_TIMEOUTS election
+ * timeouts without one.
+ */
+void
+stream_check_leader(int64_t now_ms)
+{
+	Request    *req;
+
+	if (LIST_EMPTY(&guarded) || now_ms < next_check_ms)
+		return;
+	next_check_ms = now_ms + guc_election_timeout;
+	if (atomic_load(&store_raft_status()->leader_id) != 0)
+	{
+		leaderless_ms = 0;
+		return;
+	}
+	if (leaderless_ms == 0)
+		leaderless_ms = now_ms;
+	if (now_ms - leaderless_ms < LEADERLESS_TIMEOUTS * guc_election_timeout)
+		return;
+	/*
+	 * start at the front each time: request_settle() may destroy other streams
+	 * too
+	 */
+	while ((req = LIST_FIRST(&guarded)) != NULL)
+	{
+		stream_unguard(req);
+		pending_give_up(req);
+		request_settle(req, request_fail(req, ERR_NO_LEADER));
+	}
+}
