@@ -180,8 +180,8 @@ double_request(RpcId id, const char *token)
 
 	if (token != NULL)
 	{
-		req->credentials.has_token = true;
-		req->credentials.token = bytes_from_cstr(token);
+		req->protocol.credentials.has_token = true;
+		req->protocol.credentials.token = bytes_from_cstr(token);
 	}
 	world.answer = (Answer) {0};
 	world.req = req;
@@ -193,7 +193,7 @@ static void
 double_turn_for_auth_change(void)
 {
 	while (requests_next_expiry_ms() == 0 && world.answer.n == 0 &&
-		   world.req->auth_change != NULL)
+		   world.req->wait.auth_change != NULL)
 		requests_expire(0);
 }
 
@@ -253,18 +253,18 @@ static void
 double_finished(Request *req)
 {
 	Answer	   *answer = &world.answer;
-	const char *text = req->error_text != NULL ? req->error_text :
-		err_info(req->error)->text;
+	const char *text = req->response.error_text != NULL ? req->response.error_text :
+		err_info(req->response.error)->text;
 
 	answer->n++;
-	answer->error = req->error;
-	answer->grpc_code = req->error_grpc_code != -1 ? req->error_grpc_code :
-		err_info(req->error)->grpc_code;
+	answer->error = req->response.error;
+	answer->grpc_code = req->response.error_grpc_code != -1 ? req->response.error_grpc_code :
+		err_info(req->response.error)->grpc_code;
 	snprintf(answer->text, sizeof(answer->text), "%s", text);
-	answer->len = size_min(req->answer.len, sizeof(answer->bytes));
+	answer->len = size_min(req->response.encoded.len, sizeof(answer->bytes));
 	if (answer->len > 0)
-		memcpy(answer->bytes, req->answer.data, answer->len);
-	answer->body_len = req->body.len;
+		memcpy(answer->bytes, req->response.encoded.data, answer->len);
+	answer->body_len = req->response.body.len;
 	answer->request_bytes = mcx_total_bytes(req->mcx);
 	world.req = NULL;
 	request_destroy(req);

@@ -50,7 +50,7 @@ double_send(Request *req, Bytes message)
 	{
 		buf_init(&copy, NULL);
 		buf_append(&copy, message.data, message.len);
-		req->ops->message(req, &copy);
+		req->protocol.ops->message(req, &copy);
 		buf_free(&copy);
 	}
 }
@@ -72,7 +72,7 @@ dispatch_request(Request *req, Bytes message)
 			break;
 		case 3:
 			if (req->rpc->kind == RPC_UNARY)
-				buf_append(&req->answer, message.data, message.len);
+				buf_append(&req->response.encoded, message.data, message.len);
 			else
 				double_send(req, message);
 			break;
@@ -90,7 +90,7 @@ dispatch_open(Request *req)
 bool
 request_takes_messages(Request *req)
 {
-	return req->ops->backlog(req) < REQUEST_BACKLOG_BYTES;
+	return req->protocol.ops->backlog(req) < REQUEST_BACKLOG_BYTES;
 }
 
 void

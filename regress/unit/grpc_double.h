@@ -73,14 +73,14 @@ static void
 double_note(const Request *req, Bytes message)
 {
 	doubled.dispatched++;
-	double_copy(doubled.token, sizeof(doubled.token), req->credentials.token);
+	double_copy(doubled.token, sizeof(doubled.token), req->protocol.credentials.token);
 	double_copy(doubled.common_name, sizeof(doubled.common_name),
-				req->credentials.common_name);
+				req->protocol.credentials.common_name);
 	double_copy(doubled.api_version, sizeof(doubled.api_version),
-				req->client_api_version);
-	doubled.has_token = req->credentials.has_token;
-	doubled.require_leader = req->require_leader;
-	doubled.deadline_ms = req->deadline_ms;
+				req->protocol.client_api_version);
+	doubled.has_token = req->protocol.credentials.has_token;
+	doubled.require_leader = req->protocol.require_leader;
+	doubled.deadline_ms = req->protocol.deadline_ms;
 	doubled.message_len = message.len;
 	doubled.message_sum = 0;
 	for (size_t i = 0; i < message.len; i++)
@@ -98,10 +98,10 @@ double_answer_bytes(Request *req, Bytes message)
 		(size_t) message.data[3] << 8 | message.data[4];
 	/* a fuzzer asks for anything */
 	n = size_min(n, 16 * 1024 * 1024);
-	buf_reserve(&req->answer, n);
+	buf_reserve(&req->response.encoded, n);
 	for (size_t i = 0; i < n; i++)
-		req->answer.data[i] = (uint8_t) (i * 7 + i / 251);
-	req->answer.len = n;
+		req->response.encoded.data[i] = (uint8_t) (i * 7 + i / 251);
+	req->response.encoded.len = n;
 }
 
 void
@@ -110,8 +110,8 @@ dispatch_request(Request *req, Bytes message)
 	double_note(req, message);
 	if (req->rpc->handler == NULL)
 	{
-		req->error = ERR_UNIMPLEMENTED;
-		req->error_text = mcx_printf(req->mcx, "unknown method %s for service %s",
+		req->response.error = ERR_UNIMPLEMENTED;
+		req->response.error_text = mcx_printf(req->mcx, "unknown method %s for service %s",
 									 req->rpc->method, req->rpc->service);
 	}
 	else if (message.len > 0)
@@ -119,21 +119,21 @@ dispatch_request(Request *req, Bytes message)
 		switch (message.data[0])
 		{
 			case 'E':
-				buf_append(&req->answer, message.data, message.len);
+				buf_append(&req->response.encoded, message.data, message.len);
 				break;
 			case 'P':
 				if (doubled.npending == DOUBLE_MAX)
 					break;
 				doubled.pending[doubled.npending++] = req;
-				buf_append(&req->answer, message.data, message.len);
+				buf_append(&req->response.encoded, message.data, message.len);
 				return;
 			case 'D':
-				req->error = ERR_PERMISSION_DENIED;
+				req->response.error = ERR_PERMISSION_DENIED;
 				break;
 			case 'T':
-				req->error = ERR_UNKNOWN;
-				req->error_text = DOUBLE_TEXT;
-				req->error_grpc_code = 9;
+				req->response.error = ERR_UNKNOWN;
+				req->response.error_text = DOUBLE_TEXT;
+				req->response.error_grpc_code = 9;
 				break;
 			case 'B':
 				double_answer_bytes(req, message);
@@ -143,7 +143,7 @@ dispatch_request(Request *req, Bytes message)
 		}
 	}
 	req->state = REQ_ANSWERED;
-	req->ops->finished(req);
+	req->protocol.ops->finished(req);
 }
 
 /* ---- streams ---- */
@@ -154,21 +154,21 @@ dispatch_open(Request *req)
 	doubled.opened++;
 	if (req->rpc->handler == NULL)
 	{
-		req->error_text = mcx_printf(req->mcx, "unknown method %s for service %s",
+		req->response.error_text = mcx_printf(req->mcx, "unknown method %s for service %s",
 									 req->rpc->method, req->rpc->service);
 		double_end(req, ERR_UNIMPLEMENTED);
 		return;
 	}
-	req->has_right = true;
+	req->auth.was_permitted = true;
 	doubled.stream = req;
-	doubled.deadline_ms = req->deadline_ms;
+	doubled.deadline_ms = req->protocol.deadline_ms;
 }
 
 bool
 request_takes_messages(Request *req)
 {
 	bool		takes = !doubled.is_stalled &&
-		req->ops->backlog(req) < REQUEST_BACKLOG_BYTES;
+		req->protocol.ops->backlog(req) < REQUEST_BACKLOG_BYTES;
 
 	doubled.has_refused = !takes;
 	return takes;
@@ -193,14 +193,14 @@ double_send_bytes(Request *req, size_t n)
 	buf_init(&message, NULL);
 	for (size_t i = 0; i < n; i++)
 		buf_put_u8(&message, (uint8_t) (i * 7 + i / 251));
-	req->ops->message(req, &message);
+	req->protocol.ops->message(req, &message);
 	buf_free(&message);
 }
 
 static void
 double_send_left(Request *req)
 {
-	while (doubled.left > 0 && req->ops->backlog(req) < REQUEST_BACKLOG_BYTES)
+	while (doubled.left > 0 && req->protocol.ops->backlog(req) < REQUEST_BACKLOG_BYTES)
 	{
 		doubled.left--;
 		double_send_bytes(req, doubled.each);
@@ -219,7 +219,7 @@ dispatch_message(Request *req, Bytes message)
 		case 'E':
 			buf_init(&copy, NULL);
 			buf_append(&copy, message.data, message.len);
-			req->ops->message(req, &copy);
+			req->protocol.ops->message(req, &copy);
 			buf_free(&copy);
 			break;
 		case 'B':
@@ -266,7 +266,7 @@ double_ready(void)
 	if (doubled.stream == NULL || !doubled.has_refused)
 		return;
 	doubled.readies++;
-	doubled.stream->ops->ready(doubled.stream);
+	doubled.stream->protocol.ops->ready(doubled.stream);
 }
 
 #endif							/* GRPC_DOUBLE_H */

@@ -55,11 +55,11 @@ request_create(MemContext *parent, const RpcInfo *rpc, const RequestOps *ops,
 
 	req->mcx = mcx;
 	req->rpc = rpc;
-	req->ops = ops;
-	req->door = door;
-	req->error_grpc_code = -1;
-	buf_init(&req->body, mcx);
-	buf_init(&req->answer, NULL);
+	req->protocol.ops = ops;
+	req->protocol.state = door;
+	req->response.error_grpc_code = -1;
+	buf_init(&req->response.body, mcx);
+	buf_init(&req->response.encoded, NULL);
 	doubled.alive++;
 	return req;
 }
@@ -79,16 +79,16 @@ request_destroy(Request *req)
 	if (doubled.stream == req)
 		doubled.stream = NULL;
 	doubled.alive--;
-	buf_free(&req->answer);
+	buf_free(&req->response.encoded);
 	mcx_destroy(req->mcx);
 }
 
 static void
 double_end(Request *req, ErrCode error)
 {
-	req->error = error;
+	req->response.error = error;
 	req->state = REQ_ANSWERED;
-	req->ops->finished(req);
+	req->protocol.ops->finished(req);
 }
 
 static inline void
@@ -102,7 +102,7 @@ void
 request_cancel(Request *req)
 {
 	doubled.cancelled++;
-	req->door = NULL;
+	req->protocol.state = NULL;
 	request_destroy(req);
 }
 

@@ -342,7 +342,7 @@ compact_waits_for_the_removal(void **state)
 	request_cancel(world.req);
 	assert_int_equal(requests_outstanding(), 0);
 	double_send(RPC_KV_COMPACT, NULL, &compact);
-	world.req->deadline_ms = clock_monotonic_ms() - 1;
+	world.req->protocol.deadline_ms = clock_monotonic_ms() - 1;
 	double_complete(&(Completion) {.revision = 40});
 	requests_expire(clock_monotonic_ms());
 	assert_int_equal(world.answer.error, ERR_DEADLINE_EXCEEDED);

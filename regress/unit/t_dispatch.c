@@ -347,7 +347,7 @@ status_tells_what_the_member_knows(void **state)
 static ReqResult
 answers_without_asking(Request *req)
 {
-	buf_put_u8(&req->body, 1);
+	buf_put_u8(&req->response.body, 1);
 	return REQ_DONE;
 }
 
@@ -495,7 +495,7 @@ client_version_must_be_utf8(void **state)
 {
 	Request    *req = double_request(RPC_KV_RANGE, NULL);
 
-	req->client_api_version = BYTES_LITERAL("3.\xff");
+	req->protocol.client_api_version = BYTES_LITERAL("3.\xff");
 	dispatch_request(req, BYTES_EMPTY);
 	expect_error(ERR_INVALID_CLIENT_API_VERSION);
 }
@@ -506,7 +506,7 @@ hasleader_without_leader(void **state)
 	Request    *req = double_request(RPC_KV_RANGE, NULL);
 
 	atomic_store(&world.raft.leader_id, 0);
-	req->require_leader = true;
+	req->protocol.require_leader = true;
 	/* shape comes later: this request has no key */
 	dispatch_request(req, BYTES_EMPTY);
 	expect_error(ERR_NO_LEADER);
@@ -890,7 +890,7 @@ what_must_arrive_is_not_given_up(void **state)
 {
 	Request    *req = double_request(RPC_KV_PUT, NULL);
 
-	req->must_arrive = true;
+	req->protocol.must_arrive = true;
 	dispatch_request(req, BYTES_LITERAL("\x0a\x01k"));
 	requests_expire(clock_coarse_ms() + 86400000);
 	assert_int_equal(world.withdrawn, 0);
@@ -951,7 +951,7 @@ clients_deadline_comes_first(void **state)
 	Request    *req = double_request(RPC_KV_PUT, NULL);
 	int64_t		now = clock_coarse_ms();
 
-	req->deadline_ms = now + 50;
+	req->protocol.deadline_ms = now + 50;
 	dispatch_request(req, BYTES_LITERAL("\x0a\x01k"));
 	assert_int_equal(requests_next_expiry_ms(), now + 50);
 	requests_expire(now + 50);
@@ -990,7 +990,7 @@ many_are_outstanding(void **state)
 
 		/* every third has a deadline of its own */
 		if (i % 3 == 0)
-			req->deadline_ms = now + 100;
+			req->protocol.deadline_ms = now + 100;
 		dispatch_request(req, BYTES_LITERAL("\x0a\x01k"));
 		ids[i] = world.id;
 	}
@@ -1031,7 +1031,7 @@ door_may_cancel_others_when_told(void **state)
 	for (size_t i = 0; i < lengthof(neighbours); i++)
 	{
 		neighbours[i] = double_request(RPC_KV_PUT, NULL);
-		neighbours[i]->ops = &closing;
+		neighbours[i]->protocol.ops = &closing;
 		dispatch_request(neighbours[i], BYTES_LITERAL("\x0a\x01k"));
 	}
 	requests_expire(INT64_MAX);
@@ -1201,8 +1201,8 @@ stream_opened(Request *req)
 {
 	seen.opened++;
 	request_permit_stream(req);
-	req->on_message = stream_message;
-	req->on_writable = stream_writable;
+	req->handler.on_message = stream_message;
+	req->handler.on_writable = stream_writable;
 	return REQ_PENDING;
 }
 
@@ -1263,7 +1263,7 @@ stream_takes_messages_and_sends(void **state)
 	assert_int_equal(answer->header->revision, TEST_REVISION);
 	assert_int_equal(answer->header->member_id, TEST_MEMBER_ID);
 	etcdserverpb__watch_response__free_unpacked(answer, NULL);
-	req->header_revision = HEADER_REVISION_ZERO;
+	req->response.header_revision = HEADER_REVISION_ZERO;
 	stream_say(req, 1);
 	answer = etcdserverpb__watch_response__unpack(NULL, world.sent_len,
 												  world.sent);
@@ -1292,7 +1292,7 @@ stream_ends_when_told(void **state)
 static ReqResult
 stream_unpermitted(Request *req)
 {
-	req->on_message = stream_message;
+	req->handler.on_message = stream_message;
 	return REQ_PENDING;
 }
 
@@ -1367,10 +1367,10 @@ stream_asks_again_who_it_is(void **state)
 		stream_say(req, 5);
 	assert_int_equal(seen.authorized, ERR_NONE);
 	assert_int_equal(world.nresolved, 100);
-	assert_true(req->has_right);
+	assert_true(req->auth.was_permitted);
 	assert_true(mcx_total_bytes(req->mcx) < 400000);
 	/* the token is void from now on */
-	req->credentials.token = BYTES_LITERAL("bad");
+	req->protocol.credentials.token = BYTES_LITERAL("bad");
 	stream_say(req, 5);
 	assert_int_equal(seen.authorized, ERR_INVALID_AUTH_TOKEN);
 	/* that is the handler's business, the stream goes on */
@@ -1495,7 +1495,7 @@ stream_waits_for_the_identity(void **state)
 	double_verdict(&bad_token);
 	assert_int_equal(seen.authorized, ERR_INVALID_AUTH_TOKEN);
 	/* what runs on the stream goes on with the identity that was good */
-	assert_true(bytes_equal_cstr(req->identity.user, "alice"));
+	assert_true(bytes_equal_cstr(req->auth.identity.user, "alice"));
 	request_cancel(req);
 }
 
@@ -1531,7 +1531,7 @@ stream_without_leader_is_ended(void **state)
 	Request    *req = stream_make(NULL, stream_opened);
 	int64_t		now_ms = clock_coarse_ms();
 
-	req->require_leader = true;
+	req->protocol.require_leader = true;
 	dispatch_open(req);
 	assert_in_range(requests_next_expiry_ms(), now_ms,
 					now_ms + 2 * guc_election_timeout);

@@ -1329,8 +1329,8 @@ test_unread_answers_of_running(void **state)
 	{
 		Request    *req = doubled.pending[0];
 
-		memset(buf_reserve(&req->answer, size), 'x', size);
-		req->answer.len = size;
+		memset(buf_reserve(&req->response.encoded, size), 'x', size);
+		req->response.encoded.len = size;
 		double_finish(req);
 		assert_int_equal(grpc_session_is_over(server), n >= 2);
 	}

@@ -225,7 +225,7 @@ hash_ends_with_the_deadline(void **state)
 {
 	world.walk_records = 100000;
 	send_hash_kv(0);
-	world.req->deadline_ms = clock_monotonic_ms() - 1;
+	world.req->protocol.deadline_ms = clock_monotonic_ms() - 1;
 	requests_expire(clock_monotonic_ms());
 	assert_int_equal(world.answer.error, ERR_DEADLINE_EXCEEDED);
 	send_hash_kv(0);

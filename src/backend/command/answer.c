@@ -22,11 +22,11 @@ answer_pinned(Request *req, const AccessList *access, AnswerFn answer)
 	ErrCode		error = request_authorize(req, v, access);
 
 	Assert(access->n > 0 && answer != NULL);
-	Assert(req->body.len == 0);
+	Assert(req->response.body.len == 0);
 	if (error == ERR_NONE)
 	{
-		req->header_revision = v->kv_revision;
-		(void) buf_reserve(&req->body, USUAL_ANSWER_BYTES);
+		req->response.header_revision = v->kv_revision;
+		(void) buf_reserve(&req->response.body, USUAL_ANSWER_BYTES);
 		error = answer(req, v);
 	}
 	store_unpin();
@@ -65,8 +65,8 @@ answer_deadline_ms(const Request *req)
 {
 	int64_t		deadline = clock_coarse_ms() + guc_snapshot_max_age;
 
-	if (req->deadline_ms > 0 && req->deadline_ms < deadline)
-		return req->deadline_ms;
+	if (req->protocol.deadline_ms > 0 && req->protocol.deadline_ms < deadline)
+		return req->protocol.deadline_ms;
 	return deadline;
 }
 
@@ -75,7 +75,7 @@ answer_is_too_slow(const Request *req, int64_t began_ms, uint64_t sent_bytes,
 				   uint64_t *taken)
 {
 	int64_t		due_ms = clock_monotonic_ms() - began_ms - guc_snapshot_max_age;
-	uint64_t	backlog = req->ops->backlog(req);
+	uint64_t	backlog = req->protocol.ops->backlog(req);
 
 	Assert(began_ms > 0);
 	*taken = sent_bytes > backlog ? sent_bytes - backlog : 0;

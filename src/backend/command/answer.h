@@ -8,7 +8,7 @@
 #include "request/request.h"
 #include "storage/cow/store.h"
 
-/* Writes the fields of the response to req->body, from the pinned version v. */
+/* Writes the fields of the response to req->response.body, from the pinned version v. */
 typedef ErrCode (*AnswerFn) (Request *req, const StoreVersion *v);
 
 /*

@@ -330,8 +330,8 @@ propose_hashed(Request *req, const LogOp *op, Bytes password)
 	};
 	ReqResult	result;
 
-	Assert(req->has_right);
-	req->handler_state = mcx_memdup(req->mcx, op, sizeof(*op));
+	Assert(req->auth.was_permitted);
+	req->handler.state = mcx_memdup(req->mcx, op, sizeof(*op));
 	result = request_consult(req, &inquiry, on_hashed);
 	secret_forget(password);
 	return result;
@@ -344,7 +344,7 @@ propose_hashed(Request *req, const LogOp *op, Bytes password)
 static ReqResult
 on_hashed(Request *req, const Verdict *verdict)
 {
-	LogOp	   *op = req->handler_state;
+	LogOp	   *op = req->handler.state;
 
 	Assert(op->kind == LOGOP_USER_ADD ||
 		   op->kind == LOGOP_USER_CHANGE_PASSWORD);
@@ -394,8 +394,8 @@ auth_status_at_point(Request *req)
 static ErrCode
 auth_status_answer(Request *req, const StoreVersion *v)
 {
-	pbwire_put_uint(&req->body, AUTH_STATUS_ENABLED, v->auth_enabled);
-	pbwire_put_uint(&req->body, AUTH_STATUS_REVISION, v->auth_revision);
+	pbwire_put_uint(&req->response.body, AUTH_STATUS_ENABLED, v->auth_enabled);
+	pbwire_put_uint(&req->response.body, AUTH_STATUS_REVISION, v->auth_revision);
 	return ERR_NONE;
 }
 
@@ -420,7 +420,7 @@ user_get_answer(Request *req, const StoreVersion *v)
 		return ERR_USER_NOT_FOUND;
 	cursor = user_roles(user);
 	while (role_names_next(&cursor, &role))
-		pbwire_put_bytes_always(&req->body, USER_GET_ROLES, role);
+		pbwire_put_bytes_always(&req->response.body, USER_GET_ROLES, role);
 	return ERR_NONE;
 }
 
@@ -433,7 +433,7 @@ user_list_at_point(Request *req)
 static ErrCode
 user_list_answer(Request *req, const StoreVersion *v)
 {
-	put_names(&req->body, USER_LIST_USERS, &v->users);
+	put_names(&req->response.body, USER_LIST_USERS, &v->users);
 	return ERR_NONE;
 }
 
@@ -463,12 +463,12 @@ role_get_answer(Request *req, const StoreVersion *v)
 	{
 		/* root has all permissions, whatever was granted to the role */
 		range = (KeyRange) {.kind = KEYRANGE_FROM,.begin = BYTES_EMPTY};
-		put_permission(&req->body, req->mcx, PERM_READWRITE, &range);
+		put_permission(&req->response.body, req->mcx, PERM_READWRITE, &range);
 		return ERR_NONE;
 	}
 	role_perms_begin(role, &cursor);
 	while (role_perms_next(&cursor, &perm_type, &range))
-		put_permission(&req->body, req->mcx, perm_type, &range);
+		put_permission(&req->response.body, req->mcx, perm_type, &range);
 	return ERR_NONE;
 }
 
@@ -481,7 +481,7 @@ role_list_at_point(Request *req)
 static ErrCode
 role_list_answer(Request *req, const StoreVersion *v)
 {
-	put_names(&req->body, ROLE_LIST_ROLES, &v->roles);
+	put_names(&req->response.body, ROLE_LIST_ROLES, &v->roles);
 	return ERR_NONE;
 }
 

@@ -52,8 +52,8 @@ command_authenticate(Request *req)
 	login->loggable_name = inquiry_loggable_name(req->mcx, login->name,
 												 auth_user(store_pin(), login->name) != NULL);
 	store_unpin();
-	req->login_name = mcx_strndup(req->mcx, login->loggable_name.data, login->loggable_name.len);
-	req->handler_state = login;
+	req->audit.login_name = mcx_strndup(req->mcx, login->loggable_name.data, login->loggable_name.len);
+	req->handler.state = login;
 	return request_read_barrier(req, ask);
 }
 
@@ -61,7 +61,7 @@ command_authenticate(Request *req)
 static ReqResult
 ask(Request *req)
 {
-	Login	   *login = req->handler_state;
+	Login	   *login = req->handler.state;
 	ErrCode		error = check_login(req, store_pin());
 	Inquiry		inquiry = {.kind = INQUIRY_LOGIN,.secret = login->password};
 	ReqResult	result;
@@ -83,7 +83,7 @@ ask(Request *req)
 static ErrCode
 check_login(Request *req, const StoreVersion *v)
 {
-	Login	   *login = req->handler_state;
+	Login	   *login = req->handler.state;
 	AccessList	access;
 	ErrCode		error;
 
@@ -112,7 +112,7 @@ check_login(Request *req, const StoreVersion *v)
 static ReqResult
 on_verdict(Request *req, const Verdict *verdict)
 {
-	const Login *login = req->handler_state;
+	const Login *login = req->handler.state;
 
 	if (verdict->error != ERR_NONE)
 	{
@@ -121,7 +121,7 @@ on_verdict(Request *req, const Verdict *verdict)
 	}
 	counter_add(COUNTER_LOGINS, 1);
 	request_note_identity();
-	req->header_revision = verdict->revision;
-	pbwire_put_bytes(&req->body, RESPONSE_TOKEN, verdict->text);
+	req->response.header_revision = verdict->revision;
+	pbwire_put_bytes(&req->response.body, RESPONSE_TOKEN, verdict->text);
 	return REQ_DONE;
 }

@@ -131,14 +131,14 @@ change_create(Request *req, LogOpKind kind, uint64_t id)
 	change->op.change.id = id;
 	change->op.change.is_strict = guc_strict_reconfig_check;
 	buf_init(&change->witnesses, req->mcx);
-	req->handler_state = change;
+	req->handler.state = change;
 	return &change->op.change;
 }
 
 static ReqResult
 change_begin(Request *req)
 {
-	Change	   *change = req->handler_state;
+	Change	   *change = req->handler.state;
 	ErrCode		error = request_permit(req, &change->op);
 
 	if (error != ERR_NONE)
@@ -150,7 +150,7 @@ change_begin(Request *req)
 static ReqResult
 propose_when_fit(Request *req)
 {
-	Change	   *change = req->handler_state;
+	Change	   *change = req->handler.state;
 	int64_t		now_ms = clock_monotonic_ms();
 	ErrCode		error = judge(change, store_pin());
 
@@ -165,7 +165,7 @@ propose_when_fit(Request *req)
 static ReqResult
 on_applied(Request *req, const Completion *done)
 {
-	Change	   *change = req->handler_state;
+	Change	   *change = req->handler.state;
 
 	begin_wait(change);
 	if (done->error == ERR_UNHEALTHY && change->probe_index == 0)
@@ -176,7 +176,7 @@ on_applied(Request *req, const Completion *done)
 	}
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
-	put_answer(&req->body, &change->op);
+	put_answer(&req->response.body, &change->op);
 	change->until_ms = clock_monotonic_ms() + guc_request_timeout_ms();
 	return answer_when_followed(req);
 }
@@ -189,7 +189,7 @@ on_applied(Request *req, const Completion *done)
 static ReqResult
 answer_when_followed(Request *req)
 {
-	const Change *change = req->handler_state;
+	const Change *change = req->handler.state;
 	int64_t		now_ms = clock_monotonic_ms();
 
 	if (raft_has_followed(&change->op))

@@ -132,7 +132,7 @@ contend(Request *req, const ContendAsk *ask)
 	c->range = contend_range(req->mcx, ask->name);
 	access_init(&c->access, req->mcx);
 	access_add_range(&c->access, NEED_READ, &c->range);
-	req->handler_state = c;
+	req->handler.state = c;
 	make_key(c);
 	op.txn = *put_txn(c, 0);
 	error = request_permit(req, &op);
@@ -186,7 +186,7 @@ contend_first(const StoreVersion *v, const KeyRange *range, int64_t revision)
 static ReqResult
 grant(Request *req)
 {
-	Contender  *c = req->handler_state;
+	Contender  *c = req->handler.state;
 	LogOp		op = {
 		.kind = LOGOP_LEASE_GRANT,
 		.lease.ttl_sec = lease_effective_ttl(DEFAULT_TTL_SEC),
@@ -207,7 +207,7 @@ on_granted(Request *req, const Completion *done)
 		return grant(req);
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
-	make_key(req->handler_state);
+	make_key(req->handler.state);
 	return put_key(req, 0);
 }
 
@@ -215,12 +215,12 @@ on_granted(Request *req, const Completion *done)
 static ReqResult
 put_key(Request *req, int64_t create_revision)
 {
-	Contender  *c = req->handler_state;
+	Contender  *c = req->handler.state;
 	LogOp		op = {.kind = LOGOP_TXN};
 
 	Assert(c->ask.lease != 0);
 	op.txn = *put_txn(c, create_revision);
-	req->make_heir = make_heir;
+	req->handler.make_cleanup_request = make_heir;
 	return request_propose(req, &op, on_put);
 }
 
@@ -228,10 +228,10 @@ put_key(Request *req, int64_t create_revision)
 static ReqResult
 on_put(Request *req, const Completion *done)
 {
-	req->make_heir = NULL;
+	req->handler.make_cleanup_request = NULL;
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
-	note_put(req->handler_state, done);
+	note_put(req->handler.state, done);
 	return look(req);
 }
 
@@ -275,7 +275,7 @@ look(Request *req)
 static ReqResult
 look_at(Request *req, const StoreVersion *v)
 {
-	Contender  *c = req->handler_state;
+	Contender  *c = req->handler.state;
 	ErrCode		error = request_authorize(req, v, &c->access);
 	const KvVersion *own;
 	const KvVersion *blocker;
@@ -298,7 +298,7 @@ look_at(Request *req, const StoreVersion *v)
 	if (blocker != NULL)
 		return wait_for(req, v, blocker);
 	c->must_withdraw = false;
-	req->header_revision = v->kv_revision;
+	req->response.header_revision = v->kv_revision;
 	c->ask.held(req, v, own);
 	return REQ_DONE;
 }
@@ -319,7 +319,7 @@ must_put_again(const Contender *c, const KvVersion *own, bool is_first)
 static ReqResult
 wait_for(Request *req, const StoreVersion *v, const KvVersion *blocker)
 {
-	Contender  *c = req->handler_state;
+	Contender  *c = req->handler.state;
 	Bytes		key = kvversion_key(blocker);
 
 	Assert(!watch_is_started(&c->own) && !watch_is_started(&c->blocker));
@@ -332,9 +332,9 @@ wait_for(Request *req, const StoreVersion *v, const KvVersion *blocker)
 	watch_start(&c->own, v);
 	watch_start(&c->blocker, v);
 	/* The client may repeat a call that ends now: rules 1 to 3 cover that. */
-	req->nproposals = 0;
+	req->pending.nproposals = 0;
 	/* after go_on(), the request is still parked */
-	return req->is_parked ? REQ_PENDING : request_park(req);
+	return req->stream.is_parked ? REQ_PENDING : request_park(req);
 }
 
 /* One of the two watched keys was deleted: look again. */
@@ -344,7 +344,7 @@ go_on(Contender *c)
 	Request    *req = c->req;
 	ReqResult	result;
 
-	Assert(c->req->is_parked);
+	Assert(c->req->stream.is_parked);
 	stop_watches(c);
 	result = look(req);
 	/* look() has started new watches: the request stays parked */
@@ -393,7 +393,7 @@ watch_authorize(Watch *watch, const StoreVersion *v)
 {
 	const Contender *c = watch->owner;
 
-	return authorize(v, &c->req->identity, &c->access);
+	return authorize(v, &c->req->auth.identity, &c->access);
 }
 
 /* Look at the lock again if a watched key was deleted. */
@@ -503,21 +503,21 @@ on_request_gone(void *arg)
 static Request *
 create_cleanup(const Request *req)
 {
-	Request    *cleanup = request_create_own(&withdraw_rpc, &req->identity,
+	Request    *cleanup = request_create_own(&withdraw_rpc, &req->auth.identity,
 											 &withdraw_ops, NULL);
 
-	cleanup->must_arrive = true;
+	cleanup->protocol.must_arrive = true;
 	return cleanup;
 }
 
 /*
- * Request.make_heir: the request ends while its put is on the way.  The
+ * Request.handler.make_cleanup_request: the request ends while its put is on the way.  The
  * deletion needs the revision of that put, so the heir waits for the answer.
  */
 static Request *
 make_heir(Request *req)
 {
-	const Contender *c = req->handler_state;
+	const Contender *c = req->handler.state;
 	Request    *heir = create_cleanup(req);
 	Contender  *copy = mcx_alloc0(heir->mcx, sizeof(*copy));
 
@@ -525,15 +525,15 @@ make_heir(Request *req)
 	copy->ask.lease = c->ask.lease;
 	copy->range = contend_range(heir->mcx, c->ask.name);
 	make_key(copy);
-	heir->handler_state = copy;
-	heir->on_completion = on_inherited_put;
+	heir->handler.state = copy;
+	heir->wait.on_completion = on_inherited_put;
 	return heir;
 }
 
 static ReqResult
 on_inherited_put(Request *heir, const Completion *done)
 {
-	Contender  *c = heir->handler_state;
+	Contender  *c = heir->handler.state;
 
 	note_put(c, done);
 	if (!c->must_withdraw)
@@ -574,8 +574,8 @@ withdraw(Request *cleanup, const Contender *c)
 static void
 on_withdrawn(Request *req)
 {
-	if (req->error != ERR_NONE)
+	if (req->response.error != ERR_NONE)
 		elog_debug("the key of a cancelled request was not deleted: %s",
-				   err_info(req->error)->text);
+				   err_info(req->response.error)->text);
 	request_destroy(req);
 }

@@ -15,7 +15,7 @@
 
 /*
  * Called once, when the client's key is the first.  Writes the fields of the
- * response to req->body.  `own` is valid during the call.
+ * response to req->response.body.  `own` is valid during the call.
  */
 typedef void (*ContendHeldFn) (Request *req, const StoreVersion *v,
 							   const KvVersion *own);

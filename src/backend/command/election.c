@@ -101,7 +101,7 @@ elected(Request *req, const StoreVersion *v, const KvVersion *own)
 	pbwire_put_bytes(&leader, KEY_KEY, kvversion_key(own));
 	pbwire_put_int(&leader, KEY_REV, own->create_revision);
 	pbwire_put_int(&leader, KEY_LEASE, own->lease);
-	pbwire_put_bytes_always(&req->body, CAMPAIGN_LEADER, buf_bytes(&leader));
+	pbwire_put_bytes_always(&req->response.body, CAMPAIGN_LEADER, buf_bytes(&leader));
 }
 
 /* Proclaim: change the leader's value without a new election. */
@@ -169,7 +169,7 @@ on_proclaimed(Request *req, const Completion *done)
 		return request_fail(req, done->error);
 	if (done->count == 0)
 		return request_fail(req, ERR_ELECTION_NOT_LEADER);
-	req->header_revision = done->revision;
+	req->response.header_revision = done->revision;
 	return REQ_DONE;
 }
 
@@ -179,7 +179,7 @@ on_resigned(Request *req, const Completion *done)
 {
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
-	req->header_revision = done->revision;
+	req->response.header_revision = done->revision;
 	return REQ_DONE;
 }
 
@@ -200,7 +200,7 @@ leader_at_point(Request *req)
 	AccessList	access;
 
 	*range = contend_range(req->mcx, pb_bytes(message->name));
-	req->handler_state = range;
+	req->handler.state = range;
 	access_init(&access, req->mcx);
 	access_add_range(&access, NEED_READ, range);
 	return answer_pinned(req, &access, leader_answer);
@@ -209,12 +209,12 @@ leader_at_point(Request *req)
 static ErrCode
 leader_answer(Request *req, const StoreVersion *v)
 {
-	const KvVersion *kv = contend_first(v, req->handler_state, 0);
+	const KvVersion *kv = contend_first(v, req->handler.state, 0);
 
-	Assert(req->handler_state != NULL);
+	Assert(req->handler.state != NULL);
 	if (kv == NULL)
 		return ERR_ELECTION_NO_LEADER;
-	mvcc_put_kv_field(&req->body, LEADER_KV, kv, false);
+	mvcc_put_kv_field(&req->response.body, LEADER_KV, kv, false);
 	return ERR_NONE;
 }
 
@@ -251,8 +251,8 @@ observe_at_point(Request *req)
 	error = request_authorize(req, v, &access);
 	if (error == ERR_NONE)
 	{
-		req->handler_state = o;
-		req->on_writable = observe_on_writable;
+		req->handler.state = o;
+		req->handler.on_writable = observe_on_writable;
 		mcx_on_reset(req->mcx, on_observer_gone, o);
 		observe_leader(o, v, contend_first(v, &o->range, 0));
 		watch_start(&o->watch, v);
@@ -266,7 +266,7 @@ observe_at_point(Request *req)
 static ReqResult
 observe_on_writable(Request *req)
 {
-	watch_go_on(req->handler_state);
+	watch_go_on(req->handler.state);
 	return REQ_PENDING;
 }
 
@@ -313,9 +313,9 @@ observe_leader(Observer *o, const StoreVersion *v, const KvVersion *kv)
 	o->leader.len = 0;
 	buf_append(&o->leader, key.data, key.len);
 	o->created = kv->create_revision;
-	mvcc_put_kv_field(&o->req->body, LEADER_KV, kv, false);
-	o->req->header_revision = v->kv_revision;
-	request_send(o->req, &o->req->body);
+	mvcc_put_kv_field(&o->req->response.body, LEADER_KV, kv, false);
+	o->req->response.header_revision = v->kv_revision;
+	request_send(o->req, &o->req->response.body);
 }
 
 static void

@@ -109,8 +109,8 @@ hash_begin(Request *req, int64_t revision, bool keys_only)
 		v->previous_compacted : v->compacted_revision;
 	snapshot_walk_begin(&state->walk, v, revision == 0 ? v->kv_revision :
 						revision, keys_only);
-	req->handler_state = state;
-	req->header_revision = v->kv_revision;
+	req->handler.state = state;
+	req->response.header_revision = v->kv_revision;
 	return hash_slice(req);
 }
 
@@ -131,7 +131,7 @@ check_revision(const StoreVersion *v, int64_t revision)
 static ReqResult
 hash_slice(Request *req)
 {
-	HashState  *state = req->handler_state;
+	HashState  *state = req->handler.state;
 	SnapRecord	record;
 	size_t		bytes = 0;
 
@@ -150,8 +150,8 @@ hash_slice(Request *req)
 static ReqResult
 hash_done(Request *req)
 {
-	const HashState *state = req->handler_state;
-	Buf		   *out = &req->body;
+	const HashState *state = req->handler.state;
+	Buf		   *out = &req->response.body;
 
 	pbwire_put_uint(out, RESPONSE_HASH, state->hash);
 	if (state->keys_only)

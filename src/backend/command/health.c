@@ -107,7 +107,7 @@ check_answer(Request *req, const StoreVersion *v)
 
 	if (message->service[0] != '\0')
 		return ERR_HEALTH_UNKNOWN_SERVICE;
-	pbwire_put_uint(&req->body, CHECK_STATUS, SERVING);
+	pbwire_put_uint(&req->response.body, CHECK_STATUS, SERVING);
 	return ERR_NONE;
 }
 
@@ -122,6 +122,6 @@ list_answer(Request *req, const StoreVersion *v)
 	pbwire_put_uint(&status, CHECK_STATUS, SERVING);
 	pbwire_put_bytes_always(&entry, MAP_KEY, BYTES_EMPTY);
 	pbwire_put_bytes_always(&entry, MAP_VALUE, buf_bytes(&status));
-	pbwire_put_bytes_always(&req->body, LIST_STATUSES, buf_bytes(&entry));
+	pbwire_put_bytes_always(&req->response.body, LIST_STATUSES, buf_bytes(&entry));
 	return ERR_NONE;
 }

@@ -56,9 +56,9 @@ static ReqResult answer(Request *req, int64_t revision, int64_t ttl_sec);
 ReqResult
 command_lease_keep_alive(Request *req)
 {
-	req->handler_state = mcx_alloc0(req->mcx, sizeof(KeepAlive));
-	req->on_message = on_message;
-	req->on_half_close = on_half_close;
+	req->handler.state = mcx_alloc0(req->mcx, sizeof(KeepAlive));
+	req->handler.on_message = on_message;
+	req->handler.on_half_close = on_half_close;
 	request_permit_stream(req);
 	return REQ_PENDING;
 }
@@ -67,7 +67,7 @@ static ReqResult
 on_message(Request *req, const void *message)
 {
 	const Etcdserverpb__LeaseKeepAliveRequest *ask = message;
-	KeepAlive  *state = req->handler_state;
+	KeepAlive  *state = req->handler.state;
 
 	state->id = ask->id;
 	state->tries = 0;
@@ -82,7 +82,7 @@ on_message(Request *req, const void *message)
 static ReqResult
 on_half_close(Request *req)
 {
-	KeepAlive  *state = req->handler_state;
+	KeepAlive  *state = req->handler.state;
 
 	state->is_half_closed = true;
 	return state->is_busy ? REQ_PENDING : request_end(req);
@@ -91,7 +91,7 @@ on_half_close(Request *req)
 static ReqResult
 renew(Request *req)
 {
-	KeepAlive  *state = req->handler_state;
+	KeepAlive  *state = req->handler.state;
 	bool		needs_log = lease_clocks_are_many(store_pin());
 
 	store_unpin();
@@ -104,7 +104,7 @@ renew(Request *req)
 static ReqResult
 renew_by_log(Request *req)
 {
-	const KeepAlive *state = req->handler_state;
+	const KeepAlive *state = req->handler.state;
 	LogOp		op = {.kind = LOGOP_LEASE_RENEW,.lease.id = state->id};
 
 	return request_propose(req, &op, on_logged);
@@ -117,7 +117,7 @@ renew_by_log(Request *req)
 static ReqResult
 on_renewed(Request *req, const Completion *done)
 {
-	KeepAlive  *state = req->handler_state;
+	KeepAlive  *state = req->handler.state;
 
 	Assert(state->is_busy);
 	(void) INJECTION_POINT("lease-renewed");
@@ -144,13 +144,13 @@ on_logged(Request *req, const Completion *done)
 static ReqResult
 answer(Request *req, int64_t revision, int64_t ttl_sec)
 {
-	KeepAlive  *state = req->handler_state;
+	KeepAlive  *state = req->handler.state;
 
 	Assert(state->is_busy && ttl_sec >= 0);
-	req->header_revision = revision;
-	pbwire_put_int(&req->body, KEEP_ALIVE_ID, state->id);
-	pbwire_put_int(&req->body, KEEP_ALIVE_TTL, ttl_sec);
-	request_send(req, &req->body);
+	req->response.header_revision = revision;
+	pbwire_put_int(&req->response.body, KEEP_ALIVE_ID, state->id);
+	pbwire_put_int(&req->response.body, KEEP_ALIVE_TTL, ttl_sec);
+	request_send(req, &req->response.body);
 	state->is_busy = false;
 	return state->is_half_closed ? request_end(req) : REQ_PENDING;
 }

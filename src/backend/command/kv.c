@@ -46,7 +46,7 @@ command_range(Request *req)
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	op->kind = KVOP_RANGE;
-	req->handler_state = op;
+	req->handler.state = op;
 	if (op->range.serializable)
 		return range_at_point(req);
 	return request_read_barrier(req, range_at_point);
@@ -92,7 +92,7 @@ command_txn(Request *req)
 	if (!mvcc_txn_is_readonly(&op->txn))
 		return txn_propose(req, &op->txn);
 	op->kind = KVOP_TXN;
-	req->handler_state = op;
+	req->handler.state = op;
 	if (mvcc_txn_is_serializable(&op->txn))
 		return txn_at_point(req);
 	return request_read_barrier(req, txn_at_point);
@@ -120,7 +120,7 @@ compact_applied(Request *req, const Completion *done)
 {
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
-	req->header_revision = done->revision;
+	req->response.header_revision = done->revision;
 	return compact_look(req);
 }
 
@@ -149,12 +149,12 @@ range_at_point(Request *req)
 static ErrCode
 range_answer(Request *req, const StoreVersion *v)
 {
-	const KvOp *op = req->handler_state;
+	const KvOp *op = req->handler.state;
 
 	Assert(op->kind == KVOP_RANGE);
 	counter_add(COUNTER_RANGES, 1);
 	return mvcc_range(v, &op->range, answer_deadline_ms(req), req->mcx,
-					  &req->body);
+					  &req->response.body);
 }
 
 static ReqResult
@@ -166,10 +166,10 @@ txn_at_point(Request *req)
 static ErrCode
 txn_answer(Request *req, const StoreVersion *v)
 {
-	const KvOp *op = req->handler_state;
+	const KvOp *op = req->handler.state;
 	MvccCounts	counts = {0};
 	ErrCode		error = mvcc_txn_readonly(v, &op->txn, answer_deadline_ms(req),
-										  req->mcx, &req->body, &counts);
+										  req->mcx, &req->response.body, &counts);
 
 	Assert(op->kind == KVOP_TXN);
 	counter_add(COUNTER_TXNS, 1);
@@ -185,9 +185,9 @@ read_kvop(Request *req, AnswerFn answer)
 {
 	AccessList	access;
 
-	Assert(req->handler_state != NULL);
+	Assert(req->handler.state != NULL);
 	access_init(&access, req->mcx);
-	access_add_kvop(&access, req->handler_state);
+	access_add_kvop(&access, req->handler.state);
 	return answer_pinned(req, &access, answer);
 }
 

@@ -102,7 +102,7 @@ command_lease_grant(Request *req)
 	grant->id = message->id;
 	grant->is_ours = message->id == 0;
 	grant->ttl_sec = lease_effective_ttl(message->ttl);
-	req->handler_state = grant;
+	req->handler.state = grant;
 	return grant_propose(req);
 }
 
@@ -138,7 +138,7 @@ command_lease_leases(Request *req)
 static ReqResult
 grant_propose(Request *req)
 {
-	Grant	   *grant = req->handler_state;
+	Grant	   *grant = req->handler.state;
 	LogOp		op = {.kind = LOGOP_LEASE_GRANT};
 
 	Assert(grant->ttl_sec > 0);
@@ -155,7 +155,7 @@ grant_propose(Request *req)
 static ReqResult
 on_granted(Request *req, const Completion *done)
 {
-	const Grant *grant = req->handler_state;
+	const Grant *grant = req->handler.state;
 
 	Assert(grant->id != 0);
 	/* another client has created a lease with the id that the server chose */
@@ -163,9 +163,9 @@ on_granted(Request *req, const Completion *done)
 		return grant_propose(req);
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
-	req->header_revision = done->revision;
-	pbwire_put_int(&req->body, GRANT_ID, grant->id);
-	pbwire_put_int(&req->body, GRANT_TTL, grant->ttl_sec);
+	req->response.header_revision = done->revision;
+	pbwire_put_int(&req->response.body, GRANT_ID, grant->id);
+	pbwire_put_int(&req->response.body, GRANT_TTL, grant->ttl_sec);
 	return REQ_DONE;
 }
 
@@ -192,20 +192,20 @@ time_to_live_answer(Request *req, const StoreVersion *v)
 	const LeaseEntry *lease = lease_find(v, message->id);
 	LeaseKeyCursor cursor;
 
-	pbwire_put_int(&req->body, TTL_ID, message->id);
+	pbwire_put_int(&req->response.body, TTL_ID, message->id);
 	if (lease == NULL)
 	{
-		pbwire_put_int(&req->body, TTL_TTL, -1);
+		pbwire_put_int(&req->response.body, TTL_TTL, -1);
 		return ERR_NONE;
 	}
-	pbwire_put_int(&req->body, TTL_TTL,
+	pbwire_put_int(&req->response.body, TTL_TTL,
 				   lease_remaining_ms(lease, clock_monotonic_ms()) / 1000);
-	pbwire_put_int(&req->body, TTL_GRANTED, lease->granted_sec);
+	pbwire_put_int(&req->response.body, TTL_GRANTED, lease->granted_sec);
 	if (!message->keys)
 		return ERR_NONE;
 	for (const KvVersion *kv = lease_keys_seek(lease, &cursor, BYTES_EMPTY);
 		 kv != NULL; kv = lease_keys_next(&cursor))
-		pbwire_put_bytes_always(&req->body, TTL_KEYS, kvversion_key(kv));
+		pbwire_put_bytes_always(&req->response.body, TTL_KEYS, kvversion_key(kv));
 	return ERR_NONE;
 }
 
@@ -250,7 +250,7 @@ leases_answer(Request *req, const StoreVersion *v)
 	{
 		const LeaseEntry *lease = lease_from_item(item);
 
-		if (is_hidden(v, &req->identity, lease))
+		if (is_hidden(v, &req->auth.identity, lease))
 			continue;
 		listed[n++] = (Listed) {
 			.id = lease->id,
@@ -260,9 +260,9 @@ leases_answer(Request *req, const StoreVersion *v)
 	qsort(listed, n, sizeof(*listed), compare_listed);
 	for (size_t i = 0; i < n; i++)
 	{
-		pbwire_tag(&req->body, LEASES_LEASES, PBWIRE_BYTES);
-		buf_put_varint(&req->body, pbwire_int_size(STATUS_ID, listed[i].id));
-		pbwire_put_int(&req->body, STATUS_ID, listed[i].id);
+		pbwire_tag(&req->response.body, LEASES_LEASES, PBWIRE_BYTES);
+		buf_put_varint(&req->response.body, pbwire_int_size(STATUS_ID, listed[i].id));
+		pbwire_put_int(&req->response.body, STATUS_ID, listed[i].id);
 	}
 	return ERR_NONE;
 }

@@ -53,7 +53,7 @@ command_unlock(Request *req)
 static void
 locked(Request *req, const StoreVersion *v, const KvVersion *own)
 {
-	pbwire_put_bytes(&req->body, LOCK_KEY, kvversion_key(own));
+	pbwire_put_bytes(&req->response.body, LOCK_KEY, kvversion_key(own));
 }
 
 /* The response has no field for the number of deleted keys. */
@@ -62,6 +62,6 @@ on_unlocked(Request *req, const Completion *done)
 {
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
-	req->header_revision = done->revision;
+	req->response.header_revision = done->revision;
 	return REQ_DONE;
 }

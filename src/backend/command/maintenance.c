@@ -76,7 +76,7 @@ alarm_list(Request *req, const StoreVersion *v)
 
 		if ((uint32_t) message->alarm == ALARM_NONE ||
 			(uint32_t) message->alarm == alarm->type)
-			alarm_put_field(&req->body, ALARM_RESPONSE_ALARMS,
+			alarm_put_field(&req->response.body, ALARM_RESPONSE_ALARMS,
 							alarm->member_id, alarm->type);
 	}
 	return ERR_NONE;
@@ -134,14 +134,14 @@ defragment_begun(Request *req, const Completion *done)
 		return request_fail(req, done->error);
 	ticket = mcx_alloc(req->mcx, sizeof(*ticket));
 	*ticket = (uint64_t) done->count;
-	req->handler_state = ticket;
+	req->handler.state = ticket;
 	return defragment_look(req);
 }
 
 static ReqResult
 defragment_look(Request *req)
 {
-	const uint64_t *ticket = req->handler_state;
+	const uint64_t *ticket = req->handler.state;
 
 	if (atomic_load(&store_raft_status()->defragmented) >= *ticket)
 		return REQ_DONE;
@@ -299,7 +299,7 @@ status_answer(Request *req, const StoreVersion *v)
 {
 	const RaftStatus *status = store_raft_status();
 	uint64_t	leader = atomic_load(&status->leader_id);
-	Buf		   *out = &req->body;
+	Buf		   *out = &req->response.body;
 
 	pbwire_put_bytes(out, STATUS_VERSION, BYTES_LITERAL(ETCD_API_VERSION));
 	/* clients compare this size with the quota and with the size in use */

@@ -85,7 +85,7 @@ list_at_point(Request *req)
 static ErrCode
 list_answer(Request *req, const StoreVersion *v)
 {
-	memberlist_put_all(&req->body, LIST_MEMBERS, v);
+	memberlist_put_all(&req->response.body, LIST_MEMBERS, v);
 	return ERR_NONE;
 }
 

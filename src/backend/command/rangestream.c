@@ -98,7 +98,7 @@ command_range_stream(Request *req)
 	buf_init(&state->part.next, NULL);
 	state->part.mcx = req->mcx;
 	mcx_on_reset(req->mcx, range_end, state);
-	req->handler_state = state;
+	req->handler.state = state;
 	if (op->serializable)
 		return range_begin(req);
 	return request_read_barrier(req, range_begin);
@@ -108,7 +108,7 @@ command_range_stream(Request *req)
 static ReqResult
 range_begin(Request *req)
 {
-	RangeStream *state = req->handler_state;
+	RangeStream *state = req->handler.state;
 	const StoreVersion *v = store_hold(&state->hold);
 	KvOp		op = {.kind = KVOP_RANGE,.range = state->op};
 	AccessList	access;
@@ -129,8 +129,8 @@ range_begin(Request *req)
 		return request_fail(req, error);
 	}
 	counter_add(COUNTER_RANGES, 1);
-	req->header_revision = v->kv_revision;
-	req->on_writable = range_slice;
+	req->response.header_revision = v->kv_revision;
+	req->handler.on_writable = range_slice;
 	state->began_ms = clock_monotonic_ms();
 	state->chunk_keys = FIRST_KEYS;
 	state->left = state->op.limit > 0 ? (uint64_t) state->op.limit : UINT64_MAX;
@@ -145,7 +145,7 @@ range_begin(Request *req)
 static ReqResult
 range_slice(Request *req)
 {
-	RangeStream *state = req->handler_state;
+	RangeStream *state = req->handler.state;
 	size_t		bytes = 0;
 	uint64_t	taken;
 	ErrCode		error;
@@ -223,7 +223,7 @@ count_rest(RangeStream *state)
 static void
 send_chunk(Request *req)
 {
-	RangeStream *state = req->handler_state;
+	RangeStream *state = req->handler.state;
 	Buf			fields;
 
 	buf_init(&fields, NULL);
@@ -239,7 +239,7 @@ send_chunk(Request *req)
 static ReqResult
 send_last(Request *req)
 {
-	RangeStream *state = req->handler_state;
+	RangeStream *state = req->handler.state;
 	uint64_t	nshown = (uint64_t) state->op.limit;
 
 	request_put_header(req, &state->chunk);

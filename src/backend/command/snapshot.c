@@ -102,7 +102,7 @@ command_snapshot(Request *req)
 	buf_init(&state->hashes, NULL);
 	buf_init(&state->made, NULL);
 	mcx_on_reset(req->mcx, snapshot_end, state);
-	req->handler_state = state;
+	req->handler.state = state;
 	access_init(&access, req->mcx);
 	access_add_name(&access, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT));
 	error = request_authorize(req, v, &access);
@@ -135,7 +135,7 @@ command_snapshot(Request *req)
 static ReqResult
 ask_hashes(Request *req)
 {
-	SendState  *state = req->handler_state;
+	SendState  *state = req->handler.state;
 	Inquiry		inquiry = {.kind = INQUIRY_STORED_HASHES};
 	Buf			list;
 	ReqResult	result;
@@ -164,7 +164,7 @@ ask_hashes(Request *req)
 static ReqResult
 on_hashes(Request *req, const Verdict *verdict)
 {
-	SendState  *state = req->handler_state;
+	SendState  *state = req->handler.state;
 
 	if (verdict->error != ERR_NONE)
 		return request_fail(req, verdict->error);
@@ -176,7 +176,7 @@ on_hashes(Request *req, const Verdict *verdict)
 static ReqResult
 measure_slice(Request *req)
 {
-	SendState  *state = req->handler_state;
+	SendState  *state = req->handler.state;
 
 	Assert(state->began_ms == 0 && state->sent_bytes == 0);
 	if (store_hold_is_recalled(&state->hold))
@@ -197,12 +197,12 @@ measure_slice(Request *req)
 static ReqResult
 send_begin(Request *req)
 {
-	SendState  *state = req->handler_state;
+	SendState  *state = req->handler.state;
 
 	Assert(state->is_complete && state->total_bytes > 0);
 	file_begin(state);
 	state->began_ms = clock_monotonic_ms();
-	req->on_writable = send_slice;
+	req->handler.on_writable = send_slice;
 	return send_slice(req);
 }
 
@@ -213,7 +213,7 @@ send_begin(Request *req)
 static ReqResult
 send_slice(Request *req)
 {
-	SendState  *state = req->handler_state;
+	SendState  *state = req->handler.state;
 	uint64_t	until = state->sent_bytes + SLICE_BYTES;
 
 	Assert(state->began_ms > 0);
@@ -297,7 +297,7 @@ file_make(SendState *state, uint32_t max_records)
 static bool
 send_chunks(Request *req)
 {
-	SendState  *state = req->handler_state;
+	SendState  *state = req->handler.state;
 
 	while (request_may_send(req))
 	{
@@ -331,14 +331,14 @@ send_blob(Request *req, Bytes blob, uint64_t remaining)
 					 BYTES_LITERAL(ETCD_CLUSTER_VERSION));
 	request_send(req, &fields);
 	buf_free(&fields);
-	return req->error == ERR_NONE;
+	return req->response.error == ERR_NONE;
 }
 
 /* Send the SHA-256 of the file as the last message, and end the stream. */
 static ReqResult
 send_hash(Request *req)
 {
-	SendState  *state = req->handler_state;
+	SendState  *state = req->handler.state;
 	uint8_t		hash[SNAPFILE_HASH_BYTES];
 	unsigned	n = 0;
 
@@ -355,7 +355,7 @@ send_hash(Request *req)
 static bool
 is_too_slow(const Request *req)
 {
-	const SendState *state = req->handler_state;
+	const SendState *state = req->handler.state;
 	uint64_t	taken;
 
 	if (!answer_is_too_slow(req, state->began_ms, state->sent_bytes, &taken))

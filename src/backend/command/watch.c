@@ -165,11 +165,11 @@ command_watch(Request *req)
 	WatchStream *stream = mcx_alloc0(req->mcx, sizeof(*stream));
 
 	stream->req = req;
-	req->handler_state = stream;
+	req->handler.state = stream;
 	mcx_on_reset(req->mcx, stream_free, stream);
-	req->on_message = on_message;
-	req->on_half_close = on_half_close;
-	req->on_writable = on_writable;
+	req->handler.on_message = on_message;
+	req->handler.on_half_close = on_half_close;
+	req->handler.on_writable = on_writable;
 	request_permit_stream(req);
 	watch_set_turn_end(turn_end);
 	return REQ_PENDING;
@@ -182,7 +182,7 @@ static ReqResult
 on_message(Request *req, const void *message)
 {
 	const Etcdserverpb__WatchRequest *ask = message;
-	WatchStream *stream = req->handler_state;
+	WatchStream *stream = req->handler.state;
 
 	switch (ask->request_union_case)
 	{
@@ -213,7 +213,7 @@ on_half_close(Request *req)
 static ReqResult
 on_writable(Request *req)
 {
-	watch_go_on(req->handler_state);
+	watch_go_on(req->handler.state);
 	return REQ_PENDING;
 }
 
@@ -253,7 +253,7 @@ create(WatchStream *stream, const Etcdserverpb__WatchCreateRequest *ask)
 	reason = judge(stream, v, ask, &range);
 	if (reason != NULL)
 	{
-		if (req->error == ERR_NONE)
+		if (req->response.error == ERR_NONE)
 			refuse_watch(stream, v->kv_revision, reason);
 		store_unpin();
 		return;
@@ -264,7 +264,7 @@ create(WatchStream *stream, const Etcdserverpb__WatchCreateRequest *ask)
 	buf_init(&fields, request_scratch(req));
 	pbwire_put_int(&fields, WATCH_ID, sw->id);
 	pbwire_put_int(&fields, WATCH_CREATED, 1);
-	req->header_revision = v->kv_revision;
+	req->response.header_revision = v->kv_revision;
 	request_send(req, &fields);
 	watch_start(&sw->watch, v);
 	store_unpin();
@@ -313,7 +313,7 @@ refuse_watch(WatchStream *stream, int64_t revision, const char *reason)
 	pbwire_put_int(&fields, WATCH_CREATED, 1);
 	pbwire_put_int(&fields, WATCH_CANCELED, 1);
 	pbwire_put_bytes(&fields, WATCH_CANCEL_REASON, bytes_from_cstr(reason));
-	stream->req->header_revision = revision;
+	stream->req->response.header_revision = revision;
 	request_send(stream->req, &fields);
 }
 
@@ -331,7 +331,7 @@ cancel(WatchStream *stream, int64_t id)
 	buf_init(&fields, request_scratch(stream->req));
 	pbwire_put_int(&fields, WATCH_ID, id);
 	pbwire_put_int(&fields, WATCH_CANCELED, 1);
-	stream->req->header_revision = 0;
+	stream->req->response.header_revision = 0;
 	request_send(stream->req, &fields);
 }
 
@@ -378,7 +378,7 @@ watch_make(WatchStream *stream, const KeyRange *range,
 	LIST_INSERT_HEAD(&stream->all, sw, link);
 	stream->n++;
 	control_note_watches(1);
-	sw->board_place = watchboard_add(range, stream->req->identity.user);
+	sw->board_place = watchboard_add(range, stream->req->auth.identity.user);
 	if (sw->notify && stream->nnotify++ == 0)
 		stream->notify_ms = 0;
 	return sw;
@@ -494,11 +494,11 @@ on_ended(Watch *watch, const StoreVersion *v, ErrCode error)
 	fields.len = 0;
 	pbwire_put_int(&fields, WATCH_ID, sw->id);
 	pbwire_put_int(&fields, WATCH_CANCELED, 1);
-	stream->req->header_revision = v->kv_revision;
+	stream->req->response.header_revision = v->kv_revision;
 	if (error == ERR_COMPACTED)
 	{
 		pbwire_put_int(&fields, WATCH_COMPACT_REVISION, v->compacted_revision);
-		stream->req->header_revision = HEADER_REVISION_ZERO;
+		stream->req->response.header_revision = HEADER_REVISION_ZERO;
 	}
 	else
 		pbwire_put_bytes(&fields, WATCH_CANCEL_REASON,
@@ -532,7 +532,7 @@ send_events(StreamWatch *sw, const StoreVersion *v,
 	size_t		before;
 	bool		has_any = false;
 
-	req->header_revision = v->kv_revision;
+	req->response.header_revision = v->kv_revision;
 	fields.len = 0;
 	pbwire_put_int(&fields, WATCH_ID, sw->id);
 	head = fields.len;
@@ -630,7 +630,7 @@ send_progress(WatchStream *stream, int64_t id, int64_t revision)
 
 	fields.len = 0;
 	pbwire_put_int(&fields, WATCH_ID, id);
-	stream->req->header_revision = revision;
+	stream->req->response.header_revision = revision;
 	request_send(stream->req, &fields);
 }
 
@@ -734,7 +734,7 @@ set_timer(WatchStream *stream)
 static ReqResult
 on_timer(Request *req)
 {
-	WatchStream *stream = req->handler_state;
+	WatchStream *stream = req->handler.state;
 
 	stream->notify_ms = 0;
 	stream->wants_notify = true;

@@ -224,12 +224,12 @@ make_request(Ask *ask, const RpcInfo *rpc, AskDoneFn done, void *arg)
 
 	Assert(done != NULL);
 	Assert(ask->req == NULL);
-	req->credentials = (Credentials) {
+	req->protocol.credentials = (Credentials) {
 		.has_token = credentials->has_token,
 		.token = mcx_bytes_dup(req->mcx, credentials->token),
 		.common_name = mcx_bytes_dup(req->mcx, credentials->common_name),
 	};
-	req->audit_members = mcx_bytes_dup(req->mcx, buf_bytes(&ask->audit_members));
+	req->audit.members = mcx_bytes_dup(req->mcx, buf_bytes(&ask->audit_members));
 	ask->req = req;
 	ask->revocations = requests_count_revocations();
 	ask->done = done;
@@ -243,17 +243,17 @@ make_request(Ask *ask, const RpcInfo *rpc, AskDoneFn done, void *arg)
 static void
 on_finished(Request *req)
 {
-	Ask		   *ask = req->door;
+	Ask		   *ask = req->protocol.state;
 	GrpcStatus	status = {.text = ""};
 	AskResult	result = {
-		.error = req->error,
-		.answer = buf_bytes(&req->answer),
+		.error = req->response.error,
+		.answer = buf_bytes(&req->response.encoded),
 		.identity = &ask->identity,
 		.revocations = ask->revocations,
 	};
 
 	Assert(ask->req == req);
-	if (req->error != ERR_NONE)
+	if (req->response.error != ERR_NONE)
 		status = status_of_request(req);
 	result.text = status.text;
 	/* `done` may ask again */
@@ -272,14 +272,14 @@ wait_for_version(Request *req)
 static ReqResult
 note_reader(Request *req)
 {
-	Ask		   *ask = req->door;
+	Ask		   *ask = req->protocol.state;
 	ErrCode		error = authorize_for(req, console_need(), ask->keys);
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	mcx_destroy(ask->identity_mcx);
 	ask->identity_mcx = mcx_create(ask->mcx, "reader");
-	ask->identity = identity_copy(ask->identity_mcx, &req->identity);
+	ask->identity = identity_copy(ask->identity_mcx, &req->auth.identity);
 	ask->identity_revocations = ask->revocations;
 	return REQ_DONE;
 }
@@ -287,7 +287,7 @@ note_reader(Request *req)
 static ReqResult
 note_scan(Request *req)
 {
-	const Ask  *ask = req->door;
+	const Ask  *ask = req->protocol.state;
 	AccessOp	need = console_need();
 	const AccessList access = {.ops = &need,.n = 1,.scan = ask->keys,.mcx = req->mcx};
 	ErrCode		error = request_authorize(req, store_pin(), &access);
@@ -307,7 +307,7 @@ permit_anybody(Request *req)
 static ReqResult
 consult_service(Request *req)
 {
-	const Ask  *ask = req->door;
+	const Ask  *ask = req->protocol.state;
 	ErrCode		error = authorize_for(req, (AccessOp) {.need = NEED_ADMIN}, NULL);
 
 	return error == ERR_NONE ? request_consult(req, &ask->inquiry, on_service) :
@@ -317,7 +317,7 @@ consult_service(Request *req)
 static ReqResult
 propose(Request *req)
 {
-	const Ask  *ask = req->door;
+	const Ask  *ask = req->protocol.state;
 	LogOp		op = *ask->op;
 
 	return request_propose(req, &op, NULL);
@@ -328,7 +328,7 @@ on_service(Request *req, const Verdict *verdict)
 {
 	if (verdict->error != ERR_NONE)
 		return request_fail(req, verdict->error);
-	buf_append(&req->body, verdict->text.data, verdict->text.len);
+	buf_append(&req->response.body, verdict->text.data, verdict->text.len);
 	return REQ_DONE;
 }
 

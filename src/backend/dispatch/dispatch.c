@@ -128,13 +128,13 @@ take_message(Request *req, Bytes wire)
 
 	Assert(req->rpc->kind == RPC_BIDI);
 	mcx_reset(request_scratch(req));
-	decoded = decode_message(req->rpc->request, wire, req->step_mcx,
+	decoded = decode_message(req->rpc->request, wire, req->stream.step_mcx,
 							 &req->message, &why);
 	if (decoded == ERR_INTERNAL)
 		return fail_unmarshalling(req, why);
 	if (decoded != ERR_NONE)
 		return request_fail(req, decoded);
-	if (req->on_message == NULL)
+	if (req->handler.on_message == NULL)
 	{
 		elog_error("%s has nothing to take a message", req->rpc->method);
 		return request_fail(req, ERR_INTERNAL);
@@ -146,8 +146,8 @@ take_message(Request *req, Bytes wire)
 static ReqResult
 give_message(Request *req)
 {
-	Assert(req->message != NULL && req->on_message != NULL);
-	return req->on_message(req, req->message);
+	Assert(req->message != NULL && req->handler.on_message != NULL);
+	return req->handler.on_message(req, req->message);
 }
 
 static ReqResult
@@ -198,9 +198,9 @@ check_preconditions(const Request *req)
 		return ERR_NO_LEADER;
 	if (atomic_load(&status->is_learner) && !serves_on_learner(req))
 		return ERR_NOT_SUPPORTED_FOR_LEARNER;
-	if (!utf8_is_valid(req->client_api_version))
+	if (!utf8_is_valid(req->protocol.client_api_version))
 		return ERR_INVALID_CLIENT_API_VERSION;
-	if (req->require_leader && atomic_load(&status->leader_id) == 0)
+	if (req->protocol.require_leader && atomic_load(&status->leader_id) == 0)
 		return ERR_NO_LEADER;
 	return ERR_NONE;
 }

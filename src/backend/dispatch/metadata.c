@@ -73,7 +73,7 @@ metadata_add(GrpcHead *head, MemContext *mcx, Bytes name, Bytes value)
 void
 metadata_fill_request(const GrpcHead *head, Bytes common_name, Request *req)
 {
-	Credentials *credentials = &req->credentials;
+	Credentials *credentials = &req->protocol.credentials;
 
 	metadata_credentials(head, common_name, credentials);
 	credentials->common_name = mcx_bytes_dup(req->mcx,
@@ -87,9 +87,9 @@ metadata_fill_request(const GrpcHead *head, Bytes common_name, Request *req)
 		credentials->token = bytes_make(copy->data, copy->len);
 		mcx_on_reset(req->mcx, wipe_copy, copy);
 	}
-	req->client_api_version = mcx_bytes_dup(req->mcx,
+	req->protocol.client_api_version = mcx_bytes_dup(req->mcx,
 											head->client_api_version);
-	req->require_leader = head->require_leader;
+	req->protocol.require_leader = head->require_leader;
 }
 
 bool

@@ -325,7 +325,7 @@ make_request(GatewayCall *call)
 
 	Assert(call->req == NULL);
 	metadata_fill_request(&call->meta, carrier->conn->common_name, req);
-	req->deadline_ms = call->deadline_ms;
+	req->protocol.deadline_ms = call->deadline_ms;
 	call->req = req;
 	(void) INJECTION_POINT("gateway-request-made");
 }
@@ -497,14 +497,14 @@ cancel_request(GatewayCall *call)
 static void
 request_finished(Request *req)
 {
-	GatewayCall *call = req->door;
+	GatewayCall *call = req->protocol.state;
 
 	Assert(call->req == req);
 	call->req = NULL;
-	if (req->error != ERR_NONE)
+	if (req->response.error != ERR_NONE)
 		answer_status(call, status_of_request(req));
 	else if (call->rpc->kind == RPC_UNARY)
-		answer_message(call, buf_bytes(&req->answer));
+		answer_message(call, buf_bytes(&req->response.encoded));
 	else
 	{
 		/* a stream may end before its first message */
@@ -519,7 +519,7 @@ request_finished(Request *req)
 static void
 stream_message(Request *req, Buf *message)
 {
-	GatewayCall *call = req->door;
+	GatewayCall *call = req->protocol.state;
 	Buf			line;
 
 	buf_init(&line, NULL);
@@ -551,7 +551,7 @@ stream_message(Request *req, Buf *message)
 static size_t
 stream_backlog(const Request *req)
 {
-	GatewayCall *call = req->door;
+	GatewayCall *call = req->protocol.state;
 	HttpCarrier *carrier = call->x->carrier;
 	size_t		backlog = carrier->ops->backlog(carrier);
 
@@ -563,7 +563,7 @@ stream_backlog(const Request *req)
 static void
 stream_ready(Request *req)
 {
-	GatewayCall *call = req->door;
+	GatewayCall *call = req->protocol.state;
 
 	call->x->carrier->ops->wake(call->x->carrier);
 }

@@ -344,7 +344,7 @@ read_linearizably(HealthRun *run)
 	Request    *req = request_create(run->x->carrier->mcx, &read_rpc,
 									 &read_ops, run);
 
-	req->deadline_ms = clock_monotonic_ms() + READ_TIMEOUT_MS;
+	req->protocol.deadline_ms = clock_monotonic_ms() + READ_TIMEOUT_MS;
 	run->req = req;
 	dispatch_request(req, BYTES_EMPTY);
 }
@@ -353,11 +353,11 @@ read_linearizably(HealthRun *run)
 static void
 read_finished(Request *req)
 {
-	HealthRun  *run = req->door;
+	HealthRun  *run = req->protocol.state;
 	const char *failure = NULL;
 
 	run->req = NULL;
-	if (req->error != ERR_NONE)
+	if (req->response.error != ERR_NONE)
 		failure = mcx_strdup(run->x->mcx, status_of_request(req).text);
 	request_destroy(req);
 	run->failures[CHECK_LINEARIZABLE_READ] = failure;

@@ -94,13 +94,13 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 
 	if (error != ERR_NONE)
 	{
-		(void) authorize_report(v, &req->identity, access, &report);
-		denials_note((uint16_t) req->rpc->id, req->identity.user, report.failed, error);
+		(void) authorize_report(v, &req->auth.identity, access, &report);
+		denials_note((uint16_t) req->rpc->id, req->auth.identity.user, report.failed, error);
 	}
 	if (!is_on(req))
 		return error;
 	if (error == ERR_NONE)
-		(void) authorize_report(v, &req->identity, access, &report);
+		(void) authorize_report(v, &req->auth.identity, access, &report);
 	buf_init(&text, request_scratch(req));
 	buf_printf(&text, "\"class\":\"%s\",\"rpc\":\"%s/%s\",\"decision\":\"%s\"",
 			   class_of(req, access, error), strrchr(req->rpc->service, '.') + 1,
@@ -110,8 +110,8 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 		buf_printf(&text, ",\"error\":");
 		json_put_string(&text, bytes_from_cstr(err_info(error)->text));
 	}
-	buf_append(&text, req->audit_members.data, req->audit_members.len);
-	if (error == ERR_NONE || req->identity.kind != IDENTITY_NONE)
+	buf_append(&text, req->audit.members.data, req->audit.members.len);
+	if (error == ERR_NONE || req->auth.identity.kind != IDENTITY_NONE)
 	{
 		if (access->op != NULL)
 			put_change(&text, access->op);
@@ -126,20 +126,20 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 	 * rights are checked before a password is hashed, for example, and again
 	 * after that
 	 */
-	if (!request_is_stream(req) && bytes_equal(buf_bytes(&text), req->last_event))
+	if (!request_is_stream(req) && bytes_equal(buf_bytes(&text), req->audit.last_event))
 		return error;
 	if (!add_event(req, buf_bytes(&text)))
 		return guc_audit_required ? ERR_NOT_AUDITED : error;
-	req->last_event = buf_bytes(&text);
+	req->audit.last_event = buf_bytes(&text);
 	return error;
 }
 
 bool
 audit_is_awaited(Request *req, ErrCode *error)
 {
-	*error = req->audit_failed && guc_audit_required ? ERR_NOT_AUDITED : ERR_NONE;
-	req->waits_for_audit = guc_audit_required && req->naudits > 0 && !req->audit_failed;
-	return req->waits_for_audit;
+	*error = req->audit.has_failed && guc_audit_required ? ERR_NOT_AUDITED : ERR_NONE;
+	req->audit.delays_response = guc_audit_required && req->audit.nevents > 0 && !req->audit.has_failed;
+	return req->audit.delays_response;
 }
 
 void
@@ -147,16 +147,16 @@ audit_forget(Request *req)
 {
 	AuditEvent *event;
 
-	if (req->login_name != NULL && req->error != ERR_AUTH_NOT_ENABLED && control_hooks_have(MODULE_AUDIT))
+	if (req->audit.login_name != NULL && req->response.error != ERR_AUTH_NOT_ENABLED && control_hooks_have(MODULE_AUDIT))
 		add_unchecked_login(req);
-	if (req->naudits == 0)
+	if (req->audit.nevents == 0)
 		return;
 	STAILQ_FOREACH(event, &events, link)
 	{
 		if (event->req == req)
 			event->req = NULL;
 	}
-	req->naudits = 0;
+	req->audit.nevents = 0;
 }
 
 uint32_t
@@ -175,12 +175,12 @@ requests_need_audit(void)
 static void
 add_unchecked_login(Request *req)
 {
-	ErrCode		error = req->error != ERR_NONE ? req->error : ERR_NOT_CHECKED;
+	ErrCode		error = req->response.error != ERR_NONE ? req->response.error : ERR_NOT_CHECKED;
 	Buf			text;
 
 	buf_init(&text, req->mcx);
 	buf_printf(&text, "\"class\":\"logins\",\"rpc\":\"Auth/Authenticate\",\"decision\":\"denied\",\"name\":");
-	json_put_string(&text, bytes_from_cstr(req->login_name));
+	json_put_string(&text, bytes_from_cstr(req->audit.login_name));
 	buf_printf(&text, ",\"error\":");
 	json_put_string(&text, bytes_from_cstr(err_info(error)->text));
 	(void) add_event(req, buf_bytes(&text));
@@ -367,7 +367,7 @@ add_event(Request *req, Bytes text)
 	if (nevents >= MAX_EVENTS)
 	{
 		counter_add(COUNTER_AUDIT_LOST, 1);
-		req->audit_failed = true;
+		req->audit.has_failed = true;
 		return false;
 	}
 	for (size_t at = 0; at < text.len;)
@@ -377,9 +377,9 @@ add_event(Request *req, Bytes text)
 		AuditEvent *event = xcalloc(1, sizeof(*event));
 
 		event->req = req;
-		identity_encode(&req->identity, &event->who);
+		identity_encode(&req->auth.identity, &event->who);
 		buf_append(&event->text, text.data + at, len);
-		req->naudits++;
+		req->audit.nevents++;
 		nevents++;
 		STAILQ_INSERT_TAIL(&events, event, link);
 		at += len + 1;
@@ -458,12 +458,12 @@ finish_first(bool is_kept)
 		counter_add(COUNTER_AUDIT_LOST, 1);
 	if (req == NULL)
 		return;
-	req->naudits--;
-	req->audit_failed |= !is_kept;
+	req->audit.nevents--;
+	req->audit.has_failed |= !is_kept;
 	/* a stream does not go on without its audit */
-	if (req->audit_failed && guc_audit_required && request_is_stream(req) &&
-		!req->waits_for_audit)
+	if (req->audit.has_failed && guc_audit_required && request_is_stream(req) &&
+		!req->audit.delays_response)
 		settle(req, request_fail(req, ERR_NOT_AUDITED));
-	else if (req->waits_for_audit && (req->naudits == 0 || req->audit_failed))
+	else if (req->audit.delays_response && (req->audit.nevents == 0 || req->audit.has_failed))
 		settle(req, request_end(req));
 }

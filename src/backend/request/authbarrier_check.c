@@ -34,10 +34,10 @@ ErrCode
 confirm_refusal(Request *req, ErrCode error)
 {
 	Assert(error != ERR_NONE);
-	if (req->confirmation == CONFIRM_SETTLED)
+	if (req->auth_barrier.state == CONFIRM_SETTLED)
 		return error;
-	if (req->confirmation == CONFIRM_TENTATIVE)
-		req->confirmation = CONFIRM_WANTED;
+	if (req->auth_barrier.state == CONFIRM_TENTATIVE)
+		req->auth_barrier.state = CONFIRM_WANTED;
 	return ERR_NO_LEADER;
 }
 
@@ -45,7 +45,7 @@ ErrCode
 confirm_decision(Request *req, const StoreVersion *v, const AccessList *access,
 				 ErrCode error)
 {
-	if (req->confirmation == CONFIRM_SETTLED ||
+	if (req->auth_barrier.state == CONFIRM_SETTLED ||
 		(error == ERR_NONE && !is_doubtful(req, v, access)))
 		return error;
 	return confirm_refusal(req, ERR_NO_LEADER);
@@ -59,13 +59,13 @@ confirm_decision(Request *req, const StoreVersion *v, const AccessList *access,
 Identity
 confirm_proposer(Request *req)
 {
-	const Credentials *credentials = &req->credentials;
+	const Credentials *credentials = &req->protocol.credentials;
 
-	if (!req->auth_was_off || !confirm_may_lag() || credentials->has_token ||
+	if (!req->auth.was_off || !confirm_may_lag() || credentials->has_token ||
 		credentials->common_name.len == 0 ||
 		credentials->common_name.len > AUTH_MAX_NAME_BYTES ||
 		credentials_to_check(credentials, request_scratch(req)).len > 0)
-		return req->identity;
+		return req->auth.identity;
 	return (Identity) {.kind = IDENTITY_CN,.user = credentials->common_name};
 }
 
@@ -75,8 +75,8 @@ is_doubtful(Request *req, const StoreVersion *v, const AccessList *access)
 {
 	/* the entry would lack its user, if auth has been enabled elsewhere */
 	if (access->op != NULL)
-		return req->auth_was_off &&
-			credentials_to_check(&req->credentials, request_scratch(req)).len > 0;
+		return req->auth.was_off &&
+			credentials_to_check(&req->protocol.credentials, request_scratch(req)).len > 0;
 	if (!reads_keys(access) || guc_auth_max_staleness == STALENESS_UNLIMITED)
 		return false;
 	return guc_auth_max_staleness == 0 ||

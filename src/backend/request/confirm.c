@@ -48,8 +48,8 @@ request_run(Request *req, ReqEventFn handler)
 {
 	if (!confirm_may_lag())
 		return request_identify(req, handler);
-	req->on_confirmed = handler;
-	req->confirmation = CONFIRM_TENTATIVE;
+	req->auth_barrier.handler = handler;
+	req->auth_barrier.state = CONFIRM_TENTATIVE;
 	return request_identify(req, run_unconfirmed);
 }
 
@@ -60,23 +60,23 @@ request_run_confirmed(Request *req, ReqEventFn handler)
 		return request_identify(req, handler);
 	if (req->state == REQ_RECEIVED)
 		request_move(req, REQ_IDENTIFYING);
-	req->on_confirmed = handler;
+	req->auth_barrier.handler = handler;
 	return begin_wait(req);
 }
 
 ReqResult
 confirm_on_expiry(Request *req, int64_t now_ms)
 {
-	Assert(req->confirmation == CONFIRM_WAITING);
+	Assert(req->auth_barrier.state == CONFIRM_WAITING);
 	if (is_cut_off())
 	{
 		pending_give_up(req);
 		return run_cut_off(req);
 	}
-	if (now_ms >= req->confirm_until_ms)
-		return request_fail(req, req->confirm_until_ms == req->deadline_ms ?
+	if (now_ms >= req->auth_barrier.until_ms)
+		return request_fail(req, req->auth_barrier.until_ms == req->protocol.deadline_ms ?
 							ERR_DEADLINE_EXCEEDED : ERR_TIMEOUT);
-	pending_set_expiry(req, clock_earlier(now_ms + LOOK_MS, req->confirm_until_ms));
+	pending_set_expiry(req, clock_earlier(now_ms + LOOK_MS, req->auth_barrier.until_ms));
 	return REQ_PENDING;
 }
 
@@ -84,15 +84,15 @@ confirm_on_expiry(Request *req, int64_t now_ms)
 static ReqResult
 run_unconfirmed(Request *req)
 {
-	ReqResult	result = req->on_confirmed(req);
+	ReqResult	result = req->auth_barrier.handler(req);
 
-	if (req->confirmation != CONFIRM_WANTED)
+	if (req->auth_barrier.state != CONFIRM_WANTED)
 	{
-		req->confirmation = CONFIRM_SETTLED;
+		req->auth_barrier.state = CONFIRM_SETTLED;
 		return result;
 	}
-	Assert(result == REQ_FAILED && req->body.len == 0);
-	req->error = ERR_NONE;
+	Assert(result == REQ_FAILED && req->response.body.len == 0);
+	req->response.error = ERR_NONE;
 	return begin_wait(req);
 }
 
@@ -101,12 +101,12 @@ begin_wait(Request *req)
 {
 	if (is_cut_off())
 		return run_cut_off(req);
-	req->confirmation = CONFIRM_WAITING;
-	req->on_read = NULL;
-	req->on_completion = on_barrier;
+	req->auth_barrier.state = CONFIRM_WAITING;
+	req->wait.on_read = NULL;
+	req->wait.on_completion = on_barrier;
 	pending_submit_ring(req, SUBMIT_READ, BYTES_EMPTY);
-	req->confirm_until_ms = req->expires_ms;
-	pending_set_expiry(req, clock_earlier(clock_coarse_ms() + LOOK_MS, req->expires_ms));
+	req->auth_barrier.until_ms = req->pending.expires_ms;
+	pending_set_expiry(req, clock_earlier(clock_coarse_ms() + LOOK_MS, req->pending.expires_ms));
 	return REQ_PENDING;
 }
 
@@ -115,8 +115,8 @@ on_barrier(Request *req, const Completion *done)
 {
 	if (done->error != ERR_NONE)
 		return is_cut_off() ? run_cut_off(req) : request_fail(req, done->error);
-	req->confirmation = CONFIRM_SETTLED;
-	return request_identify(req, req->on_confirmed);
+	req->auth_barrier.state = CONFIRM_SETTLED;
+	return request_identify(req, req->auth_barrier.handler);
 }
 
 static ReqResult
@@ -124,7 +124,7 @@ run_cut_off(Request *req)
 {
 	if (guc_auth_max_staleness == 0)
 		return request_fail(req, ERR_NO_LEADER);
-	req->confirmation = CONFIRM_CUT_OFF;
+	req->auth_barrier.state = CONFIRM_CUT_OFF;
 	return request_identify(req, run_unconfirmed);
 }
 

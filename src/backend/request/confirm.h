@@ -14,7 +14,7 @@ extern bool confirm_may_lag(void);
 
 /*
  * This member's state refuses the request with `error`.  Returns the error for
- * the handler.  If req->confirmation is CONFIRM_WANTED afterwards, the handler
+ * the handler.  If req->auth_barrier.state is CONFIRM_WANTED afterwards, the handler
  * will run again, and the refusal must leave no trace.
  */
 extern ErrCode confirm_refusal(Request *req, ErrCode error);

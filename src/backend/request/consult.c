@@ -149,7 +149,7 @@ send_first(MailboxLane lane)
 	if (first == NULL)
 		return;
 	if (first->caller.req != NULL)
-		first->caller.req->login_name = NULL;
+		first->caller.req->audit.login_name = NULL;
 	mailbox_ask(lane, buf_bytes(&first->text));
 }
 

@@ -55,11 +55,11 @@ static void keep_identity(Request *req, MemContext *mcx,
 
 /* ---- before the handler ---- */
 
-/* An error is kept in req->identity_error; request_authorize() reports it. */
+/* An error is kept in req->auth.identity_error; request_authorize() reports it. */
 ReqResult
 request_identify(Request *req, ReqEventFn then)
 {
-	const Credentials *credentials = &req->credentials;
+	const Credentials *credentials = &req->protocol.credentials;
 	Inquiry		inquiry = {.kind = INQUIRY_TOKEN};
 	bool		is_known;
 
@@ -73,7 +73,7 @@ request_identify(Request *req, ReqEventFn then)
 		/*
 		 * a client without a user, or a request that the server has made itself
 		 */
-		activity_show_user(req->identity.user);
+		activity_show_user(req->auth.identity.user);
 		return then(req);
 	}
 	is_known = look_up(req, store_pin());
@@ -84,14 +84,14 @@ request_identify(Request *req, ReqEventFn then)
 	if (inquiry.secret.len > MAX_TOKEN_BYTES)
 	{
 		elog_info("a token is refused: it has more than %d bytes", MAX_TOKEN_BYTES);
-		req->identity_error = ERR_INVALID_AUTH_TOKEN;
+		req->auth.identity_error = ERR_INVALID_AUTH_TOKEN;
 		return then(req);
 	}
 	inquiry.place = choose_place(inquiry.secret);
-	if (req->confirmation == CONFIRM_TENTATIVE)
+	if (req->auth_barrier.state == CONFIRM_TENTATIVE)
 		inquiry.kind = INQUIRY_TOKEN_IF_KNOWN;
-	req->on_completion = NULL;
-	req->on_identified = then;
+	req->wait.on_completion = NULL;
+	req->auth.on_identified = then;
 	(void) consult(req, &inquiry, on_token);
 	if (request_is_permitted(req))
 		request_move(req, REQ_WAITING);
@@ -102,7 +102,7 @@ void
 request_act_as(Request *req, const Identity *identity)
 {
 	request_move(req, REQ_IDENTIFYING);
-	req->identity = identity_copy(req->mcx, identity);
+	req->auth.identity = identity_copy(req->mcx, identity);
 }
 
 void
@@ -150,13 +150,13 @@ request_authorize(Request *req, const StoreVersion *v,
 
 	Assert(req->state != REQ_RECEIVED);
 	if (error == ERR_NONE)
-		error = authorize(v, &req->identity, access);
+		error = authorize(v, &req->auth.identity, access);
 	error = confirm_decision(req, v, access, error);
-	if (req->confirmation == CONFIRM_WANTED)
+	if (req->auth_barrier.state == CONFIRM_WANTED)
 		return error;
-	if (unlikely(identity_ops != NULL) && req->identity_error == ERR_NONE &&
+	if (unlikely(identity_ops != NULL) && req->auth.identity_error == ERR_NONE &&
 		(req->rpc->flags & RPC_FLAG_OPEN) == 0)
-		error = identity_ops->decided(v, &req->identity, error);
+		error = identity_ops->decided(v, &req->auth.identity, error);
 	error = audit_decision(req, v, access, error);
 	if (error != ERR_NONE)
 	{
@@ -164,7 +164,7 @@ request_authorize(Request *req, const StoreVersion *v,
 		return error;
 	}
 	note_usage(req, access);
-	req->has_right = true;
+	req->auth.was_permitted = true;
 	if (req->state == REQ_IDENTIFYING || req->state == REQ_BARRIER)
 		request_move(req, REQ_PERMITTED);
 	return ERR_NONE;
@@ -177,16 +177,16 @@ request_recheck(Request *req, const StoreVersion *v, const KeyRange *range, uint
 	ErrCode		error = ERR_NONE;
 
 	Assert(request_is_permitted(req));
-	if (login_is_revoked(v, req->identity.login_index))
+	if (login_is_revoked(v, req->auth.identity.login_index))
 		return ERR_TOKEN_REVOKED;
 	/*
 	 * authorize() checks that the user still exists and has the same password
 	 */
-	if (req->identity.kind == IDENTITY_NONE)
+	if (req->auth.identity.kind == IDENTITY_NONE)
 		error = identity_error(req, v);
 	if (error == ERR_NONE)
-		error = authorize(v, &req->identity, &(AccessList) {.ops = &read,.n = 1});
-	if (error == ERR_NONE && !permhistory_was_readable(v, since, &req->identity, range))
+		error = authorize(v, &req->auth.identity, &(AccessList) {.ops = &read,.n = 1});
+	if (error == ERR_NONE && !permhistory_was_readable(v, since, &req->auth.identity, range))
 		error = ERR_PERMISSION_DENIED;
 	return error;
 }
@@ -219,7 +219,7 @@ note_usage(const Request *req, const AccessList *access)
 		char		user[USAGE_USER_BYTES];
 		UsageSet	set;
 	}			known[8] LARGE_VARIABLE;
-	Bytes		user = req->identity.user;
+	Bytes		user = req->auth.identity.user;
 	size_t		place = 0;
 
 	if (user.len == 0 || user.len >= USAGE_USER_BYTES)
@@ -244,7 +244,7 @@ note_usage(const Request *req, const AccessList *access)
 		if (!usage_add(&known[place].set, &item))
 			continue;
 		buf_init(&who, NULL);
-		identity_encode(&req->identity, &who);
+		identity_encode(&req->auth.identity, &who);
 		(void) consult(NULL, &(Inquiry) {
 			.kind = INQUIRY_USAGE,
 			.user = buf_bytes(&who),
@@ -283,9 +283,9 @@ static ErrCode
 identity_error(Request *req, const StoreVersion *v)
 {
 	/* no login gives a token while authentication is off */
-	if (req->auth_was_off && v->auth_enabled && !look_up(req, v))
-		req->identity_error = ERR_INVALID_AUTH_TOKEN;
-	return req->identity_error;
+	if (req->auth.was_off && v->auth_enabled && !look_up(req, v))
+		req->auth.identity_error = ERR_INVALID_AUTH_TOKEN;
+	return req->auth.identity_error;
 }
 
 /*
@@ -304,12 +304,12 @@ look_up(Request *req, const StoreVersion *v)
 	};
 	ErrCode		error;
 	bool		is_due;
-	bool		is_known = identity_resolve(v, &req->credentials, mcx, &identity,
+	bool		is_known = identity_resolve(v, &req->protocol.credentials, mcx, &identity,
 											&error, &is_due);
 
-	req->auth_was_off = !v->auth_enabled;
+	req->auth.was_off = !v->auth_enabled;
 	if (is_known)
-		req->identity_error = error;
+		req->auth.identity_error = error;
 	if (is_known && error == ERR_NONE)
 		keep_identity(req, mcx, &identity);
 	else if (mcx != req->mcx)
@@ -317,7 +317,7 @@ look_up(Request *req, const StoreVersion *v)
 	/* renew the token in the background, because its use prolongs its life */
 	if (is_due)
 	{
-		inquiry.secret = credentials_to_check(&req->credentials, mcx);
+		inquiry.secret = credentials_to_check(&req->protocol.credentials, mcx);
 		inquiry.place = choose_place(inquiry.secret);
 		(void) consult(NULL, &inquiry, on_token);
 	}
@@ -341,14 +341,14 @@ on_token(Request *req, const Inquiry *inquiry, const Verdict *verdict)
 	is_over = verdict->error != ERR_NOT_CHECKED && grant_keep(inquiry->secret, verdict);
 	if (req != NULL)
 	{
-		req->identity_error = verdict->error;
+		req->auth.identity_error = verdict->error;
 		if (verdict->error == ERR_NONE)
 		{
 			if (!look_up(req, store_pin()))
-				req->identity_error = ERR_INVALID_AUTH_TOKEN;
+				req->auth.identity_error = ERR_INVALID_AUTH_TOKEN;
 			store_unpin();
 		}
-		request_settle(req, req->on_identified(req));
+		request_settle(req, req->auth.on_identified(req));
 	}
 	/* last, because this may be one of them */
 	if (is_over)
@@ -374,9 +374,9 @@ keep_identity(Request *req, MemContext *mcx, const Identity *identity)
 {
 	if (mcx != req->mcx)
 	{
-		mcx_destroy(req->identity_mcx);
-		req->identity_mcx = mcx;
+		mcx_destroy(req->auth.identity_mcx);
+		req->auth.identity_mcx = mcx;
 	}
-	req->identity = *identity;
+	req->auth.identity = *identity;
 	activity_show_user(identity->user);
 }

@@ -67,15 +67,15 @@ request_create(MemContext *parent, const RpcInfo *rpc, const RequestOps *ops,
 	req->mcx = mcx;
 	req->rpc = rpc;
 	req->state = REQ_RECEIVED;
-	req->ops = ops;
-	req->door = door;
-	req->error_grpc_code = -1;
+	req->protocol.ops = ops;
+	req->protocol.state = door;
+	req->response.error_grpc_code = -1;
 	/*
 	 * On the heap, because a buffer that grows in a memory context leaves its
 	 * old memory there until the request ends.
 	 */
-	buf_init(&req->body, NULL);
-	buf_init(&req->answer, NULL);
+	buf_init(&req->response.body, NULL);
+	buf_init(&req->response.encoded, NULL);
 	mcx_on_reset(mcx, free_buffers, req);
 	return req;
 }
@@ -111,7 +111,7 @@ request_cancel(Request *req)
 {
 	if (req->started_ms != 0 && req->state != REQ_ANSWERED)
 		settle_report_end(req, GRPC_CANCELED, clock_monotonic_us());
-	req->door = NULL;
+	req->protocol.state = NULL;
 	request_destroy(req);
 	if (requests_outstanding() == 0)
 		activity_show_rpc(RPC_NONE);
@@ -121,8 +121,8 @@ void
 request_half_close(Request *req)
 {
 	Assert(request_is_stream(req));
-	request_settle(req, req->on_half_close != NULL ?
-				   req->on_half_close(req) : request_end(req));
+	request_settle(req, req->handler.on_half_close != NULL ?
+				   req->handler.on_half_close(req) : request_end(req));
 }
 
 void
@@ -130,14 +130,14 @@ request_writable(Request *req)
 {
 	Assert(request_is_stream(req));
 	/* the watches of a stream go on while its next message waits */
-	if (req->on_writable != NULL && (!pending_has(req) || req->rpc->kind == RPC_BIDI))
-		request_settle(req, req->on_writable(req));
+	if (req->handler.on_writable != NULL && (!pending_has(req) || req->rpc->kind == RPC_BIDI))
+		request_settle(req, req->handler.on_writable(req));
 }
 
 void
 request_resume(Request *req, ReqResult result)
 {
-	req->is_parked = false;
+	req->stream.is_parked = false;
 	request_settle(req, result);
 }
 
@@ -184,15 +184,15 @@ requests_expire(int64_t now_ms)
 	run_timers(now_ms);
 	while ((req = pending_find_expired(now_ms)) != NULL)
 	{
-		bool		is_clients = req->deadline_ms > 0 &&
-			req->deadline_ms <= now_ms;
+		bool		is_clients = req->protocol.deadline_ms > 0 &&
+			req->protocol.deadline_ms <= now_ms;
 
-		if (req->confirmation == CONFIRM_WAITING)
+		if (req->auth_barrier.state == CONFIRM_WAITING)
 		{
 			request_settle(req, confirm_on_expiry(req, now_ms));
 			continue;
 		}
-		if (!is_clients && req->ring_id != 0 && req->ring_kind == SUBMIT_READ)
+		if (!is_clients && req->pending.ring_id != 0 && req->pending.ring_kind == SUBMIT_READ)
 			counter_add(COUNTER_READS_SLOW, 1);
 		pending_give_up(req);
 		request_settle(req, give_up(req, is_clients ?
@@ -245,7 +245,7 @@ run_timers(int64_t now_ms)
 		ReqTimerFn	on_timer = req->timer.on_timer;
 
 		timer_forget(req);
-		if (req->deadline_ms > 0 && req->deadline_ms <= now_ms)
+		if (req->protocol.deadline_ms > 0 && req->protocol.deadline_ms <= now_ms)
 			request_settle(req, request_fail(req, ERR_DEADLINE_EXCEEDED));
 		else
 			request_settle(req, on_timer(req));
@@ -256,11 +256,11 @@ run_timers(int64_t now_ms)
 static ReqResult
 continue_from_ring(Request *req, const Completion *done)
 {
-	Assert(req->on_completion != NULL || req->on_read != NULL);
-	if (req->ring_kind == SUBMIT_LOGOP && !may_have_effect(done->error))
-		req->nproposals--;
-	if (req->on_completion != NULL)
-		return req->on_completion(req, done);
+	Assert(req->wait.on_completion != NULL || req->wait.on_read != NULL);
+	if (req->pending.ring_kind == SUBMIT_LOGOP && !may_have_effect(done->error))
+		req->pending.nproposals--;
+	if (req->wait.on_completion != NULL)
+		return req->wait.on_completion(req, done);
 	if (done->error != ERR_NONE)
 	{
 		counter_add(COUNTER_READS_FAILED, 1);
@@ -268,8 +268,8 @@ continue_from_ring(Request *req, const Completion *done)
 	}
 	/* the login, or its end, may have arrived during the wait */
 	if (req->state == REQ_BARRIER)
-		return request_identify(req, req->on_read);
-	return req->on_read(req);
+		return request_identify(req, req->wait.on_read);
+	return req->wait.on_read(req);
 }
 
 /* Each other error of the raft worker says that the proposal was refused. */
@@ -286,9 +286,9 @@ may_have_effect(ErrCode error)
 static ReqResult
 give_up(Request *req, ErrCode error)
 {
-	if (!request_is_stream(req) || req->on_completion == NULL)
+	if (!request_is_stream(req) || req->wait.on_completion == NULL)
 		return request_fail(req, error);
-	return req->on_completion(req, &(Completion) {.error = error});
+	return req->wait.on_completion(req, &(Completion) {.error = error});
 }
 
 /* Called when the memory context of the request is destroyed. */
@@ -297,6 +297,6 @@ free_buffers(void *arg)
 {
 	Request    *req = arg;
 
-	buf_free(&req->body);
-	buf_free(&req->answer);
+	buf_free(&req->response.body);
+	buf_free(&req->response.encoded);
 }

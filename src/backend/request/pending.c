@@ -16,7 +16,7 @@
  *
  * If a request is given up, its record is withdrawn: an operation that is not
  * yet in the log must not get there later, and undo what other clients have
- * written meanwhile.  A request that cleans up after a client (Request.must_arrive) has no
+ * written meanwhile.  A request that cleans up after a client (Request.protocol.must_arrive) has no
  * timeout.
  */
 #include "server.h"
@@ -46,7 +46,7 @@ typedef LIST_HEAD(RequestList, Request) RequestList;
 
 #define NBUCKETS RING_MAX_OUTSTANDING	/* power of two */
 
-/* Request.ring_position of a record that waits for room */
+/* Request.pending.ring_position of a record that waits for room */
 #define PENDING_UNSENT UINT64_MAX
 
 static RequestList buckets[NBUCKETS];
@@ -84,16 +84,16 @@ pending_submit_ring(Request *req, SubmitKind kind, Bytes payload)
 
 	Assert(!pending_has(req));
 	if (STAILQ_EMPTY(&unsent) && ring_submit(kind, id, payload))
-		req->ring_position = ring_last_position();
+		req->pending.ring_position = ring_last_position();
 	else
 	{
 		line_up(kind, id, payload);
-		req->ring_position = PENDING_UNSENT;
+		req->pending.ring_position = PENDING_UNSENT;
 	}
-	req->ring_id = id;
-	req->ring_kind = kind;
-	req->nproposals += kind == SUBMIT_LOGOP;
-	LIST_INSERT_HEAD(bucket_of(id), req, bucket_link);
+	req->pending.ring_id = id;
+	req->pending.ring_kind = kind;
+	req->pending.nproposals += kind == SUBMIT_LOGOP;
+	LIST_INSERT_HEAD(bucket_of(id), req, pending.bucket_link);
 	enter(req, guc_request_timeout_ms());
 }
 
@@ -124,7 +124,7 @@ pending_consultation(PendingCaller *caller, int64_t timeout_ms)
 	Request    *req = caller->req;
 
 	Assert(!pending_has(req));
-	req->consultation = caller;
+	req->pending.service_call = caller;
 	nconsultations++;
 	enter(req, timeout_ms);
 }
@@ -133,7 +133,7 @@ void
 pending_set_expiry(Request *req, int64_t at_ms)
 {
 	Assert(pending_has(req));
-	req->expires_ms = at_ms;
+	req->pending.expires_ms = at_ms;
 	if (at_ms < earliest_ms)
 		earliest_ms = at_ms;
 }
@@ -141,7 +141,7 @@ pending_set_expiry(Request *req, int64_t at_ms)
 bool
 pending_has(const Request *req)
 {
-	return req->ring_id != 0 || req->consultation != NULL;
+	return req->pending.ring_id != 0 || req->pending.service_call != NULL;
 }
 
 void
@@ -149,19 +149,19 @@ pending_forget(Request *req)
 {
 	if (!pending_has(req))
 		return;
-	if (req->ring_id != 0)
+	if (req->pending.ring_id != 0)
 	{
-		LIST_REMOVE(req, bucket_link);
-		req->ring_id = 0;
+		LIST_REMOVE(req, pending.bucket_link);
+		req->pending.ring_id = 0;
 	}
-	if (req->consultation != NULL)
+	if (req->pending.service_call != NULL)
 	{
-		Assert(!req->consultation->is_abandoned);
-		*req->consultation = (PendingCaller) {.is_abandoned = true};
-		req->consultation = NULL;
+		Assert(!req->pending.service_call->is_abandoned);
+		*req->pending.service_call = (PendingCaller) {.is_abandoned = true};
+		req->pending.service_call = NULL;
 		nconsultations--;
 	}
-	LIST_REMOVE(req, pending_link);
+	LIST_REMOVE(req, pending.link);
 	npending--;
 	show_wait();
 }
@@ -169,13 +169,13 @@ pending_forget(Request *req)
 void
 pending_give_up(Request *req)
 {
-	if (req->ring_id != 0 && req->ring_kind == SUBMIT_LOGOP)
+	if (req->pending.ring_id != 0 && req->pending.ring_kind == SUBMIT_LOGOP)
 		counter_add(COUNTER_PROPOSALS_FAILED, 1);
-	if (req->ring_id != 0 && req->ring_position != PENDING_UNSENT)
+	if (req->pending.ring_id != 0 && req->pending.ring_position != PENDING_UNSENT)
 	{
-		ring_withdraw(req->ring_position, req->ring_id);
-		if (req->make_heir != NULL)
-			pass_record(req, req->make_heir(req));
+		ring_withdraw(req->pending.ring_position, req->pending.ring_id);
+		if (req->handler.make_cleanup_request != NULL)
+			pass_record(req, req->handler.make_cleanup_request(req));
 	}
 	pending_forget(req);
 }
@@ -185,9 +185,9 @@ pending_find(uint64_t ring_id)
 {
 	Request    *req;
 
-	LIST_FOREACH(req, bucket_of(ring_id), bucket_link)
+	LIST_FOREACH(req, bucket_of(ring_id), pending.bucket_link)
 	{
-		if (req->ring_id == ring_id)
+		if (req->pending.ring_id == ring_id)
 			return req;
 	}
 	return NULL;
@@ -202,12 +202,12 @@ pending_find_expired(int64_t now_ms)
 
 	if (npending == 0 || now_ms < earliest_ms)
 		return NULL;
-	LIST_FOREACH(req, &pending, pending_link)
+	LIST_FOREACH(req, &pending, pending.link)
 	{
-		if (req->expires_ms <= now_ms)
+		if (req->pending.expires_ms <= now_ms)
 			return req;
-		if (req->expires_ms < earliest)
-			earliest = req->expires_ms;
+		if (req->pending.expires_ms < earliest)
+			earliest = req->pending.expires_ms;
 	}
 	earliest_ms = earliest;
 	return NULL;
@@ -230,9 +230,9 @@ pending_has_cleanup(void)
 {
 	const Request *req;
 
-	LIST_FOREACH(req, &pending, pending_link)
+	LIST_FOREACH(req, &pending, pending.link)
 	{
-		if (req->must_arrive)
+		if (req->protocol.must_arrive)
 			return true;
 	}
 	return false;
@@ -267,7 +267,7 @@ send_record(const UnsentRecord *record)
 	if (!ring_submit(record->kind, record->id,
 					 bytes_make(record->payload, record->len)))
 		return false;
-	req->ring_position = ring_last_position();
+	req->pending.ring_position = ring_last_position();
 	return true;
 }
 
@@ -275,12 +275,12 @@ send_record(const UnsentRecord *record)
 static void
 pass_record(const Request *req, Request *heir)
 {
-	Assert(!pending_has(heir) && heir->on_completion != NULL);
-	heir->ring_id = req->ring_id;
-	heir->ring_kind = req->ring_kind;
-	heir->ring_position = req->ring_position;
-	heir->nproposals = 1;
-	LIST_INSERT_HEAD(bucket_of(heir->ring_id), heir, bucket_link);
+	Assert(!pending_has(heir) && heir->wait.on_completion != NULL);
+	heir->pending.ring_id = req->pending.ring_id;
+	heir->pending.ring_kind = req->pending.ring_kind;
+	heir->pending.ring_position = req->pending.ring_position;
+	heir->pending.nproposals = 1;
+	LIST_INSERT_HEAD(bucket_of(heir->pending.ring_id), heir, pending.bucket_link);
 	enter(heir, guc_request_timeout_ms());
 }
 
@@ -289,14 +289,14 @@ static void
 enter(Request *req, int64_t timeout_ms)
 {
 	Assert(timeout_ms > 0);
-	req->expires_ms = req->must_arrive ? INT64_MAX :
+	req->pending.expires_ms = req->protocol.must_arrive ? INT64_MAX :
 		clock_coarse_ms() + timeout_ms;
-	if (req->deadline_ms > 0 && req->deadline_ms < req->expires_ms)
-		req->expires_ms = req->deadline_ms;
-	if (npending == 0 || req->expires_ms < earliest_ms)
-		earliest_ms = req->expires_ms;
+	if (req->protocol.deadline_ms > 0 && req->protocol.deadline_ms < req->pending.expires_ms)
+		req->pending.expires_ms = req->protocol.deadline_ms;
+	if (npending == 0 || req->pending.expires_ms < earliest_ms)
+		earliest_ms = req->pending.expires_ms;
 
-	LIST_INSERT_HEAD(&pending, req, pending_link);
+	LIST_INSERT_HEAD(&pending, req, pending.link);
 	npending++;
 	show_wait();
 }

@@ -30,7 +30,7 @@ request_move(Request *req, ReqState next)
 {
 	Assert((next_states[req->state] & BIT(next)) != 0);
 	req->state = next;
-	request_set_awaited(req, next == REQ_WAITING && req->has_right &&
+	request_set_awaited(req, next == REQ_WAITING && req->auth.was_permitted &&
 						(req->rpc->flags & RPC_FLAG_ENDLESS) != 0);
 }
 

@@ -106,8 +106,8 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 	op->identity = confirm_proposer(req);
 	if (op->kind == LOGOP_LEASE_GRANT && op->identity.user.len > 0)
 		op->lease.max_owned = limits_leases_per_user();
-	req->on_read = NULL;
-	req->on_completion = on_completion != NULL ? on_completion : result_take;
+	req->wait.on_read = NULL;
+	req->wait.on_completion = on_completion != NULL ? on_completion : result_take;
 	return logop_changes_auth(op->kind) ? propose_auth_change(req, op) :
 		submit_entry(req, op);
 }
@@ -116,7 +116,7 @@ ReqResult
 request_read_barrier(Request *req, ReqReadFn on_read)
 {
 	if (atomic_load(&store_raft_status()->reads_are_local) &&
-		req->confirmation == CONFIRM_SETTLED)
+		req->auth_barrier.state == CONFIRM_SETTLED)
 		return on_read(req);
 	return request_ask_worker(req, on_read);
 }
@@ -125,8 +125,8 @@ ReqResult
 request_ask_worker(Request *req, ReqReadFn on_read)
 {
 	Assert(on_read != NULL && req->state != REQ_RECEIVED);
-	req->on_completion = NULL;
-	req->on_read = on_read;
+	req->wait.on_completion = NULL;
+	req->wait.on_read = on_read;
 	pending_submit_ring(req, SUBMIT_READ, BYTES_EMPTY);
 	/* a request that is permitted already is checked again after the wait */
 	if (req->state != REQ_BARRIER)
@@ -151,10 +151,10 @@ request_renew_lease(Request *req, int64_t id, ReqCompletionFn on_completion)
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	entry.len = 0;
-	identity_encode(&req->identity, &entry);
+	identity_encode(&req->auth.identity, &entry);
 	lease_renewal_encode(&renewal, &entry);
-	req->on_read = NULL;
-	req->on_completion = on_completion;
+	req->wait.on_read = NULL;
+	req->wait.on_completion = on_completion;
 	pending_submit_ring(req, SUBMIT_LEASE_RENEW, buf_bytes(&entry));
 	return begin_wait(req);
 }
@@ -173,9 +173,9 @@ request_consult(Request *req, const Inquiry *inquiry, ReqVerdictFn on_verdict)
 	if (inquiry->user.len + inquiry->secret.len > INQUIRY_MAX_BYTES)
 		return request_fail(req, ERR_REQUEST_TOO_LARGE);
 	Assert(on_verdict != NULL);
-	req->on_completion = NULL;
-	req->on_read = NULL;
-	req->on_verdict = on_verdict;
+	req->wait.on_completion = NULL;
+	req->wait.on_read = NULL;
+	req->wait.on_reply = on_verdict;
 	error = consult(req, inquiry, go_on_with_verdict);
 	if (error != ERR_NONE)
 		return request_fail(req, error);
@@ -193,10 +193,10 @@ request_submit(Request *req, SubmitKind kind, Bytes rest,
 				   req->rpc->method);
 		return request_fail(req, ERR_INTERNAL);
 	}
-	req->on_read = NULL;
-	req->on_completion = on_completion;
+	req->wait.on_read = NULL;
+	req->wait.on_completion = on_completion;
 	entry.len = 0;
-	identity_encode(&req->identity, &entry);
+	identity_encode(&req->auth.identity, &entry);
 	buf_append(&entry, rest.data, rest.len);
 	pending_submit_ring(req, kind, buf_bytes(&entry));
 	return begin_wait(req);
@@ -213,10 +213,10 @@ propose_auth_change(Request *req, const LogOp *op)
 	logop_encode(op, &encoded);
 	if (!logop_decode(buf_bytes(&encoded), &change->op, req->mcx))
 		return request_fail(req, ERR_INTERNAL);
-	change->on_completion = req->on_completion;
+	change->on_completion = req->wait.on_completion;
 	change->until_ms = clock_coarse_ms() + guc_request_timeout_ms();
-	req->auth_change = change;
-	req->on_completion = on_auth_change;
+	req->wait.auth_change = change;
+	req->wait.on_completion = on_auth_change;
 	return request_wait_until(req, 0, take_base_index);
 }
 
@@ -224,8 +224,8 @@ propose_auth_change(Request *req, const LogOp *op)
 static ReqResult
 take_base_index(Request *req)
 {
-	req->auth_change->op.base_us = (uint64_t) clock_monotonic_us();
-	req->auth_change->op.base_index = store_pin()->applied_index;
+	req->wait.auth_change->op.base_us = (uint64_t) clock_monotonic_us();
+	req->wait.auth_change->op.base_index = store_pin()->applied_index;
 	store_unpin();
 	return request_wait_until(req, 0, submit_auth_change);
 }
@@ -233,7 +233,7 @@ take_base_index(Request *req)
 static ReqResult
 submit_auth_change(Request *req)
 {
-	const AuthChange *change = req->auth_change;
+	const AuthChange *change = req->wait.auth_change;
 
 	if (change->ndropped > 0 && has_unread_input)
 		return change->on_completion(req, &(Completion) {.error = ERR_PROPOSAL_DROPPED});
@@ -243,7 +243,7 @@ submit_auth_change(Request *req)
 static ReqResult
 on_auth_change(Request *req, const Completion *done)
 {
-	AuthChange *change = req->auth_change;
+	AuthChange *change = req->wait.auth_change;
 	int64_t		now_ms = clock_coarse_ms();
 
 	if (done->error != ERR_PROPOSAL_DROPPED || now_ms >= change->until_ms)
@@ -260,7 +260,7 @@ submit_entry(Request *req, const LogOp *op)
 {
 	bool		fits;
 
-	Assert(op->identity.kind == req->identity.kind || req->auth_was_off);
+	Assert(op->identity.kind == req->auth.identity.kind || req->auth.was_off);
 	entry.len = 0;
 	logop_encode(op, &entry);
 	fits = entry.len <= (uint64_t) guc_max_request_bytes;
@@ -293,7 +293,7 @@ refuse_no_space(Request *req, const LogOp *refused)
 {
 	LogOp		op = {
 		.kind = LOGOP_QUOTA_REACHED,
-		.identity = req->identity,
+		.identity = req->auth.identity,
 		.alarm.member_id = atomic_load(&store_raft_status()->member_id),
 	};
 	int64_t		removed = atomic_load(&store_raft_status()->removed_revision);
@@ -302,7 +302,7 @@ refuse_no_space(Request *req, const LogOp *refused)
 	bool		raises = !alarm_is_on(v, ALARM_NO_SPACE) &&
 		(!v->auth_enabled || removed >= v->compacted_revision) &&
 		limits_check_quota(v, refused) == ERR_NO_SPACE &&
-		authorize(v, &req->identity, &admin) == ERR_NONE;
+		authorize(v, &req->auth.identity, &admin) == ERR_NONE;
 
 	store_unpin();
 	if (!raises)
@@ -310,7 +310,7 @@ refuse_no_space(Request *req, const LogOp *refused)
 	elog_write(LOG_LEVEL_WARNING, NULL, "Compact and delete keys, then clear "
 			   "the alarm, or raise quota_backend_bytes.",
 			   "the quota on stored bytes is reached: raising alarm NOSPACE");
-	req->on_completion = answer_no_space;
+	req->wait.on_completion = answer_no_space;
 	return submit_entry(req, &op);
 }
 
@@ -325,5 +325,5 @@ static void
 go_on_with_verdict(Request *req, const Inquiry *inquiry, const Verdict *verdict)
 {
 	if (req != NULL)
-		request_settle(req, req->on_verdict(req, verdict));
+		request_settle(req, req->wait.on_reply(req, verdict));
 }

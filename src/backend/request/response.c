@@ -32,9 +32,9 @@ request_fail(Request *req, ErrCode error)
 {
 	Assert(error != ERR_NONE);
 	/* release builds have no assertions: never turn a failure into a success */
-	req->error = error == ERR_NONE ? ERR_INTERNAL : error;
-	req->error_text = NULL;
-	req->error_grpc_code = -1;
+	req->response.error = error == ERR_NONE ? ERR_INTERNAL : error;
+	req->response.error_text = NULL;
+	req->response.error_grpc_code = -1;
 	return REQ_FAILED;
 }
 
@@ -48,8 +48,8 @@ request_fail_text(Request *req, ErrCode error, int grpc_code, const char *fmt,..
 	vsnprintf(text, sizeof(text), fmt, args);
 	va_end(args);
 	request_fail(req, error);
-	req->error_text = mcx_strdup(req->mcx, text);
-	req->error_grpc_code = grpc_code;
+	req->response.error_text = mcx_strdup(req->mcx, text);
+	req->response.error_grpc_code = grpc_code;
 	return REQ_FAILED;
 }
 
@@ -64,19 +64,19 @@ request_make_response(Request *req)
 	uint8_t		room[HEADER_MAX_BYTES];
 	Buf			header = {.data = room,.cap = sizeof(room),.mcx = req->mcx};
 
-	Assert(req->error == ERR_NONE && req->answer.len == 0);
+	Assert(req->response.error == ERR_NONE && req->response.encoded.len == 0);
 	if ((req->rpc->flags & RPC_FLAG_NO_HEADER) == 0)
 	{
 		request_put_header(req, &header);
-		buf_reserve(&req->body, header.len);
-		if (req->body.len > 0)
-			memmove(req->body.data + header.len, req->body.data,
-					req->body.len);
-		memcpy(req->body.data, header.data, header.len);
-		req->body.len += header.len;
+		buf_reserve(&req->response.body, header.len);
+		if (req->response.body.len > 0)
+			memmove(req->response.body.data + header.len, req->response.body.data,
+					req->response.body.len);
+		memcpy(req->response.body.data, header.data, header.len);
+		req->response.body.len += header.len;
 	}
-	req->answer = req->body;
-	buf_init(&req->body, NULL);
+	req->response.encoded = req->response.body;
+	buf_init(&req->response.body, NULL);
 }
 
 void
@@ -87,8 +87,8 @@ request_put_header(const Request *req, Buf *out)
 	size_t		start;
 
 	if ((req->rpc->flags & RPC_FLAG_NO_REVISION) == 0 &&
-		req->header_revision != HEADER_REVISION_ZERO)
-		revision = req->header_revision != 0 ? req->header_revision :
+		req->response.header_revision != HEADER_REVISION_ZERO)
+		revision = req->response.header_revision != 0 ? req->response.header_revision :
 			current_revision();
 	pbwire_tag(out, HEADER_FIELD, PBWIRE_BYTES);
 	buf_put_u8(out, 0);			/* the length, which is set below */

@@ -44,16 +44,16 @@ static ReqResult assemble(Request *req, const Completion *done);
 ReqResult
 result_take(Request *req, const Completion *done)
 {
-	Assert(req->body.len == 0);
+	Assert(req->response.body.len == 0);
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
-	req->header_revision = done->revision;
+	req->response.header_revision = done->revision;
 	if (done->nloans == 0)
 	{
-		buf_append(&req->body, done->body, done->body_len);
+		buf_append(&req->response.body, done->body, done->body_len);
 		return REQ_DONE;
 	}
-	if (req->ops->has_room == NULL || req->ops->has_room(req))
+	if (req->protocol.ops->has_room == NULL || req->protocol.ops->has_room(req))
 		return assemble(req, done);
 	return begin_waiting(req, done);
 }
@@ -72,7 +72,7 @@ begin_waiting(Request *req, const Completion *done)
 	(void) store_hold(&result->hold);
 	waiting_bytes += done->body_len;
 	mcx_on_reset(req->mcx, end_waiting, result);
-	req->handler_state = result;
+	req->handler.state = result;
 	return look_for_room(req);
 }
 
@@ -80,10 +80,10 @@ begin_waiting(Request *req, const Completion *done)
 static ReqResult
 look_for_room(Request *req)
 {
-	WaitingResult *result = req->handler_state;
+	WaitingResult *result = req->handler.state;
 	ReqResult	outcome;
 
-	if (req->ops->has_room(req))
+	if (req->protocol.ops->has_room(req))
 		outcome = assemble(req, &result->done);
 	else if (store_hold_is_recalled(&result->hold))
 		outcome = request_fail(req, ERR_ANSWER_DROPPED);
@@ -118,14 +118,14 @@ assemble(Request *req, const Completion *done)
 		total += loans[i].bytes.len;
 	if (total > ANSWER_MAX_BYTES)
 		return request_fail(req, ERR_ANSWER_DROPPED);
-	buf_reserve(&req->body, total + HEADER_ROOM_BYTES);
+	buf_reserve(&req->response.body, total + HEADER_ROOM_BYTES);
 	for (uint32_t i = 0; i < done->nloans; i++)
 	{
 		Assert(at <= loans[i].offset && loans[i].offset <= fields_len);
-		buf_append(&req->body, fields + at, loans[i].offset - at);
-		buf_append(&req->body, loans[i].bytes.data, loans[i].bytes.len);
+		buf_append(&req->response.body, fields + at, loans[i].offset - at);
+		buf_append(&req->response.body, loans[i].bytes.data, loans[i].bytes.len);
 		at = loans[i].offset;
 	}
-	buf_append(&req->body, fields + at, fields_len - at);
+	buf_append(&req->response.body, fields + at, fields_len - at);
 	return REQ_DONE;
 }

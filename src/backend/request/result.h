@@ -7,7 +7,7 @@
 
 #include "request/handler.h"
 
-/* The continuation of most proposals.  It may replace req->handler_state. */
+/* The continuation of most proposals.  It may replace req->handler.state. */
 extern ReqResult result_take(Request *req, const Completion *done);
 
 #endif							/* REQUEST_RESULT_H */

@@ -70,7 +70,7 @@ rpcstats_started(const Request *req)
 
 	add(req, CELL_STARTED, 1);
 	if (req->rpc->id != RPC_NONE)
-		stat_add(CELLS_VERSIONS + 2 * version_of(req->client_api_version) +
+		stat_add(CELLS_VERSIONS + 2 * version_of(req->protocol.client_api_version) +
 				 is_stream, 1);
 }
 

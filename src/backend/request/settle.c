@@ -42,7 +42,7 @@ request_settle(Request *req, ReqResult result)
 	ErrCode		audit_error;
 
 	Assert(req->state != REQ_ANSWERED);
-	if (result == REQ_PENDING && req->error == ERR_NONE)
+	if (result == REQ_PENDING && req->response.error == ERR_NONE)
 	{
 		if (goes_on(req))
 			return;
@@ -50,7 +50,7 @@ request_settle(Request *req, ReqResult result)
 		elog_error("%s waits for nothing", req->rpc->method);
 		request_fail(req, ERR_INTERNAL);
 	}
-	else if (result == REQ_FAILED && req->error == ERR_NONE)
+	else if (result == REQ_FAILED && req->response.error == ERR_NONE)
 	{
 		elog_error("%s failed without an error", req->rpc->method);
 		request_fail(req, ERR_INTERNAL);
@@ -61,7 +61,7 @@ request_settle(Request *req, ReqResult result)
 		timer_forget(req);
 		return;
 	}
-	if (audit_error != ERR_NONE && req->error == ERR_NONE)
+	if (audit_error != ERR_NONE && req->response.error == ERR_NONE)
 		request_fail(req, audit_error);
 	finish(req);
 }
@@ -93,12 +93,12 @@ settle_report_end(const Request *req, int code, int64_t end_us)
 static bool
 goes_on(Request *req)
 {
-	if (pending_has(req) || timer_has(req) || req->is_parked)
+	if (pending_has(req) || timer_has(req) || req->stream.is_parked)
 		return true;
-	if (req->rpc->kind == RPC_BIDI && req->has_refused_message &&
+	if (req->rpc->kind == RPC_BIDI && req->stream.has_refused_message &&
 		request_takes_messages(req))
-		req->ops->ready(req);
-	return req->rpc->kind == RPC_BIDI || req->on_writable != NULL;
+		req->protocol.ops->ready(req);
+	return req->rpc->kind == RPC_BIDI || req->handler.on_writable != NULL;
 }
 
 /*
@@ -110,7 +110,7 @@ finish(Request *req)
 {
 	int64_t		end_us = clock_monotonic_us();
 
-	if (req->error == ERR_NONE && !request_is_permitted(req))
+	if (req->response.error == ERR_NONE && !request_is_permitted(req))
 	{
 		elog_error("%s was about to be answered without permission",
 				   req->rpc->method);
@@ -121,30 +121,30 @@ finish(Request *req)
 	pending_give_up(req);
 	timer_forget(req);
 	request_move(req, REQ_ANSWERED);
-	if (req->error != ERR_NONE)
+	if (req->response.error != ERR_NONE)
 	{
 		/* an error must not be sent with a part of the answer */
-		buf_free(&req->body);
-		count_failure(req->error);
+		buf_free(&req->response.body);
+		count_failure(req->response.error);
 	}
 	else if (!request_is_stream(req))
 	{
 		request_make_response(req);
-		response_bytes += req->answer.len;
-		rpcstats_sent(req, req->answer.len);
+		response_bytes += req->response.encoded.len;
+		rpcstats_sent(req, req->response.encoded.len);
 	}
-	settle_report_end(req, req->error == ERR_NONE ? GRPC_OK :
+	settle_report_end(req, req->response.error == ERR_NONE ? GRPC_OK :
 					  status_of_request(req).code, end_us);
 	if (requests_outstanding() == 0)
 		activity_show_rpc(RPC_NONE);
-	req->ops->finished(req);
+	req->protocol.ops->finished(req);
 }
 
 /* etcd sends these three to its leader, and reports a timeout as "no leader". */
 static bool
 has_missed_leader(const Request *req)
 {
-	if (req->error != ERR_TIMEOUT && req->error != ERR_DEADLINE_EXCEEDED)
+	if (req->response.error != ERR_TIMEOUT && req->response.error != ERR_DEADLINE_EXCEEDED)
 		return false;
 	return (req->rpc->id == RPC_LEASE_LEASE_KEEP_ALIVE ||
 			req->rpc->id == RPC_LEASE_LEASE_TIME_TO_LIVE ||

@@ -62,7 +62,7 @@ slowlog_request(const Request *req, int code, int64_t end_us)
 		.kind = "rpc",
 		.name = req->rpc->method,
 		.outcome = code >= 0 && code < RPCSTATS_CODES ? rpcstats_code_name(code) : "Unknown",
-		.user = req->identity.user,
+		.user = req->auth.identity.user,
 	});
 }
 

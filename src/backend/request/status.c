@@ -32,13 +32,13 @@ status_of_error(ErrCode error)
 GrpcStatus
 status_of_request(const Request *req)
 {
-	GrpcStatus	status = status_of_error(req->error);
+	GrpcStatus	status = status_of_error(req->response.error);
 
-	Assert(req->error != ERR_NONE);
-	if (req->error_text != NULL)
-		status.text = req->error_text;
-	if (req->error_grpc_code >= 0)
-		status.code = req->error_grpc_code;
+	Assert(req->response.error != ERR_NONE);
+	if (req->response.error_text != NULL)
+		status.text = req->response.error_text;
+	if (req->response.error_grpc_code >= 0)
+		status.code = req->response.error_grpc_code;
 	/* an error must never look like success */
 	if (status.code == GRPC_OK)
 		status.code = GRPC_INTERNAL;
@@ -107,7 +107,7 @@ status_quote(MemContext *mcx, Bytes text)
 static GrpcStatus
 prevent_retry(const Request *req, GrpcStatus status)
 {
-	if (req->nproposals == 0 || req->rpc->kind != RPC_UNARY)
+	if (req->pending.nproposals == 0 || req->rpc->kind != RPC_UNARY)
 		return status;
 	if (status.code == GRPC_DEADLINE_EXCEEDED || status.code == GRPC_CANCELED)
 		status = status_of_error(ERR_TIMEOUT);

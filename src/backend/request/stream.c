@@ -32,11 +32,11 @@
 bool
 request_takes_messages(Request *req)
 {
-	bool		takes = !pending_has(req) && !req->is_parked &&
+	bool		takes = !pending_has(req) && !req->stream.is_parked &&
 		request_may_send(req);
 
 	Assert(req->rpc->kind == RPC_BIDI);
-	req->has_refused_message = !takes;
+	req->stream.has_refused_message = !takes;
 	return takes;
 }
 
@@ -69,7 +69,7 @@ request_send(Request *req, Buf *fields)
 	buf_append(&message, fields->data, fields->len);
 	fields->len = 0;
 	rpcstats_sent(req, message.len);
-	req->ops->message(req, &message);
+	req->protocol.ops->message(req, &message);
 	message.len = 0;
 	if (message.cap > MESSAGE_KEEP_BYTES)
 		buf_free(&message);
@@ -78,13 +78,13 @@ request_send(Request *req, Buf *fields)
 bool
 request_may_send(const Request *req)
 {
-	return req->ops->backlog(req) < REQUEST_BACKLOG_BYTES;
+	return req->protocol.ops->backlog(req) < REQUEST_BACKLOG_BYTES;
 }
 
 ReqResult
 request_end(Request *req)
 {
-	return req->error == ERR_NONE ? REQ_DONE : REQ_FAILED;
+	return req->response.error == ERR_NONE ? REQ_DONE : REQ_FAILED;
 }
 
 MemContext *
@@ -92,21 +92,21 @@ request_scratch(Request *req)
 {
 	if (!request_is_stream(req))
 		return req->mcx;
-	if (req->step_mcx == NULL)
-		req->step_mcx = mcx_create(req->mcx, "message");
-	return req->step_mcx;
+	if (req->stream.step_mcx == NULL)
+		req->stream.step_mcx = mcx_create(req->mcx, "message");
+	return req->stream.step_mcx;
 }
 
 ReqResult
 request_park(Request *req)
 {
-	Assert(!req->is_parked);
+	Assert(!req->stream.is_parked);
 	if (!request_is_permitted(req))
 	{
 		elog_error("%s waits without permission", req->rpc->method);
 		return request_fail(req, ERR_INTERNAL);
 	}
 	request_move(req, REQ_WAITING);
-	req->is_parked = true;
+	req->stream.is_parked = true;
 	return REQ_PENDING;
 }

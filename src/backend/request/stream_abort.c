@@ -37,41 +37,41 @@ void
 stream_guard(Request *req)
 {
 	Assert(request_is_stream(req));
-	if (!req->require_leader || req->is_guarded)
+	if (!req->protocol.require_leader || req->stream.is_guarded)
 		return;
 	if (LIST_EMPTY(&guarded))
 	{
 		leaderless_ms = 0;
 		next_check_ms = req->started_ms + guc_election_timeout;
 	}
-	req->is_guarded = true;
-	LIST_INSERT_HEAD(&guarded, req, guarded_link);
+	req->stream.is_guarded = true;
+	LIST_INSERT_HEAD(&guarded, req, stream.guarded_link);
 }
 
 void
 stream_unguard(Request *req)
 {
-	Assert(!req->is_guarded || !LIST_EMPTY(&guarded));
-	if (!req->is_guarded)
+	Assert(!req->stream.is_guarded || !LIST_EMPTY(&guarded));
+	if (!req->stream.is_guarded)
 		return;
-	LIST_REMOVE(req, guarded_link);
-	req->is_guarded = false;
+	LIST_REMOVE(req, stream.guarded_link);
+	req->stream.is_guarded = false;
 }
 
 void
 stream_keep(Request *req)
 {
-	Assert(!req->is_lasting);
-	req->is_lasting = true;
-	LIST_INSERT_HEAD(&lasting, req, lasting_link);
+	Assert(!req->stream.is_lasting);
+	req->stream.is_lasting = true;
+	LIST_INSERT_HEAD(&lasting, req, stream.lasting_link);
 }
 
 void
 stream_forget(Request *req)
 {
-	if (req->is_lasting)
-		LIST_REMOVE(req, lasting_link);
-	req->is_lasting = false;
+	if (req->stream.is_lasting)
+		LIST_REMOVE(req, stream.lasting_link);
+	req->stream.is_lasting = false;
 }
 
 uint64_t
@@ -89,9 +89,9 @@ stream_end_token(Bytes token)
 	nrevocations++;
 	while (req != NULL)
 	{
-		if (!credentials_are(&req->credentials, token))
+		if (!credentials_are(&req->protocol.credentials, token))
 		{
-			req = LIST_NEXT(req, lasting_link);
+			req = LIST_NEXT(req, stream.lasting_link);
 			continue;
 		}
 		stream_forget(req);

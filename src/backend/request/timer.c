@@ -115,8 +115,8 @@ timer_set(Request *req, int64_t at_ms, ReqTimerFn on_timer)
 	Assert(on_timer != NULL);
 	timer_forget(req);
 	/* fail the request at the client's deadline, not later */
-	if (req->deadline_ms > 0 && req->deadline_ms < at_ms)
-		at_ms = req->deadline_ms;
+	if (req->protocol.deadline_ms > 0 && req->protocol.deadline_ms < at_ms)
+		at_ms = req->protocol.deadline_ms;
 	timer->at_ms = at_ms;
 	timer->turn = turn;
 	timer->on_timer = on_timer;

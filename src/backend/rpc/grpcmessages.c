@@ -51,12 +51,12 @@ static void unlink_due(GrpcStream *stream);
 void
 messages_send(Request *req, Buf *message)
 {
-	GrpcStream *stream = req->door;
+	GrpcStream *stream = req->protocol.state;
 
 	Assert(stream->req == req && !stream->has_end);
 	messages_add(stream, message);
 	/* a client that is only refused has not shown that it may connect */
-	if (req->has_right)
+	if (req->auth.was_permitted)
 		stream->session->has_succeeded = true;
 	go_on_sending(stream);
 }
@@ -68,7 +68,7 @@ messages_send(Request *req, Buf *message)
 size_t
 messages_backlog(const Request *req)
 {
-	GrpcStream *stream = req->door;
+	GrpcStream *stream = req->protocol.state;
 	size_t		backlog = outqueue_backlog(&stream->out);
 
 	if (backlog >= REQUEST_BACKLOG_BYTES)
@@ -80,7 +80,7 @@ messages_backlog(const Request *req)
 void
 messages_ready(Request *req)
 {
-	make_due(req->door);
+	make_due(req->protocol.state);
 }
 
 /* ---- for the session ---- */

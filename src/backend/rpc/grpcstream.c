@@ -794,7 +794,7 @@ static void
 fill_request(GrpcStream *stream, Request *req)
 {
 	metadata_fill_request(&stream->head, stream->session->common_name, req);
-	req->deadline_ms = stream->deadline_ms;
+	req->protocol.deadline_ms = stream->deadline_ms;
 }
 
 static void
@@ -822,7 +822,7 @@ cancel(GrpcStream *stream)
 static bool
 has_room_for_answer(const Request *req)
 {
-	const GrpcStream *stream = req->door;
+	const GrpcStream *stream = req->protocol.state;
 
 	return outbox_has_room(&stream->session->outbox);
 }
@@ -834,17 +834,17 @@ has_room_for_answer(const Request *req)
 static void
 request_finished(Request *req)
 {
-	GrpcStream *stream = req->door;
+	GrpcStream *stream = req->protocol.state;
 	GrpcSession *session = stream->session;
 	GrpcStatus	status = {GRPC_OK, 200, NULL};
 
 	Assert(stream->phase == STREAM_RUNNING && stream->req == req);
-	if (req->error != ERR_NONE)
+	if (req->response.error != ERR_NONE)
 		status = status_of_request(req);
-	else if (req->answer.len > INT32_MAX)
+	else if (req->response.encoded.len > INT32_MAX)
 		status = (GrpcStatus) {GRPC_RESOURCE_EXHAUSTED, 200,
 			mcx_printf(stream->mcx, "grpc: trying to send message larger than max (%zu vs. %d)",
-					   req->answer.len, INT32_MAX)};
+					   req->response.encoded.len, INT32_MAX)};
 	/* the request is over: stream_refuse() must not cancel it */
 	stream->phase = STREAM_BODY;
 	stream->req = NULL;
@@ -856,8 +856,8 @@ request_finished(Request *req)
 		if (stream->rpc->kind == RPC_UNARY)
 		{
 			stream->out.must_move = true;
-			session->turn_bytes += req->answer.len;
-			messages_add(stream, &req->answer);
+			session->turn_bytes += req->response.encoded.len;
+			messages_add(stream, &req->response.encoded);
 			stream_check_outbox(session);
 		}
 		messages_finish(stream, status);

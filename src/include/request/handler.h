@@ -80,7 +80,7 @@ extern ReqResult request_renew_lease(Request *req, int64_t id,
 extern void request_permit_stream(Request *req);
 
 /*
- * Send one message of the answer: a header with req->header_revision, and the
+ * Send one message of the answer: a header with req->response.header_revision, and the
  * fields.  Never blocks.  The fields are copied; afterwards the Buf is empty
  * and may be used again.  The request must be PERMITTED.
  */

@@ -85,7 +85,7 @@ extern void requests_note_input(bool is_all_read);
 
 /* How many requests wait for the raft worker, the authenticator or a timer? */
 extern uint32_t requests_outstanding(void);
-/* Does one of them clean up after a client (Request.must_arrive)? */
+/* Does one of them clean up after a client (Request.protocol.must_arrive)? */
 extern bool requests_are_cleaning_up(void);
 /* Do events wait for the audit that audit_required forbids to lose? */
 extern bool requests_need_audit(void);

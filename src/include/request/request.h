@@ -87,15 +87,6 @@ typedef ReqResult (*ReqMessageFn) (Request *req, const void *message);
 typedef ReqResult (*ReqEventFn) (Request *req);
 typedef ReqResult (*ReqTimerFn) (Request *req);
 
-/* request/timer.c only */
-typedef struct ReqTimer
-{
-	ReqTimerFn	on_timer;		/* NULL: not set */
-	int64_t		at_ms;			/* CLOCK_MONOTONIC */
-	uint64_t	turn;			/* turn of the event loop that set it */
-	TAILQ_ENTRY(Request) link;
-} ReqTimer;
-
 typedef enum RpcId
 {
 	RPC_NONE = 0,
@@ -175,117 +166,169 @@ typedef struct RequestOps
 /* a stream may send while fewer bytes than this wait for the client */
 #define REQUEST_BACKLOG_BYTES ((size_t) 256 * 1024)
 
-/* in Request.header_revision: the header says 0 */
-#define HEADER_REVISION_ZERO (-1)
+/*
+ * The parts of a Request.  Each part has one owner, which writes it.  Other
+ * files only read it, unless the comment of a field says otherwise.
+ */
 
-struct Request
+/* Owner: the protocol by which the request came (rpc, gateway, console). */
+typedef struct ReqProtocol
 {
-	MemContext *mcx;			/* everything of this request */
-	const RpcInfo *rpc;
-	ReqState	state;
-
-	/* set by the door */
 	const RequestOps *ops;
-	void	   *door;			/* the door's stream; NULL once cancelled */
+	void	   *state;			/* the protocol's stream; NULL once cancelled */
 	Credentials credentials;
 	Bytes		client_api_version; /* empty: not sent */
 	bool		require_leader; /* metadata hasleader: true */
 	int64_t		deadline_ms;	/* CLOCK_MONOTONIC, 0: none */
-	bool		must_arrive;	/* cleans up after a client that has gone; has no
-								 * time limit */
+	bool		must_arrive;	/* cleans up after a client that has gone; has
+								 * no time limit */
+} ReqProtocol;
 
-	/* decoded message, of type rpc->request */
-	void	   *message;
-
-	/* request_authorize() has permitted it, at least once */
-	bool		has_right;
-	bool		is_awaited;		/* lifecycle.c: counted by requests_are_awaited() */
-
-	/* identify.c: the user who sends the request; set before the handler runs */
-	Identity	identity;
+/* Owner: request/identify.c.  The identity is set before the handler runs. */
+typedef struct ReqAuth
+{
+	Identity	identity;		/* the user who sends the request */
 	ErrCode		identity_error; /* request_authorize() returns it */
-	bool		auth_was_off;	/* when the identity was looked up */
-	ReqEventFn	on_identified;	/* called when the authenticator has answered */
+	bool		was_off;		/* when the identity was looked up */
+	bool		was_permitted;	/* by request_authorize(), at least once */
+	ReqEventFn	on_identified;	/* called when the authenticator has replied */
+	MemContext *identity_mcx;	/* has a stream's user name; NULL: none yet */
+} ReqAuth;
 
-	/* request/confirm.c */
-	Confirmation confirmation;
-	ReqEventFn	on_confirmed;	/* the handler */
-	int64_t		confirm_until_ms;
+/* Owner: request/confirm.c, with authbarrier_check.c. */
+typedef struct ReqAuthBarrier
+{
+	Confirmation state;
+	ReqEventFn	handler;		/* runs again after the barrier */
+	int64_t		until_ms;		/* CLOCK_MONOTONIC; the wait ends then */
+} ReqAuthBarrier;
 
-	/* the handler's own; allocated in mcx */
-	void	   *handler_state;
-
-	/*
-	 * The continuation of a request that is pending: one of these three.  The
-	 * on_completion of a stream also gets ERR_TIMEOUT.
-	 */
-	ReqCompletionFn on_completion;	/* the raft worker has executed it */
-	ReqReadFn	on_read;		/* it may read from the published version */
-	ReqVerdictFn on_verdict;	/* the authenticator has answered */
+/* Owner: the handler of the RPC (command/). */
+typedef struct ReqHandlerData
+{
+	void	   *state;			/* allocated in Request.mcx */
 
 	/*
 	 * Called if the request is given up while the raft worker has its record.
-	 * Returns a request of the server's own, whose on_completion gets the
-	 * worker's answer.  NULL: the answer is dropped.
+	 * Returns a request of the server's own, whose wait.on_completion gets the
+	 * worker's response.  NULL: the response is dropped.
 	 */
-	Request    *(*make_heir) (Request *req);
+	Request    *(*make_cleanup_request) (Request *req);
 
-	/* events of a stream; its handler sets them */
+	/* the events of a stream */
 	ReqMessageFn on_message;	/* bidi: the client's next message */
 	ReqEventFn	on_half_close;	/* the client sends no more messages; NULL: the
 								 * stream ends without an error */
 	ReqEventFn	on_writable;	/* request_may_send() is true again; NULL: the
 								 * handler does not wait for this */
+} ReqHandlerData;
 
-	/* request/stream.c only */
+/*
+ * Owner: the function that begins a wait, mostly in request/request.c.  It sets
+ * one of the three continuations.
+ */
+typedef struct ReqWait
+{
+	/* the raft worker has responded; a stream also gets ERR_TIMEOUT here */
+	ReqCompletionFn on_completion;
+	ReqReadFn	on_read;		/* the published version is recent enough */
+	ReqVerdictFn on_reply;		/* a service call has its reply */
+	struct AuthChange *auth_change; /* kept for another proposal */
+} ReqWait;
+
+/* Owner: request/stream.c, with stream_abort.c. */
+typedef struct ReqStream
+{
 	MemContext *step_mcx;		/* request_scratch(); NULL: not used yet */
-	MemContext *identity_mcx;	/* has the name in identity; NULL: none yet */
-	bool		is_parked;		/* see request_park() */
-	bool		has_refused_message;	/* the door waits for ops->ready */
+	bool		is_parked;		/* from request_park() to request_resume() */
+	bool		has_refused_message;	/* the protocol waits for ops->ready */
 	bool		is_guarded;		/* in the list of streams that need a leader */
+	bool		is_lasting;		/* in the list of requests without a timeout */
 	LIST_ENTRY(Request) guarded_link;
-	bool		is_lasting;		/* in the list of requests that may wait for any time */
 	LIST_ENTRY(Request) lasting_link;
+} ReqStream;
 
-	/* set by the console: further members of its audit events, each after a comma; in mcx */
-	Bytes		audit_members;
+/* Owner: request/audit.c.  All text is in Request.mcx. */
+typedef struct ReqAudit
+{
+	/* set by the console: further members of each event, each after a comma */
+	Bytes		members;
 
-	/* of a login, for its audit event; in mcx.  NULL once the authenticator is asked, which writes the event. */
+	/*
+	 * Set by the handler of a login.  consult.c clears it when the
+	 * authenticator gets the login, because that process then writes the event.
+	 */
 	const char *login_name;
 
-	/* request/audit.c only */
-	Bytes		last_event;		/* of a unary request, in mcx */
-	uint32_t	naudits;		/* events that are not yet kept */
-	bool		audit_failed;	/* one could not be kept */
-	bool		waits_for_audit;	/* it is done, but its answer waits */
+	Bytes		last_event;		/* of a unary request */
+	uint32_t	nevents;		/* that are not yet kept */
+	bool		has_failed;		/* an event could not be kept */
+	bool		delays_response;	/* the request is done, and waits */
+} ReqAudit;
 
-	/* request/pending.c only */
+/* Owner: request/pending.c. */
+typedef struct ReqPending
+{
 	uint64_t	ring_id;		/* of its record in the ring; 0: it has none */
 	SubmitKind	ring_kind;		/* kind of that record */
 	uint64_t	ring_position;	/* for ring_withdraw() */
-	struct PendingCaller *consultation;	/* its inquiry to the authenticator, or
-										 * NULL */
+	struct PendingCaller *service_call; /* NULL: it waits for none */
 	int64_t		expires_ms;		/* CLOCK_MONOTONIC */
 	LIST_ENTRY(Request) bucket_link;
-	LIST_ENTRY(Request) pending_link;
+	LIST_ENTRY(Request) link;
 
-	/* proposals of this request that were applied, or may still be */
+	/* that were applied, or may still be; lifecycle.c subtracts refused ones */
 	uint32_t	nproposals;
-	struct AuthChange *auth_change; /* request/request.c only; in mcx */
+} ReqPending;
 
-	ReqTimer	timer;
+/* Owner: request/timer.c. */
+typedef struct ReqTimer
+{
+	ReqTimerFn	on_timer;		/* NULL: not set */
+	int64_t		at_ms;			/* CLOCK_MONOTONIC */
+	uint64_t	turn;			/* turn of the event loop that set it */
+	TAILQ_ENTRY(Request) link;
+} ReqTimer;
 
+/* in ReqResponse.header_revision: the header says 0 */
+#define HEADER_REVISION_ZERO (-1)
+
+/*
+ * Owner: request/response.c.  The handler writes header_revision and body, and
+ * the protocol may take over the memory of `encoded`.
+ */
+typedef struct ReqResponse
+{
+	ErrCode		error;			/* if set, body and encoded are empty */
+	const char *error_text;		/* NULL: the text of errlist.h */
+	int			error_grpc_code;	/* -1: the code of errlist.h */
+	int64_t		header_revision;	/* 0: the current revision; a stream sets it
+									 * before each message */
+	Buf			body;			/* without the header; on the heap */
+	Buf			encoded;		/* the header and the body */
+} ReqResponse;
+
+struct Request
+{
+	/* Owner: request/lifecycle.c, with reqstate.c. */
+	MemContext *mcx;			/* everything of this request */
+	const RpcInfo *rpc;
+	void	   *message;		/* of type rpc->request; dispatch decodes it */
+	ReqState	state;
+	bool		is_awaited;		/* counted by requests_are_awaited() */
 	int64_t		started_ms;		/* CLOCK_MONOTONIC */
 	int64_t		started_us;		/* the same time, for metrics and the log */
 
-	/* the answer */
-	ErrCode		error;			/* if set, body and answer are empty */
-	const char *error_text;		/* NULL: the text of errlist.h */
-	int			error_grpc_code;	/* -1: the code of errlist.h */
-	int64_t		header_revision;	/* 0: finish() fills in the current one;
-									 * streams set it before each message */
-	Buf			body;			/* the response without its header; on the heap */
-	Buf			answer;			/* the whole response, made of body */
+	ReqProtocol protocol;
+	ReqAuth		auth;
+	ReqAuthBarrier auth_barrier;
+	ReqHandlerData handler;
+	ReqWait		wait;
+	ReqStream	stream;
+	ReqAudit	audit;
+	ReqPending	pending;
+	ReqTimer	timer;
+	ReqResponse response;
 };
 
 #endif							/* REQUEST_REQUEST_H */
