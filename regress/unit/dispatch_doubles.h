@@ -825,8 +825,14 @@ auth_role(const StoreVersion *v, Bytes name)
 		&double_role : NULL;
 }
 
+Bytes
+user_encrypted_phc(const UserEntry *user)
+{
+	return BYTES_EMPTY;
+}
+
 void
-hashcipher_list_add(Buf *list, const UserEntry *user)
+hashcipher_list_add(Buf *list, uint64_t nonce, Bytes encrypted)
 {
 }
 

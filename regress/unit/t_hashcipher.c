@@ -97,6 +97,12 @@ hash_survives_a_change_of_roles(void **state)
 }
 
 static void
+list_add(Buf *list, const UserEntry *user)
+{
+	hashcipher_list_add(list, user->phc_nonce, user_encrypted_phc(user));
+}
+
+static void
 lists_are_decrypted(void **state)
 {
 	Buf			list;
@@ -107,9 +113,9 @@ lists_are_decrypted(void **state)
 	buf_init(&list, NULL);
 	buf_init(&plain, NULL);
 	buf_init(&want, NULL);
-	hashcipher_list_add(&list, make_user("alice", PHC));
-	hashcipher_list_add(&list, make_user("none", ""));
-	hashcipher_list_add(&list, make_user("bob", "x"));
+	list_add(&list, make_user("alice", PHC));
+	list_add(&list, make_user("none", ""));
+	list_add(&list, make_user("bob", "x"));
 	buf_put_bytes(&want, B(PHC));
 	buf_put_bytes(&want, BYTES_EMPTY);
 	buf_put_bytes(&want, B("x"));

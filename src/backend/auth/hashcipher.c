@@ -93,10 +93,10 @@ hashcipher_apply(uint64_t nonce, Bytes in, uint8_t *out)
 /* ---- lists: for each user the nonce (u64) and the encrypted hash ---- */
 
 void
-hashcipher_list_add(Buf *list, const UserEntry *user)
+hashcipher_list_add(Buf *list, uint64_t nonce, Bytes encrypted)
 {
-	buf_put_u64(list, user->phc_nonce);
-	buf_put_bytes(list, user_encrypted_phc(user));
+	buf_put_u64(list, nonce);
+	buf_put_bytes(list, encrypted);
 }
 
 bool

@@ -31,6 +31,7 @@
 
 /* this layer and below */
 #include "answer.h"
+#include "auth/authstate.h"
 #include "auth/hashcipher.h"
 #include "command/command.h"
 #include "request/handler.h"
@@ -150,7 +151,11 @@ ask_hashes(Request *req)
 	buf_init(&list, NULL);
 	for (; state->user != NULL && list.len < HASHES_BYTES;
 		 state->user = cowtree_next(&state->users))
-		hashcipher_list_add(&list, container_of(state->user, UserEntry, item));
+	{
+		const UserEntry *user = container_of(state->user, UserEntry, item);
+
+		hashcipher_list_add(&list, user->phc_nonce, user_encrypted_phc(user));
+	}
 	inquiry.secret = buf_bytes(&list);
 	result = request_consult(req, &inquiry, on_hashes);
 	buf_free(&list);

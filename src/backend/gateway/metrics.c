@@ -199,13 +199,6 @@ metrics_write(Buf *out)
 	metrics_write_process(out);
 }
 
-void
-metrics_put_head(Buf *out, const char *name, const char *type,
-				 const char *help)
-{
-	buf_printf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
-}
-
 /* Count the slots in each state, and their reads, watches and streams. */
 static void
 look(Sight *s)
@@ -474,19 +467,5 @@ put_rpc_handled(Buf *out)
 					   rpcstats_code_name(code), rpc->method, rpc->service,
 					   metrics_kind_name(rpc->kind), stats.handled[code]);
 		}
-	}
-}
-
-const char *
-metrics_kind_name(RpcKind kind)
-{
-	switch (kind)
-	{
-		case RPC_SERVER_STREAM:
-			return "server_stream";
-		case RPC_BIDI:
-			return "bidi_stream";
-		default:
-			return "unary";
 	}
 }

@@ -15,7 +15,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "auth/authstate.h"
 #include "lib/buf.h"
 #include "storage/ipc/control.h"
 
@@ -38,7 +37,7 @@ extern void hashcipher_apply(uint64_t nonce, Bytes in, uint8_t *out);
  * A list of encrypted hashes, with which a backend asks the authenticator for
  * the plain ones.  A user without a hash has an empty one.
  */
-extern void hashcipher_list_add(Buf *list, const UserEntry *user);
+extern void hashcipher_list_add(Buf *list, uint64_t nonce, Bytes encrypted);
 
 /*
  * Append the plain hashes, each with its length (buf_put_bytes()).  Returns

@@ -124,23 +124,6 @@ const TableOps bdb_table_ops = {
 	.text = bdb_text,
 };
 
-const char *
-table_name(TableId table)
-{
-	static const char *const names[TABLE_COUNT] = {
-		[TABLE_AUTH] = "auth",
-		[TABLE_USERS] = "authUsers",
-		[TABLE_ROLES] = "authRoles",
-		[TABLE_KEY] = "key",
-		[TABLE_LEASE] = "lease",
-		[TABLE_MEMBER] = "member",
-		[TABLE_ALARM] = "alarm",
-		[TABLE_META] = "meta",
-	};
-
-	return (unsigned) table < TABLE_COUNT ? names[table] : "unknown";
-}
-
 int
 table_verify(const char *dir, TableId table)
 {
