@@ -37,7 +37,7 @@ change_secrets(LogOp *op)
 		op->user.phc = BYTES_LITERAL("other");
 	else if (op->kind == LOGOP_USER_REHASH)
 		op->rehash.phc = BYTES_LITERAL("other");
-	else if (op->kind >= LOGOP_AUTHENTICATE && op->kind <= LOGOP_LOGIN)
+	else if (op->kind == LOGOP_TOKEN_REVOKE || op->kind == LOGOP_LOGIN)
 		memset(op->authenticate.token_hash, 'x', TOKEN_HASH_BYTES);
 }
 

@@ -13,7 +13,7 @@ def connect(member, source='127.0.0.1'):
     return socket.create_connection(('127.0.0.1', member.peer_port), 60 * claviger.SLOW, (source, 0))
 
 
-def greet(sock, versions=(3, 3), more=b'', cluster=0, sender=0, to=0):
+def greet(sock, versions=(4, 4), more=b'', cluster=0, sender=0, to=0):
     """Begin a call, or with `to` a stream; without ids as a member that joins does.  Returns the verdict, or None
     if the connection ends."""
     body = b'CLVP' + struct.pack('<HHBQQQB', *versions, to == 0, cluster, sender, to, 0) + more

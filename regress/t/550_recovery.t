@@ -98,6 +98,20 @@ def test_targets():
     TAP.equal({os.stat(path).st_mode & 0o777 for path in files(ARCHIVE)}, {0o600}, 'only the owner reads the archive')
 
 
+def set_format(path, number):
+    """Rewrite the header of an archive file (raft/archive/format.c), with its CRC32C."""
+    with open(path, 'r+b') as file:
+        frame = bytearray(file.read(52)[12:])
+        frame[4] = number
+        crc = 0xffffffff
+        for byte in frame:
+            crc ^= byte
+            for _ in range(8):
+                crc = crc >> 1 ^ 0x82f63b78 * (crc & 1)
+        file.seek(8)
+        file.write(crc.to_bytes(4, 'little') + frame)
+
+
 def test_damage():
     def flip(path):
         with open(path, 'r+b') as file:
@@ -113,6 +127,9 @@ def test_damage():
     TAP.equal(recover(base, copy, '--archive', ARCHIVE), contents(last), 'a second copy has the damaged entries')
     TAP.equal(recover(base, copy, '--target-revision', summary(good)['revision']), contents(good),
               'damage after the target does not matter')
+    copy = copy_of_archive()
+    set_format(files(copy)[-1], 1)
+    TAP.says(recover(base, copy), 'has archive format 1', 'refused: a file of an earlier format')
 
 
 def test_server():

@@ -797,9 +797,6 @@ access_add_logop(AccessList *list, const LogOp *op)
 		case LOGOP_TXN:
 			double_access_txn(list, &op->txn);
 			break;
-		case LOGOP_AUTHENTICATE:
-			access_add(list, NEED_NOBODY);
-			break;
 		default:
 			access_add(list, NEED_ADMIN);
 	}

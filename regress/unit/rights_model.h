@@ -338,8 +338,6 @@ model_answer(const Model *m, const Client *c, const Request *r)
 	ErrCode		user_error = model_user_error(m, c);
 	bool		may;
 
-	if (r->form == ASK_LOG && (r->kind == LOGOP_AUTHENTICATE || r->kind == LOGOP_AUTHENTICATE_GRANT))
-		return ERR_NONE;
 	if (r->form == ASK_LOG && (r->kind == LOGOP_MEMBER_PUBLISH || r->kind == LOGOP_USER_REHASH ||
 							   r->kind == LOGOP_COMPARE ||
 							   (r->kind >= LOGOP_LOGIN && r->kind <= LOGOP_LOGINS_EXPIRED) ||

@@ -607,7 +607,6 @@ test_log_operations(void **state)
 		.kind = LOGOP_DELETE,
 		.delete = {.range = keyrange_make(B("w"), B("x"))}};
 	LogOp		publish = op_plain(LOGOP_MEMBER_PUBLISH);
-	LogOp		login = op_plain(LOGOP_AUTHENTICATE);
 
 	assert_error(may_log(ALICE, put), ERR_NONE);
 	assert_error(may_log(ANONYMOUS, put), ERR_USER_EMPTY);
@@ -616,7 +615,6 @@ test_log_operations(void **state)
 	assert_error(may_log(ROOT, put), ERR_NONE);
 	assert_error(may_log(ALICE, delete), ERR_NONE);
 	assert_error(may_log(ALICE_CN, delete), ERR_NONE);
-	assert_error(may_log(ANONYMOUS, login), ERR_NONE);
 	assert_error(may_log(SERVER, publish), ERR_NONE);
 	assert_error(may_log(ROOT, publish), ERR_PERMISSION_DENIED);
 	store_draft()->auth_enabled = false;
@@ -746,7 +744,7 @@ static void
 test_cve_2026_33413_nothing_without_authentication(void **state)
 {
 	static const LogOpKind kinds[] = {
-#define LOGOP(symbol, number, name) symbol,
+#define LOGOP(symbol, number, name, submitter) symbol,
 #include "common/logoplist.h"
 #undef LOGOP
 	};
@@ -756,8 +754,6 @@ test_cve_2026_33413_nothing_without_authentication(void **state)
 		ErrCode		nobody = may_log(ANONYMOUS, op_plain(kinds[i]));
 		ErrCode		alice = may_log(ALICE, op_plain(kinds[i]));
 
-		if (kinds[i] == LOGOP_AUTHENTICATE || kinds[i] == LOGOP_AUTHENTICATE_GRANT)
-			continue;
 		assert_error(nobody, kinds[i] == LOGOP_MEMBER_PUBLISH ||
 					 kinds[i] == LOGOP_USER_REHASH ||
 					 kinds[i] == LOGOP_COMPARE ||

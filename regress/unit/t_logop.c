@@ -146,7 +146,8 @@ make_ops(void)
 	op->rehash.user = B("bob");
 	op->rehash.cred_rev = 300;
 	op->rehash.phc = B("$argon2id$");
-	op = add_op(LOGOP_AUTHENTICATE);
+	op = add_op(LOGOP_LOGIN);
+	op->authenticate.max_logins = op->authenticate.max_per_user = 1;
 	op->authenticate.user = B("bob");
 	op->authenticate.cred_rev = UINT64_MAX;
 	op->authenticate.ttl_sec = UINT32_MAX;
@@ -156,12 +157,14 @@ make_ops(void)
 	op = add_op(LOGOP_PUT);
 	op->identity = (Identity) {.kind = IDENTITY_GRANT,.user = B("eve"),.roles = B("\1\0\0\0a"),
 	.limits = B("\1\7\1a\0")};
-	op = add_op(LOGOP_AUTHENTICATE_GRANT);
+	op = add_op(LOGOP_LOGIN);
+	op->authenticate.max_logins = op->authenticate.max_per_user = 1;
 	op->authenticate.user = B("eve");
 	op->authenticate.ttl_sec = 300;
 	op->authenticate.roles = B("\1\0\0\0a\1\0\0\0r");
 	op->authenticate.expires_s = 4102444800;
-	op = add_op(LOGOP_AUTHENTICATE_GRANT);
+	op = add_op(LOGOP_LOGIN);
+	op->authenticate.max_logins = op->authenticate.max_per_user = 1;
 	op->authenticate.user = B("bob");
 	op->authenticate.cred_rev = 7;
 	op->authenticate.is_stored = true;
@@ -371,7 +374,6 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 			assert_bytes_equal(a->login_uses, b->login_uses);
 			break;
 		case LOGOP_LOGIN:
-		case LOGOP_AUTHENTICATE_GRANT:
 			assert_int_equal(a->authenticate.issued_ms, b->authenticate.issued_ms);
 			assert_int_equal(a->authenticate.max_logins, b->authenticate.max_logins);
 			assert_int_equal(a->authenticate.max_per_user, b->authenticate.max_per_user);
@@ -380,7 +382,6 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 			assert_int_equal(a->authenticate.expires_s, b->authenticate.expires_s);
 			/* FALLTHROUGH */
 		case LOGOP_TOKEN_REVOKE:
-		case LOGOP_AUTHENTICATE:
 			assert_bytes_equal(a->authenticate.user, b->authenticate.user);
 			assert_true(a->authenticate.cred_rev == b->authenticate.cred_rev);
 			assert_memory_equal(a->authenticate.token_hash,
@@ -466,7 +467,7 @@ teardown(void **state)
 static void
 test_every_kind_is_here(void **state)
 {
-#define LOGOP(symbol, number, name) \
+#define LOGOP(symbol, number, name, submitter) \
 	{ \
 		bool		found = false; \
 		for (uint32_t i = 0; i < nops; i++) \
@@ -541,7 +542,7 @@ static void
 test_known_bytes(void **state)
 {
 	static const uint8_t want[] = {
-		1,						/* entry version */
+		5,						/* entry version */
 		1, 0,					/* put */
 		1, 5, 'a', 'l', 'i', 'c', 'e', 0xac, 0x02,
 		3, 'k', 'e', 'y', 1, 'v', 0x07, 0x01,
@@ -574,52 +575,52 @@ test_refusals(void **state)
 	LogOp		op;
 
 	/* the good ones, so that the bad ones are bad for their reason */
-	assert_true(decode_copy(B("\x01\x04\x00\x00\x00\x00\x05"), &op));
-	assert_true(decode_copy(B("\x01\x01\x00\x00\x00\x00\x01k\x00\x00\x07"),
+	assert_true(decode_copy(B("\x05\x04\x00\x00\x00\x00\x05"), &op));
+	assert_true(decode_copy(B("\x05\x01\x00\x00\x00\x00\x01k\x00\x00\x07"),
 							&op));
-	assert_true(decode_copy(B("\x01\x03\x00\x00\x00\x00\x00\x00\x00"), &op));
+	assert_true(decode_copy(B("\x05\x03\x00\x00\x00\x00\x00\x00\x00"), &op));
 
-	/* a grant has version 2: its user, its roles */
-	assert_true(decode_copy(B("\x02\x04\x00\x04\x01u\x00\x05\x01\x00\x00\x00r\x05"), &op));
+	/* a grant: its user, its roles */
+	assert_true(decode_copy(B("\x05\x04\x00\x04\x01u\x00\x05\x01\x00\x00\x00r\x05"), &op));
 	assert_int_equal(op.identity.roles.len, 5);
-	assert_true(decode_copy(B("\x02\x04\x00\x04\x01u\x00\x00\x05"), &op));
-	REFUSE(1, 4, 0, 4, 1, 'u', 0, 0, 5);
+	assert_true(decode_copy(B("\x05\x04\x00\x04\x01u\x00\x00\x05"), &op));
 	/* roles: an empty name, one that is cut, not sorted, twice the same */
-	REFUSE(2, 4, 0, 4, 1, 'u', 0, 4, 0, 0, 0, 0, 5);
-	REFUSE(2, 4, 0, 4, 1, 'u', 0, 5, 2, 0, 0, 0, 'r', 5);
-	REFUSE(2, 4, 0, 4, 1, 'u', 0, 10, 1, 0, 0, 0, 'r', 1, 0, 0, 0, 'q', 5);
-	REFUSE(2, 4, 0, 4, 1, 'u', 0, 10, 1, 0, 0, 0, 'r', 1, 0, 0, 0, 'r', 5);
+	REFUSE(5, 4, 0, 4, 1, 'u', 0, 4, 0, 0, 0, 0, 5);
+	REFUSE(5, 4, 0, 4, 1, 'u', 0, 5, 2, 0, 0, 0, 'r', 5);
+	REFUSE(5, 4, 0, 4, 1, 'u', 0, 10, 1, 0, 0, 0, 'r', 1, 0, 0, 0, 'q', 5);
+	REFUSE(5, 4, 0, 4, 1, 'u', 0, 10, 1, 0, 0, 0, 'r', 1, 0, 0, 0, 'r', 5);
 
-	/* version 0, 2 and 3; kinds 0, 5 and 0x0104; identity kind 5 */
-	REFUSE(0, 4, 0, 0, 0, 0, 5);
-	REFUSE(2, 4, 0, 0, 0, 0, 5);
-	REFUSE(3, 4, 0, 4, 1, 'u', 0, 0, 5);
-	REFUSE(1, 0, 0, 0, 0, 0, 5);
-	REFUSE(1, 5, 0, 0, 0, 0, 5);
-	REFUSE(1, 4, 1, 0, 0, 0, 5);
-	REFUSE(1, 4, 0, 5, 0, 0, 5);
+	/* other versions */
+	for (uint8_t version = 0; version < 5; version++)
+		REFUSE(version, 4, 0, 0, 0, 0, 5);
+	REFUSE(6, 4, 0, 0, 0, 0, 5);
+	/* kinds 0, 5 and 0x0104; identity kind 5 */
+	REFUSE(5, 0, 0, 0, 0, 0, 5);
+	REFUSE(5, 5, 0, 0, 0, 0, 5);
+	REFUSE(5, 4, 1, 0, 0, 0, 5);
+	REFUSE(5, 4, 0, 5, 0, 0, 5);
 	/* a number in two bytes that fits one; one of eleven bytes */
-	REFUSE(1, 4, 0, 0, 0, 0, 0x85, 0);
-	REFUSE(1, 4, 0, 0, 0, 0, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80,
+	REFUSE(5, 4, 0, 0, 0, 0, 0x85, 0);
+	REFUSE(5, 4, 0, 0, 0, 0, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80,
 		   0x80, 0x80, 1);
 	/* a put with a flag that has no meaning */
-	REFUSE(1, 1, 0, 0, 0, 0, 1, 'k', 0, 0, 8);
+	REFUSE(5, 1, 0, 0, 0, 0, 1, 'k', 0, 0, 8);
 	/* a key longer than the entry, and one of 2^64 - 1 bytes */
-	REFUSE(1, 1, 0, 0, 0, 0, 9, 'k', 0, 0, 0);
-	REFUSE(1, 1, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff,
+	REFUSE(5, 1, 0, 0, 0, 0, 9, 'k', 0, 0, 0);
+	REFUSE(5, 1, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff,
 		   0xff, 1, 'k', 0, 0, 0);
 	/* delete: range kind 3, flag 2 */
-	REFUSE(1, 2, 0, 0, 0, 0, 3, 1, 'k', 0);
-	REFUSE(1, 2, 0, 0, 0, 0, 0, 1, 'k', 2);
+	REFUSE(5, 2, 0, 0, 0, 0, 3, 1, 'k', 0);
+	REFUSE(5, 2, 0, 0, 0, 0, 0, 1, 'k', 2);
 	/* txn: op kinds 0 and 5; sort order 3, sort target 5 */
-	REFUSE(1, 3, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0);
-	REFUSE(1, 3, 0, 0, 0, 0, 0, 1, 0, 5, 0, 0, 0);
-	REFUSE(1, 3, 0, 0, 0, 0, 0, 1, 0, 1, 0, 1, 'k', 0, 0, 0, 0, 0, 0, 3, 0, 0);
-	REFUSE(1, 3, 0, 0, 0, 0, 0, 1, 0, 1, 0, 1, 'k', 0, 0, 0, 0, 0, 0, 0, 5, 0);
+	REFUSE(5, 3, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0);
+	REFUSE(5, 3, 0, 0, 0, 0, 0, 1, 0, 5, 0, 0, 0);
+	REFUSE(5, 3, 0, 0, 0, 0, 0, 1, 0, 1, 0, 1, 'k', 0, 0, 0, 0, 0, 0, 3, 0, 0);
+	REFUSE(5, 3, 0, 0, 0, 0, 0, 1, 0, 1, 0, 1, 'k', 0, 0, 0, 0, 0, 0, 0, 5, 0);
 	/* counts beyond what is there, up to 2^32 - 1, and beyond 32 bits */
-	REFUSE(1, 3, 0, 0, 0, 0, 1, 0, 0);
-	REFUSE(1, 3, 0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f, 0);
-	REFUSE(1, 3, 0, 0, 0, 0, 0, 0, 0x80, 0x80, 0x80, 0x80, 0x10);
+	REFUSE(5, 3, 0, 0, 0, 0, 1, 0, 0);
+	REFUSE(5, 3, 0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f, 0);
+	REFUSE(5, 3, 0, 0, 0, 0, 0, 0, 0x80, 0x80, 0x80, 0x80, 0x10);
 }
 
 /* levels of empty txns, each holding the next as its only success op */
@@ -629,7 +630,7 @@ nested_entry(unsigned depth)
 	Buf			buf;
 
 	buf_init(&buf, mcx);
-	buf_append(&buf, "\x01\x03\x00\x00\x00\x00", 6);
+	buf_append(&buf, "\x05\x03\x00\x00\x00\x00", 6);
 	for (unsigned i = 1; i < depth; i++)
 	{
 		buf_append(&buf, "\x00\x01\x00", 3);
@@ -698,7 +699,7 @@ test_counts_share_the_entry(void **state)
 	size_t		total = 100000;
 
 	buf_init(&buf, mcx);
-	buf_append(&buf, "\x01\x03\x00\x00\x00\x00", 6);
+	buf_append(&buf, "\x05\x03\x00\x00\x00\x00", 6);
 	for (unsigned i = 1; i < LOGOP_MAX_TXN_DEPTH; i++)
 	{
 		buf_put_u8(&buf, 0);

@@ -470,7 +470,7 @@ static void
 random_request(Request *r)
 {
 	static const LogOpKind kinds[] = {
-#define LOGOP(symbol, number, name) symbol,
+#define LOGOP(symbol, number, name, submitter) symbol,
 #include "common/logoplist.h"
 #undef LOGOP
 	};

@@ -429,6 +429,29 @@ ask_checkpoint(IdentityKind who, int64_t id, int64_t remaining_sec)
 	return ask_op(&op, NULL);
 }
 
+/* The operations of the server never get from a backend into the log. */
+static void
+test_backend_cannot_submit_internal_operations(void **state)
+{
+	LogOp		ops[] = {
+		{.kind = LOGOP_LOGIN,.authenticate = {.max_logins = 1,.max_per_user = 1}},
+		{.kind = LOGOP_LOGINS_USED},
+		{.kind = LOGOP_LOGINS_EXPIRED},
+		{.kind = LOGOP_USER_REHASH},
+		{.kind = LOGOP_LEASE_CHECKPOINT},
+		{.kind = LOGOP_MEMBER_PUBLISH},
+		{.kind = LOGOP_COMPARE},
+	};
+
+	/* apply would answer ERR_PERMISSION_DENIED */
+	for (size_t i = 0; i < lengthof(ops); i++)
+	{
+		assert_int_equal(ask_op(&ops[i], NULL), ERR_INTERNAL);
+		ops[i].identity.kind = IDENTITY_INTERNAL;
+		assert_int_equal(ask_op(&ops[i], NULL), ERR_INTERNAL);
+	}
+}
+
 static void
 test_leases(void **state)
 {
@@ -450,8 +473,6 @@ test_leases(void **state)
 	assert_int_equal(ask_lease(LOGOP_LEASE_REVOKE, IDENTITY_INTERNAL, 1, 0),
 					 ERR_INTERNAL);
 	assert_int_equal(ask_checkpoint(IDENTITY_INTERNAL, 1, 50), ERR_INTERNAL);
-	assert_int_equal(ask_checkpoint(IDENTITY_NONE, 1, 50),
-					 ERR_PERMISSION_DENIED);
 	control_mark_internal(control_own_slot());
 	assert_int_equal(ask_lease(LOGOP_LEASE_REVOKE, IDENTITY_INTERNAL, 1, 0),
 					 ERR_LEASE_EXIST);
@@ -658,6 +679,7 @@ main(void)
 		cmocka_unit_test(test_lock),
 		WORKER_TEST(test_answers),
 		WORKER_TEST(test_nonsense_is_refused),
+		WORKER_TEST(test_backend_cannot_submit_internal_operations),
 		WORKER_TEST(test_leases),
 		WORKER_TEST(test_rights_are_checked_again),
 		WORKER_TEST(test_watches),

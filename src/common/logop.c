@@ -4,7 +4,9 @@
  *
  *	entry    := version u8, kind u16, identity, operation
  *	identity := kind u8, user bytes, credential revision varint,
- *	            roles bytes (IDENTITY_GRANT only)
+ *	            login index varint (if the kind has KIND_HAS_LOGIN),
+ *	            roles bytes (IDENTITY_GRANT only),
+ *	            limits bytes (if the kind has KIND_HAS_LIMITS)
  *	bytes    := length varint, that many bytes
  *	range    := kind u8, begin bytes, end bytes (KEYRANGE_SPAN only)
  *	flags    := u8, a set bit that has no meaning here is refused
@@ -18,12 +20,8 @@
  * entry that can be decoded has the same bytes when it is encoded again.
  * regress/fuzz/fuzz_logop.c checks this.
  *
- * A new field needs a new entry version, so that a member of an older release
- * refuses the entry instead of misreading it.  A field at the very end needs
- * none, because trailing bytes are refused too: a lease grant ends with
- * max_owned unless that is 0.  The ceiling or the base index follows in the
- * same way.
- * Either change needs a new DATA_FORMAT (raft/worker/datadir.h).
+ * A build reads and writes one format.  Any change of it needs a new
+ * ENTRY_VERSION and a new DATA_FORMAT (raft/worker/datadir.h).
  */
 #include "server.h"
 
@@ -34,14 +32,11 @@
 #include "common/limits.h"
 #include "common/logop.h"
 
-/* 2: the identity is a grant.  Other entries have the form of the first release. */
-#define LOGOP_ENTRY_VERSION 1
-#define LOGOP_ENTRY_VERSION_GRANT 2
-/* 3: the identity has limits.  Its kind has this bit then. */
-#define LOGOP_ENTRY_VERSION_LIMITS 3
+/* Versions 1 to 4 have been on disks, and are not used again. */
+#define ENTRY_VERSION 5
+
+/* bits in the kind of an identity */
 #define KIND_HAS_LIMITS 0x80
-/* 4: the identity names its login.  Its kind has this bit then. */
-#define LOGOP_ENTRY_VERSION_LOGIN 4
 #define KIND_HAS_LOGIN 0x40
 #define KIND_FLAGS (KIND_HAS_LIMITS | KIND_HAS_LOGIN)
 
@@ -74,8 +69,8 @@ enum
 	USER_NO_PASSWORD = 1,
 	USER_ALL_FLAGS = 1,
 
-	GRANT_IS_STORED = 1,
-	GRANT_ALL_FLAGS = 1,
+	LOGIN_IS_STORED = 1,
+	LOGIN_ALL_FLAGS = 1,
 
 	CHANGE_IS_LEARNER = 1,
 	CHANGE_IS_STRICT = 2,
@@ -98,7 +93,6 @@ typedef struct Decoder
 	size_t		unclaimed;
 } Decoder;
 
-static uint8_t version_for(const Identity *identity);
 static void put_operation(Buf *out, const LogOp *op);
 static void put_member_change(Buf *out, const MemberChangeOp *change);
 static void put_txn(Buf *out, const TxnOp *txn, unsigned depth);
@@ -108,7 +102,7 @@ static void put_range(Buf *out, const RangeOp *op);
 static void put_delete(Buf *out, const DeleteOp *op);
 static void put_compare(Buf *out, const CompareOp *op);
 static void put_checkpoint(Buf *out, const LogOp *op);
-static void put_grant(Buf *out, const LogOp *op);
+static void put_login(Buf *out, const LogOp *op);
 static void put_keyrange(Buf *out, const KeyRange *range);
 static void put_int(Buf *out, int64_t v);
 
@@ -123,7 +117,7 @@ static bool get_range(Decoder *d, RangeOp *op);
 static bool get_delete(Decoder *d, DeleteOp *op);
 static bool get_compare(Decoder *d, CompareOp *op);
 static bool get_checkpoint(Decoder *d, LogOp *op);
-static bool get_grant(Decoder *d, LogOp *op);
+static bool get_login(Decoder *d, LogOp *op);
 static bool get_identity(Decoder *d, Identity *identity);
 static bool get_keyrange(Decoder *d, KeyRange *range);
 static bool get_bytes(Decoder *d, Bytes *b);
@@ -137,7 +131,7 @@ void
 logop_encode(const LogOp *op, Buf *out)
 {
 	Assert(op->kind <= UINT16_MAX);
-	buf_put_u8(out, version_for(&op->identity));
+	buf_put_u8(out, ENTRY_VERSION);
 	buf_put_u16(out, (uint16_t) op->kind);
 	identity_encode(&op->identity, out);
 	put_operation(out, op);
@@ -147,6 +141,18 @@ logop_encode(const LogOp *op, Buf *out)
 		buf_put_varint(out, op->base_index);
 	if (op->base_index > 0 && op->base_us > 0)
 		buf_put_varint(out, op->base_us);
+}
+
+LogOpSubmitter
+logop_submitter(LogOpKind kind)
+{
+	static const LogOpSubmitter submitters[] = {
+#define LOGOP(symbol, number, name, submitter) [symbol] = submitter,
+#include "common/logoplist.h"
+#undef LOGOP
+	};
+
+	return kind < lengthof(submitters) ? submitters[kind] : BY_RAFT_WORKER;
 }
 
 bool
@@ -202,10 +208,7 @@ identity_decode(Bytes *text, Identity *identity)
 	return true;
 }
 
-/*
- * Also refuses trailing bytes, and a version other than logop_encode() would
- * choose.
- */
+/* Also refuses trailing bytes, and an entry of another version. */
 bool
 logop_decode(Bytes data, LogOp *op, MemContext *mcx)
 {
@@ -214,12 +217,11 @@ logop_decode(Bytes data, LogOp *op, MemContext *mcx)
 	uint16_t	kind;
 
 	memset(op, 0, sizeof(*op));
-	if (!cursor_get_u8(&d.cur, &version) ||
+	if (!cursor_get_u8(&d.cur, &version) || version != ENTRY_VERSION ||
 		!cursor_get_u16(&d.cur, &kind))
 		return false;
 	op->kind = (LogOpKind) kind;
 	return get_identity(&d, &op->identity) &&
-		version == version_for(&op->identity) &&
 		get_operation(&d, op) && get_trailer(&d, op) &&
 		cursor_left(&d.cur) == 0;
 }
@@ -288,21 +290,6 @@ login_uses_add(Buf *uses, uint64_t index, int64_t age_ms)
 
 /* ---- writing ---- */
 
-/*
- * The oldest version that can hold it, so that older programs read what they
- * can.
- */
-static uint8_t
-version_for(const Identity *identity)
-{
-	if (identity->login_index != 0)
-		return LOGOP_ENTRY_VERSION_LOGIN;
-	if (identity->limits.len > 0)
-		return LOGOP_ENTRY_VERSION_LIMITS;
-	return identity->kind == IDENTITY_GRANT ? LOGOP_ENTRY_VERSION_GRANT :
-		LOGOP_ENTRY_VERSION;
-}
-
 /* Append the fields that belong to the operation's kind. */
 static void
 put_operation(Buf *out, const LogOp *op)
@@ -324,8 +311,7 @@ put_operation(Buf *out, const LogOp *op)
 		case LOGOP_LEASE_GRANT:
 			put_int(out, op->lease.id);
 			put_int(out, op->lease.ttl_sec);
-			if (op->lease.max_owned > 0)
-				buf_put_varint(out, op->lease.max_owned);
+			buf_put_varint(out, op->lease.max_owned);
 			break;
 		case LOGOP_LEASE_REVOKE:
 		case LOGOP_LEASE_RENEW:
@@ -373,20 +359,8 @@ put_operation(Buf *out, const LogOp *op)
 			buf_put_bytes(out, op->limit.prefix);
 			put_int(out, op->limit.max_bytes);
 			break;
-		case LOGOP_AUTHENTICATE:
-			buf_put_bytes(out, op->authenticate.user);
-			buf_put_varint(out, op->authenticate.cred_rev);
-			buf_append(out, op->authenticate.token_hash, TOKEN_HASH_BYTES);
-			buf_put_varint(out, op->authenticate.ttl_sec);
-			break;
-		case LOGOP_AUTHENTICATE_GRANT:
-			put_grant(out, op);
-			break;
 		case LOGOP_LOGIN:
-			put_grant(out, op);
-			put_int(out, op->authenticate.issued_ms);
-			buf_put_varint(out, op->authenticate.max_logins);
-			buf_put_varint(out, op->authenticate.max_per_user);
+			put_login(out, op);
 			break;
 		case LOGOP_LOGINS_USED:
 		case LOGOP_LOGINS_EXPIRED:
@@ -542,15 +516,18 @@ put_checkpoint(Buf *out, const LogOp *op)
 }
 
 static void
-put_grant(Buf *out, const LogOp *op)
+put_login(Buf *out, const LogOp *op)
 {
-	buf_put_u8(out, op->authenticate.is_stored ? GRANT_IS_STORED : 0);
+	buf_put_u8(out, op->authenticate.is_stored ? LOGIN_IS_STORED : 0);
 	buf_put_bytes(out, op->authenticate.user);
 	buf_put_varint(out, op->authenticate.cred_rev);
 	buf_append(out, op->authenticate.token_hash, TOKEN_HASH_BYTES);
 	buf_put_varint(out, op->authenticate.ttl_sec);
 	buf_put_bytes(out, op->authenticate.roles);
 	put_int(out, op->authenticate.expires_s);
+	put_int(out, op->authenticate.issued_ms);
+	buf_put_varint(out, op->authenticate.max_logins);
+	buf_put_varint(out, op->authenticate.max_per_user);
 }
 
 static void
@@ -594,8 +571,7 @@ get_operation(Decoder *d, LogOp *op)
 		case LOGOP_LEASE_GRANT:
 			return get_int(d, &op->lease.id) &&
 				get_int(d, &op->lease.ttl_sec) &&
-				(cursor_left(&d->cur) == 0 ||
-				 (get_uint32(d, &op->lease.max_owned) && op->lease.max_owned > 0));
+				get_uint32(d, &op->lease.max_owned);
 		case LOGOP_LEASE_REVOKE:
 		case LOGOP_LEASE_RENEW:
 			return get_int(d, &op->lease.id);
@@ -633,22 +609,8 @@ get_operation(Decoder *d, LogOp *op)
 			return get_bytes(d, &op->limit.role) &&
 				get_bytes(d, &op->limit.prefix) &&
 				get_int(d, &op->limit.max_bytes);
-		case LOGOP_AUTHENTICATE:
-			if (!get_bytes(d, &op->authenticate.user) ||
-				!get_uint(d, &op->authenticate.cred_rev) ||
-				!cursor_get_raw(&d->cur, TOKEN_HASH_BYTES, &hash))
-				return false;
-			memcpy(op->authenticate.token_hash, hash.data, TOKEN_HASH_BYTES);
-			return get_uint32(d, &op->authenticate.ttl_sec);
-		case LOGOP_AUTHENTICATE_GRANT:
-			return get_grant(d, op);
 		case LOGOP_LOGIN:
-			return get_grant(d, op) &&
-				get_int(d, &op->authenticate.issued_ms) &&
-				get_uint32(d, &op->authenticate.max_logins) &&
-				get_uint32(d, &op->authenticate.max_per_user) &&
-				op->authenticate.max_logins > 0 &&
-				op->authenticate.max_per_user > 0;
+			return get_login(d, op);
 		case LOGOP_LOGINS_USED:
 		case LOGOP_LOGINS_EXPIRED:
 			return get_bytes(d, &op->login_uses) &&
@@ -855,23 +817,26 @@ get_checkpoint(Decoder *d, LogOp *op)
 	return true;
 }
 
-/* Read the fields of LOGOP_AUTHENTICATE_GRANT. */
 static bool
-get_grant(Decoder *d, LogOp *op)
+get_login(Decoder *d, LogOp *op)
 {
 	uint8_t		flags;
 	Bytes		hash;
 
-	if (!get_flags(d, GRANT_ALL_FLAGS, &flags) ||
+	if (!get_flags(d, LOGIN_ALL_FLAGS, &flags) ||
 		!get_bytes(d, &op->authenticate.user) ||
 		!get_uint(d, &op->authenticate.cred_rev) ||
 		!cursor_get_raw(&d->cur, TOKEN_HASH_BYTES, &hash) ||
 		!get_uint32(d, &op->authenticate.ttl_sec) ||
 		!get_bytes(d, &op->authenticate.roles) ||
 		!role_names_are_sound(op->authenticate.roles) ||
-		!get_int(d, &op->authenticate.expires_s))
+		!get_int(d, &op->authenticate.expires_s) ||
+		!get_int(d, &op->authenticate.issued_ms) ||
+		!get_uint32(d, &op->authenticate.max_logins) ||
+		!get_uint32(d, &op->authenticate.max_per_user) ||
+		op->authenticate.max_logins == 0 || op->authenticate.max_per_user == 0)
 		return false;
-	op->authenticate.is_stored = (flags & GRANT_IS_STORED) != 0;
+	op->authenticate.is_stored = (flags & LOGIN_IS_STORED) != 0;
 	memcpy(op->authenticate.token_hash, hash.data, TOKEN_HASH_BYTES);
 	return true;
 }

@@ -331,10 +331,6 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 		case LOGOP_ROLE_LIMIT:
 		case LOGOP_USER_REHASH:
 			return apply_auth(apply, &entry->op);
-		case LOGOP_AUTHENTICATE:
-		case LOGOP_AUTHENTICATE_GRANT:
-			/* of an earlier release: its tokens have ended with its process */
-			return ERR_NONE;
 		case LOGOP_LOGIN:
 			return apply_login(apply, entry);
 		case LOGOP_LOGINS_USED:

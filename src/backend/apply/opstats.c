@@ -16,7 +16,7 @@
 static_assert(STATS_OPERATIONS + OPSTATS_KINDS * 2 * STAT_TIMES_CELLS <=
 			  STAT_CELLS, "the cells of the control area are too few");
 
-#define LOGOP(symbol, number, name) \
+#define LOGOP(symbol, number, name, submitter) \
 	static_assert(number < OPSTATS_KINDS, "no cells for operation " name);
 #include "common/logoplist.h"
 #undef LOGOP
@@ -65,8 +65,6 @@ opstats_name(uint32_t kind)
 		[LOGOP_LOGIN] = "Authenticate",
 		[LOGOP_LOGINS_USED] = "LoginsUsed",
 		[LOGOP_LOGINS_EXPIRED] = "LoginsExpired",
-		[LOGOP_AUTHENTICATE] = "AuthenticateUser",
-		[LOGOP_AUTHENTICATE_GRANT] = "AuthenticateGrant",
 		[LOGOP_TOKEN_REVOKE] = "TokenRevoke",
 		[LOGOP_USER_REHASH] = "UserRehash",
 		[LOGOP_MEMBER_PUBLISH] = "ClusterMemberAttrSet",

@@ -51,10 +51,7 @@ owners_choose_meters(StoreVersion *draft)
 	meter_drop_unwanted(draft);
 }
 
-/*
- * The entries of earlier releases have no limit.  Their leases get no owner, so
- * that the deletion of a user in an old log does what it did at that time.
- */
+/* A lease gets an owner only if its entry has a limit on leases. */
 ErrCode
 owners_grant_lease(StoreVersion *draft, const LogOp *op)
 {

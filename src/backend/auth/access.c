@@ -117,11 +117,6 @@ access_add_logop(AccessList *list, const LogOp *op)
 		case LOGOP_ALARM:
 			access_add(list, NEED_ADMIN);
 			return;
-		case LOGOP_AUTHENTICATE:
-		case LOGOP_AUTHENTICATE_GRANT:
-			/* the user has proved the password */
-			access_add(list, NEED_NOBODY);
-			return;
 		case LOGOP_QUOTA_REACHED:
 			/* a backend reports it for a client that was permitted to write */
 			access_add(list, NEED_IDENTITY);

@@ -14,8 +14,8 @@
  * The versions of the protocol that this release speaks.  The members of earlier
  * versions cannot decode our log entries (doc/upgrade.md).
  */
-#define WIRE_OLDEST_VERSION 3
-#define WIRE_NEWEST_VERSION 3
+#define WIRE_OLDEST_VERSION 4
+#define WIRE_NEWEST_VERSION 4
 
 #define WIRE_HEAD_BYTES 5
 #define WIRE_MAX_URLS_BYTES 2048

@@ -332,9 +332,7 @@ prepare_data_dir(void)
 	(void) raft_data_dir_is_initialised(guc_data_dir);
 	raft_lock_data_dir(guc_data_dir);
 	had_data = raft_data_dir_is_initialised(guc_data_dir);
-	if (had_data)
-		raft_raise_data_format(guc_data_dir);
-	else
+	if (!had_data)
 		initialise_in_child();
 }
 

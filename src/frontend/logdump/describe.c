@@ -59,7 +59,7 @@ DecodedEntry
 describe_decode(const LogEntry *log, MemContext *mcx)
 {
 	static const EntryKind kinds[] = {
-#define LOGOP(symbol, number, name) [symbol] = KIND_##symbol,
+#define LOGOP(symbol, number, name, submitter) [symbol] = KIND_##symbol,
 #include "common/logoplist.h"
 #undef LOGOP
 	};
@@ -90,7 +90,7 @@ const char *
 describe_kind(EntryKind kind)
 {
 	static char names[KIND_COUNT][KIND_NAME_BYTES] = {
-#define LOGOP(symbol, number, name) name,
+#define LOGOP(symbol, number, name, submitter) name,
 #include "common/logoplist.h"
 #undef LOGOP
 		"barrier", "configuration", "undecodable"
@@ -249,8 +249,6 @@ show_operation(Line *line, const LogOp *op, bool with_values)
 			line_bytes(line, "prefix", op->limit.prefix);
 			line_int(line, "max_bytes", op->limit.max_bytes);
 			break;
-		case LOGOP_AUTHENTICATE:
-		case LOGOP_AUTHENTICATE_GRANT:
 		case LOGOP_LOGIN:
 			show_login(line, op);
 			break;

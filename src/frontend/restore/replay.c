@@ -155,7 +155,7 @@ apply_record(const ArchiveRecord *record)
 		return false;
 	mcx_reset(scratch);
 	if (command.len > 0 && !logop_decode(command, &op, scratch))
-		elog_fatal_hint(NULL, "Use the release that wrote the archive, or a later one.",
+		elog_fatal_hint(NULL, "Use the release that wrote the archive.",
 						"entry %" PRIu64 " cannot be decoded", entry->index);
 	if (command.len > 0 && !changes_snapshot(op.kind))
 	{

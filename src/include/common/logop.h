@@ -7,10 +7,8 @@
  * the state that it changes, because a permission may have been revoked since
  * the proposal.
  *
- * Format: version byte, kind (u16), identity kind (u8), user (bytes),
- * credential revision (varint), in version 2 the roles (bytes), in version 3 the roles if it is a
- * grant and the limits (bytes), in version 4 also the login index (varint), then the operation.  No password and no token is ever in it: passwords are PHC strings,
- * tokens SHA-256 hashes.
+ * logop.c describes the format.  An entry never holds a password or a token:
+ * passwords are PHC strings, and tokens are SHA-256 hashes.
  */
 #ifndef COMMON_LOGOP_H
 #define COMMON_LOGOP_H
@@ -24,10 +22,18 @@
 
 typedef enum LogOpKind
 {
-#define LOGOP(symbol, number, name) symbol = number,
+#define LOGOP(symbol, number, name, submitter) symbol = number,
 #include "common/logoplist.h"
 #undef LOGOP
 } LogOpKind;
+
+/* Which processes may submit an operation.  Zero is the strictest value. */
+typedef enum LogOpSubmitter
+{
+	BY_RAFT_WORKER,				/* no process: the raft worker proposes it */
+	BY_AUXILIARY,				/* auxiliary processes, as IDENTITY_INTERNAL */
+	BY_BACKEND					/* also backends, for their clients */
+} LogOpSubmitter;
 
 /* these numbers are in the log: never renumber */
 typedef enum IdentityKind
@@ -158,16 +164,16 @@ typedef struct LogOp
 			uint8_t		token_hash[TOKEN_HASH_BYTES];	/* of the random part; all that TOKEN_REVOKE has */
 			uint32_t	ttl_sec;
 
-			/* not AUTHENTICATE: a module may have proved who the user is */
+			/* a module may have proved who the user is */
 			bool		is_stored;	/* else cred_rev is 0, and roles are those given */
 			Bytes		roles;	/* as in Identity */
 			int64_t		expires_s;	/* of the grant, since 1970; 0: never */
 
-			/* LOGIN: clock and settings of the member that proposes it */
+			/* clock and settings of the member that proposes it */
 			int64_t		issued_ms;	/* since 1970 */
 			uint32_t	max_logins; /* at least 1 */
 			uint32_t	max_per_user;	/* at least 1 */
-		}			authenticate;
+		}			authenticate;	/* LOGIN, TOKEN_REVOKE */
 		Bytes		login_uses; /* LOGINS_USED, LOGINS_EXPIRED */
 		struct
 		{
@@ -193,6 +199,8 @@ typedef struct LogOp
 } LogOp;
 
 extern void logop_encode(const LogOp *op, Buf *out);
+
+extern LogOpSubmitter logop_submitter(LogOpKind kind);
 
 /* Is it an administrator's change of a user, a role or of auth itself? */
 extern bool logop_changes_auth(LogOpKind kind);

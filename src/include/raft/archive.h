@@ -41,8 +41,12 @@ typedef struct ArchiveRecord
 	uint64_t	auth_revision;	/* after the entry */
 } ArchiveRecord;
 
+/* of a file, and of the log entries in it */
+#define ARCHIVE_FORMAT 2
+
 typedef struct ArchiveReader
 {
+	uint32_t	format;			/* also set if it is refused; 0: unreadable */
 	ArchiveHeader header;
 	uint64_t	next_index;
 	Cursor		rest;			/* the bytes behind the last sound record */

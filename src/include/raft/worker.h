@@ -95,9 +95,6 @@ extern void raft_force_new_cluster(const char *data_dir);
  */
 extern bool raft_data_dir_is_initialised(const char *data_dir);
 
-/* Call it with the directory locked, before the log is written.  May be FATAL. */
-extern void raft_raise_data_format(const char *data_dir);
-
 /* entries that a new volume may have: lost+found, and names with a dot first */
 extern bool raft_data_dir_ignores(const char *name);
 

@@ -27,7 +27,6 @@
 #include "raft/engine.h"
 
 #define MAGIC "CLAVARCH"
-#define FORMAT 1
 #define FRAME_HEAD_BYTES 8
 #define HEADER_SEED 0
 
@@ -44,7 +43,7 @@ archive_put_header(const ArchiveHeader *header, Buf *out)
 
 	buf_append(out, MAGIC, strlen(MAGIC));
 	start = frame_begin(out);
-	buf_put_u32(out, FORMAT);
+	buf_put_u32(out, ARCHIVE_FORMAT);
 	buf_put_u64(out, header->timeline);
 	buf_put_u64(out, header->cluster_id);
 	buf_put_u64(out, header->member_id);
@@ -75,12 +74,12 @@ archive_reader_open(ArchiveReader *reader, Bytes file)
 	ArchiveHeader *h = &reader->header;
 	Bytes		magic;
 	Cursor		body;
-	uint32_t	format;
 
 	*reader = (ArchiveReader) {.rest = cursor_make(file)};
 	if (!cursor_get_raw(&reader->rest, strlen(MAGIC), &magic) || !bytes_equal_cstr(magic, MAGIC) ||
 		!frame_get(&reader->rest, HEADER_SEED, &body) ||
-		!cursor_get_u32(&body, &format) || format != FORMAT ||
+		!cursor_get_u32(&body, &reader->format) ||
+		reader->format != ARCHIVE_FORMAT ||
 		!cursor_get_u64(&body, &h->timeline) || !cursor_get_u64(&body, &h->cluster_id) ||
 		!cursor_get_u64(&body, &h->member_id) || !cursor_get_u64(&body, &h->first_index))
 		return false;

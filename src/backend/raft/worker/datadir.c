@@ -41,6 +41,7 @@ static int	lock_fd = -1;
 static int	sync_dir(const char *dir);
 static bool make_with_parents(char *path);
 static bool take_lock(const char *path, pid_t *holder);
+static void check_format(const char *data_dir);
 static void check_makers(const char *data_dir);
 static void close_to_others(const char *data_dir);
 static bool is_expected(const char *name);
@@ -145,7 +146,7 @@ raft_data_dir_is_initialised(const char *data_dir)
 	check_makers(data_dir);
 	if (datadir_has(data_dir, MARKER_FILE))
 	{
-		(void) datadir_read_format(data_dir);
+		check_format(data_dir);
 		return true;
 	}
 	if (datadir_has(data_dir, RESTORE_FILE))
@@ -162,35 +163,6 @@ bool
 raft_data_dir_ignores(const char *name)
 {
 	return name[0] == '.' || strcmp(name, "lost+found") == 0;
-}
-
-/* FATAL unless this version can read the directory's format. */
-int
-datadir_read_format(const char *data_dir)
-{
-	char		path[PATH_MAX];
-	char		text[256] = "";
-	int			format = 0;
-	int			fd;
-
-	datadir_path(path, data_dir, MARKER_FILE);
-	fd = open(path, O_RDONLY | O_CLOEXEC);
-	if (fd < 0 || read(fd, text, sizeof(text) - 1) < 0)
-		elog_fatal_hint(NULL, elog_errno_hint(errno),
-						"could not read \"%s\": %s", path, strerror(errno));
-	close(fd);
-	if (sscanf(text, "format %d\n", &format) != 1)
-		elog_fatal_hint(NULL, DAMAGE_HINT,
-						"\"%s\" is damaged: it does not tell the format of the "
-						"data directory", path);
-	if (format < OLDEST_DATA_FORMAT || format > DATA_FORMAT)
-		elog_fatal_hint(NULL, "Start the release that last used the directory.  "
-						"See doc/upgrade.md for the way to another release.",
-						"data directory \"%s\" has format %d, which is %s than "
-						"this release reads (%d to %d)", data_dir, format,
-						format > DATA_FORMAT ? "newer" : "older",
-						OLDEST_DATA_FORMAT, DATA_FORMAT);
-	return format;
 }
 
 void
@@ -402,4 +374,31 @@ check_contents(const char *data_dir)
 							e->d_name);
 	}
 	closedir(dir);
+}
+
+/* FATAL unless this version can read the directory's format. */
+static void
+check_format(const char *data_dir)
+{
+	char		path[PATH_MAX];
+	char		text[256] = "";
+	int			format = 0;
+	int			fd;
+
+	datadir_path(path, data_dir, MARKER_FILE);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0 || read(fd, text, sizeof(text) - 1) < 0)
+		elog_fatal_hint(NULL, elog_errno_hint(errno),
+						"could not read \"%s\": %s", path, strerror(errno));
+	close(fd);
+	if (sscanf(text, "format %d\n", &format) != 1)
+		elog_fatal_hint(NULL, DAMAGE_HINT,
+						"\"%s\" is damaged: it does not tell the format of the "
+						"data directory", path);
+	if (format != DATA_FORMAT)
+		elog_fatal_hint(NULL, "Start the release that last used the directory.  "
+						"See doc/upgrade.md for the way to another release.",
+						"data directory \"%s\" has format %d, which is %s than "
+						"this release reads (%d)", data_dir, format,
+						format > DATA_FORMAT ? "newer" : "older", DATA_FORMAT);
 }

@@ -30,13 +30,9 @@
 /*
  * Raise DATA_FORMAT when the last release could not read a log entry or a record
  * of this one, or would apply an entry differently.  Raise both versions in
- * peer/wire.h with it, and add a row to doc/upgrade.md.
+ * peer/wire.h and ARCHIVE_FORMAT with it, and add a row to doc/upgrade.md.
  */
-#define DATA_FORMAT 3
-#define OLDEST_DATA_FORMAT 1
-
-/* from the marker; FATAL unless this release reads that format */
-extern int	datadir_read_format(const char *data_dir);
+#define DATA_FORMAT 4
 
 /* path has PATH_MAX bytes; FATAL if they are too few */
 extern void datadir_path(char *path, const char *dir, const char *name);

@@ -98,22 +98,6 @@ raft_restore_data_dir(const char *data_dir, const RaftFirstState *first)
 	mcx_destroy(mcx);
 }
 
-/*
- * Older data needs no conversion.  The new number only keeps an older release
- * from starting on a log that it cannot decode.
- */
-void
-raft_raise_data_format(const char *data_dir)
-{
-	int			format = datadir_read_format(data_dir);
-
-	if (format == DATA_FORMAT)
-		return;
-	write_marker(data_dir);
-	elog_warning("raised the format of data directory \"%s\" from %d to %d; "
-				 "older releases refuse it now", data_dir, format, DATA_FORMAT);
-}
-
 /* ---- making ---- */
 
 /* Announce the work with progress_file, and make the subdirectories. */

@@ -112,6 +112,7 @@ static bool take_one(const Submission *s, const RaftWaiter *who,
 static void defragment(const Submission *s, const RaftWaiter *who);
 static ErrCode move_leader(const Submission *s, const RaftWaiter *who);
 static ErrCode check_logop(const RaftWaiter *who);
+static bool may_submit(const RaftWaiter *who, const LogOp *op);
 static ErrCode check_sender(const RaftWaiter *who, const Identity *identity);
 static bool quota_is_near(void);
 static ErrCode authorize_sender(const RaftWaiter *who, const Identity *identity,
@@ -499,13 +500,8 @@ check_logop(const RaftWaiter *who)
 {
 	ErrCode		error;
 
-	if (!me.op_is_sound || me.op.ceiling != 0 ||
-		me.op.kind == LOGOP_MEMBER_PUBLISH ||
-		me.op.kind == LOGOP_COMPARE)
+	if (!me.op_is_sound || me.op.ceiling != 0 || !may_submit(who, &me.op))
 		return ERR_INTERNAL;
-	if (me.op.kind == LOGOP_AUTHENTICATE || me.op.kind == LOGOP_AUTHENTICATE_GRANT)
-		return control_is_internal((int) who->slot) &&
-			me.op.identity.kind == IDENTITY_INTERNAL ? ERR_NONE : ERR_INTERNAL;
 	if (me.op.kind == LOGOP_QUOTA_REACHED && !quota_is_near())
 		return ERR_INTERNAL;
 	if (me.op.kind == LOGOP_MEMBER_ADD)
@@ -516,6 +512,23 @@ check_logop(const RaftWaiter *who)
 	if (error != ERR_NONE)
 		return error;
 	return reserve_admit(&me.op);
+}
+
+/* Does logoplist.h allow this process to submit this kind of operation? */
+static bool
+may_submit(const RaftWaiter *who, const LogOp *op)
+{
+	switch (logop_submitter(op->kind))
+	{
+		case BY_BACKEND:
+			return true;
+		case BY_AUXILIARY:
+			return control_is_internal((int) who->slot) &&
+				op->identity.kind == IDENTITY_INTERNAL;
+		case BY_RAFT_WORKER:
+			break;
+	}
+	return false;
 }
 
 static ErrCode
