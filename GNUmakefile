@@ -86,6 +86,8 @@ $(BIN)/clav_ctl: $(call objects_of,backend/comm/certmake \
 	$(addprefix backend/auth/,hba hbaline identmap password))
 $(BIN)/clav_ctl: LINK_WITH += -lcrypto -largon2 -lcrypt
 $(BIN)/clav_ctl $(MODULE): $(call objects_of,$(addprefix common/,keyrange limits logop modulewire))
+$(MODULE): $(call objects_of,common/jose)
+$(MODULE): LINK_WITH += -ljwt -ljansson -lcrypto
 # Modules see the functions in exports.list, and no other symbol of the program.
 $(MODULE): LINK_WITH += -Wl,--dynamic-list=src/frontend/module/exports.list
 

@@ -2,8 +2,8 @@
  * auth_jwt.c
  *	  Authentication method: tokens (JWT, RFC 7519) of an external issuer.
  *
- * This file decides by the claims of a token who its owner is.  token.c takes
- * the text apart, keyring.c finds the key that has signed it, and key.c
+ * This file decides by the claims of a token who its owner is.  jwkset.c finds
+ * the key that has signed it.  The server's claviger/jose.h decodes the token and
  * verifies the signature.
  */
 
@@ -16,7 +16,7 @@
 #include <claviger/claims.h>
 
 /* this module */
-#include "keyring.h"
+#include "jwkset.h"
 
 static const ClavSetting settings[] = {
 	{"jwks_file", CLAV_FILE, "", "File with the issuer's public keys (JWKS)."},
@@ -55,13 +55,14 @@ static const ClavMetric metrics[] = {
 	{NULL, NULL}
 };
 
-/* the settings audience and required_claims, as arrays of strings */
+/* the settings that are lists, as arrays of strings */
+static json_t *algorithms;
 static json_t *audiences;
 static json_t *required_claims;
 
 static json_t *read_list(const char *setting, const char *must_contain);
-static bool allow_algorithms(void);
-static ClavResult judge(const Token *token, ClavGrant *grant);
+static bool check_algorithms(void);
+static ClavResult judge(const Jws *token, ClavGrant *grant);
 static const char *claims_fault(const json_t *claims);
 static bool is_for_us(const json_t *aud);
 static bool has_required_claims(const json_t *claims);
@@ -74,7 +75,9 @@ start(void)
 {
 	audiences = read_list("audience", "");
 	required_claims = read_list("required_claims", "=");
-	if (audiences == NULL || required_claims == NULL || !allow_algorithms())
+	algorithms = read_list("algorithms", "");
+	if (audiences == NULL || required_claims == NULL || algorithms == NULL ||
+		!check_algorithms())
 		return false;
 	if (clav_setting_int("stored_user") && clav_setting("roles_claim")[0] != '\0')
 	{
@@ -82,23 +85,30 @@ start(void)
 				 "leave out roles_claim");
 		return false;
 	}
-	return keyring_start();
+	return jwkset_start();
 }
 
 static ClavResult
 authenticate(const ClavLogin *login, ClavGrant *grant)
 {
 	const char *text = clav_login_token(login);
-	Token		token;
+	Jws			token;
+	const char *fault;
 	ClavResult	result;
 
 	if (text == NULL)
 		return CLAV_NOT_MINE;
 	clav_grant_by_token(grant);
-	result = token_read(&token, text);
-	if (result == CLAV_OK)
+	fault = jws_parse(&token, text, strlen(text));
+	if (!token.is_jws)
+		result = CLAV_NOT_MINE;
+	else if (fault != NULL)
+		result = token_refuse(fault);
+	else if (token.claims == NULL)
+		result = token_refuse("its claims are no JSON object, or have a name twice");
+	else
 		result = judge(&token, grant);
-	token_free(&token);
+	jws_free(&token);
 	return result;
 }
 
@@ -136,23 +146,27 @@ read_list(const char *setting, const char *must_contain)
 	return NULL;
 }
 
-/* Let algorithm_find() find those of the setting. */
+/* Does the setting name only algorithms with public keys? */
 static bool
-allow_algorithms(void)
+check_algorithms(void)
 {
-	char	   *names = strdup(clav_setting("algorithms"));
-	char	   *rest = names;
-	char	   *name;
-	bool		are_known = names != NULL;
+	size_t		i;
+	json_t	   *name;
 
-	while (are_known && (name = strsep(&rest, ",")) != NULL)
+	json_array_foreach(algorithms, i, name)
 	{
-		are_known = algorithm_allow(name);
-		if (!are_known)
-			clav_log(CLAV_ERROR, "algorithms: \"%s\" is none that can be allowed", name);
+		const JwsAlg *alg = jws_alg_find(json_string_value(name));
+
+		if (alg == NULL || jws_alg_is_hmac(alg))
+		{
+			clav_log(CLAV_ERROR, "algorithms: \"%s\" is none that can be allowed",
+					 json_string_value(name));
+			return false;
+		}
 	}
-	free(names);
-	return are_known;
+	if (json_array_size(algorithms) == 0)
+		clav_log(CLAV_ERROR, "algorithms: the list is empty");
+	return json_array_size(algorithms) > 0;
 }
 
 /*
@@ -160,22 +174,22 @@ allow_algorithms(void)
  * grant.
  */
 static ClavResult
-judge(const Token *token, ClavGrant *grant)
+judge(const Jws *token, ClavGrant *grant)
 {
 	const char *issuer = clav_setting("issuer");
 	const char *iss = json_string_value(json_object_get(token->claims, "iss"));
-	const char *alg = json_string_value(json_object_get(token->header, "alg"));
-	const Algorithm *algorithm = alg == NULL ? NULL : algorithm_find(alg);
+	const JwsAlg *alg = jws_alg_find(token->alg);
 	const char *fault;
 	ClavResult	result;
 
 	if (issuer[0] != '\0' && (iss == NULL || strcmp(iss, issuer) != 0))
 		return CLAV_NOT_MINE;
-	if (json_object_get(token->header, "crit") != NULL)
-		return token_refuse("it needs extensions (\"crit\")");
-	if (algorithm == NULL)
+	if (alg == NULL || !has_value(algorithms, token->alg))
 		return token_refuse("its algorithm is not allowed");
-	result = keyring_verify(token, algorithm);
+	fault = jws_check_header(token, alg);
+	if (fault != NULL)
+		return token_refuse(fault);
+	result = jwkset_verify(token, alg);
 	if (result != CLAV_OK)
 		return result;
 	fault = claims_fault(token->claims);
@@ -328,5 +342,5 @@ const ClavModule clav_module = {
 	.max_processes = 1,
 	.start = start,
 	.authenticate = authenticate,
-	.work = keyring_refresh,
+	.work = jwkset_refresh,
 };

@@ -1,13 +1,13 @@
 /*
  * b_jwt.c
- *	  How many tokens one thread signs and verifies with each method.
+ *	  How many tokens one thread signs and verifies with each algorithm.
  *
  *	  b_jwt [MILLISECONDS]
  *
  * Counted by the processor time of the thread, so that other load matters little.
- * Prints a line of JSON for each method.
+ * Prints a line of JSON for each algorithm.
  */
-/* needs: auth/jwt auth/jwtkey auth/jwtmethod auth/jwtoption */
+/* needs: auth/jwt auth/jwtkey auth/jwtoption common */
 #include "server.h"
 
 /* system */
@@ -28,7 +28,7 @@
 
 static const struct
 {
-	const char *method;
+	const char *alg;
 	const char *type;			/* NULL: a secret */
 	const char *curve;
 } rows[] = {
@@ -93,11 +93,11 @@ rate(JwtProvider *provider, Bytes token, int64_t limit_ms)
 
 			if (token.len > 0)
 			{
-				require(jwtoken_verify(provider, token, NOW, &claims, &why), why);
+				require(token_jwt_verify(provider, token, NOW, &claims, &why), why);
 				continue;
 			}
 			buf_init(&made, NULL);
-			require(jwtoken_sign(provider, BYTES_LITERAL("alice"), 7, NOW, &made,
+			require(token_jwt_sign(provider, BYTES_LITERAL("alice"), 7, NOW, &made,
 								 &why), why);
 			buf_free(&made);
 		}
@@ -124,20 +124,20 @@ main(int argc, char **argv)
 
 		snprintf(setting, sizeof(setting),
 				 "jwt,priv-key=/proc/self/fd/%d,sign-method=%s", fileno(key),
-				 rows[i].method);
-		provider = jwtoken_open(setting, text, sizeof(text));
+				 rows[i].alg);
+		provider = token_jwt_open(setting, text, sizeof(text));
 		require(provider != NULL, text);
 		fclose(key);
 		buf_init(&token, NULL);
-		require(jwtoken_sign(provider, BYTES_LITERAL("alice"), 7, NOW, &token,
+		require(token_jwt_sign(provider, BYTES_LITERAL("alice"), 7, NOW, &token,
 							 &why), why);
-		printf("{\"method\":\"%s\",\"signatures_per_second\":%.0f,"
-			   "\"verifications_per_second\":%.0f}\n", rows[i].method,
+		printf("{\"alg\":\"%s\",\"signatures_per_second\":%.0f,"
+			   "\"verifications_per_second\":%.0f}\n", rows[i].alg,
 			   rate(provider, BYTES_EMPTY, limit_ms),
 			   rate(provider, buf_bytes(&token), limit_ms));
 		fflush(stdout);
 		buf_free(&token);
-		jwtoken_close(provider);
+		token_jwt_close(provider);
 	}
 	return 0;
 }

@@ -6,7 +6,7 @@
  * claims would never be reached.  What is taken must have a name that a user may
  * have, and a token made of it must say the same.
  */
-/* needs: auth/jwt auth/jwtkey auth/jwtmethod auth/jwtoption */
+/* needs: auth/jwt auth/jwtkey auth/jwtoption common */
 #include "server.h"
 
 /* system */
@@ -47,7 +47,7 @@ open_provider(void)
 	require(write(fd, SECRET, strlen(SECRET)) == (ssize_t) strlen(SECRET));
 	snprintf(setting, sizeof(setting),
 			 "jwt,priv-key=/proc/self/fd/%d,sign-method=HS256", fd);
-	provider = jwtoken_open(setting, text, sizeof(text));
+	provider = token_jwt_open(setting, text, sizeof(text));
 	require(provider != NULL);
 	close(fd);
 	return provider;
@@ -92,10 +92,10 @@ check_claims(JwtProvider *provider, const JwtClaims *claims)
 	}
 	require(claims->revision <= INT64_MAX && claims->expires_s > NOW);
 	buf_init(&token, NULL);
-	require(jwtoken_sign(provider, bytes_make(user, claims->user_len),
+	require(token_jwt_sign(provider, bytes_make(user, claims->user_len),
 						 claims->revision, NOW, &token, &why));
-	require(token.len <= JWTOKEN_MAX_BYTES);
-	require(jwtoken_verify(provider, buf_bytes(&token), NOW, &again, &why));
+	require(token.len <= TOKEN_JWT_MAX_BYTES);
+	require(token_jwt_verify(provider, buf_bytes(&token), NOW, &again, &why));
 	require(again.revision == claims->revision &&
 			again.user_len == claims->user_len &&
 			memcmp(again.user, claims->user, claims->user_len) == 0);
@@ -124,7 +124,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 				   BYTES_LITERAL("{\"revision\":7,\"username\":\"alice\"}"));
 	else
 		buf_append(&token, rest.data, rest.len);
-	if (jwtoken_verify(provider, buf_bytes(&token), NOW, &claims, &why))
+	if (token_jwt_verify(provider, buf_bytes(&token), NOW, &claims, &why))
 		check_claims(provider, &claims);
 	else
 		require(why != NULL);

@@ -1,9 +1,9 @@
 /*
  * t_jwt.c
- *	  JSON Web Tokens: made and checked with each method, and refused for each
+ *	  JSON Web Tokens: made and checked with each algorithm, and refused for each
  *	  reason; keys in all forms, and their exchange.
  */
-/* needs: auth/jwt auth/jwtkey auth/jwtmethod auth/jwtoption */
+/* needs: auth/jwt auth/jwtkey auth/jwtoption common */
 #include "server.h"
 
 /* system */
@@ -15,12 +15,14 @@
 /* libraries */
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
+#include <openssl/pem.h>
 
 /* lib and utils */
 #include "lib/base64.h"
 
 /* this layer and below */
 #include "auth/jwt.h"
+#include "claviger/jose.h"
 
 #include "jwt_vectors.h"
 
@@ -31,7 +33,9 @@
 #define SECRET "0123456789abcdef0123456789abcdef"
 
 #define BAD_SIGNATURE "the signature is not that of a known key"
-#define BAD_METHOD "the header's alg is not the configured sign-method"
+#define BAD_ALG "the header's alg is not the configured one"
+#define BAD_BASE64 "a part of the token is not base64url"
+#define TWICE "the header has a member twice"
 #define BAD_PARTS "the token does not have three parts"
 
 /* tests run in here, so that settings hold short names */
@@ -39,7 +43,7 @@ static char dir[] = "/tmp/t_jwt.XXXXXX";
 
 static const struct
 {
-	const char *method;
+	const char *alg;
 	const char *key;			/* KEY.pem and KEY.pub */
 	const char *other;			/* another of the same kind */
 } kinds[] = {
@@ -137,7 +141,7 @@ static JwtProvider *
 open_provider(const char *setting)
 {
 	char		text[1024];
-	JwtProvider *provider = jwtoken_open(setting, text, sizeof(text));
+	JwtProvider *provider = token_jwt_open(setting, text, sizeof(text));
 
 	if (provider == NULL)
 		fail_msg("%s: %s", setting, text);
@@ -146,13 +150,13 @@ open_provider(const char *setting)
 }
 
 static JwtProvider *
-open_kind(const char *method, const char *key)
+open_kind(const char *alg, const char *key)
 {
 	char		setting[256];
 
 	snprintf(setting, sizeof(setting),
 			 "jwt,pub-key=%s.pub,priv-key=%s.pem,sign-method=%s", key, key,
-			 method);
+			 alg);
 	return open_provider(setting);
 }
 
@@ -161,7 +165,7 @@ assert_not_opened(const char *setting, const char *reason)
 {
 	char		text[1024];
 
-	assert_null(jwtoken_open(setting, text, sizeof(text)));
+	assert_null(token_jwt_open(setting, text, sizeof(text)));
 	if (strstr(text, reason) == NULL)
 		fail_msg("%s: \"%s\" instead of \"%s\"", setting, text, reason);
 }
@@ -174,7 +178,7 @@ sign(JwtProvider *provider)
 	const char *why;
 
 	buf_init(&token, NULL);
-	if (!jwtoken_sign(provider, BYTES_LITERAL("alice"), 7, NOW, &token, &why))
+	if (!token_jwt_sign(provider, BYTES_LITERAL("alice"), 7, NOW, &token, &why))
 		fail_msg("%s", why);
 	buf_put_u8(&token, '\0');
 	return (char *) token.data;
@@ -186,7 +190,7 @@ assert_good(JwtProvider *provider, const char *token)
 	JwtClaims	claims;
 	const char *why;
 
-	if (!jwtoken_verify(provider, bytes_from_cstr(token), NOW, &claims, &why))
+	if (!token_jwt_verify(provider, bytes_from_cstr(token), NOW, &claims, &why))
 		fail_msg("%s: %s", token, why);
 	assert_null(why);
 	assert_int_equal(claims.revision, 7);
@@ -202,7 +206,7 @@ assert_refused_at(JwtProvider *provider, const char *token, int64_t now_s,
 	JwtClaims	claims;
 	const char *why;
 
-	if (jwtoken_verify(provider, bytes_from_cstr(token), now_s, &claims, &why))
+	if (token_jwt_verify(provider, bytes_from_cstr(token), now_s, &claims, &why))
 		fail_msg("taken instead of \"%s\": %s", reason, token);
 	if (strcmp(why, reason) != 0)
 		fail_msg("\"%s\" instead of \"%s\": %s", why, reason, token);
@@ -258,12 +262,12 @@ craft_text(const char *header, const char *claims)
 /* ---- tests ---- */
 
 static void
-test_each_method(void **state)
+test_each_alg(void **state)
 {
 	for (size_t i = 0; i < lengthof(kinds); i++)
 	{
-		JwtProvider *provider = open_kind(kinds[i].method, kinds[i].key);
-		JwtProvider *other = open_kind(kinds[i].method, kinds[i].other);
+		JwtProvider *provider = open_kind(kinds[i].alg, kinds[i].key);
+		JwtProvider *other = open_kind(kinds[i].alg, kinds[i].other);
 		char	   *token = sign(provider);
 		char	   *signature = strrchr(token, '.') + 1;
 		char		text[128] = "";
@@ -272,14 +276,14 @@ test_each_method(void **state)
 
 		/* header and claims letter by letter as etcd writes them */
 		snprintf(header, sizeof(header), "{\"alg\":\"%s\",\"typ\":\"JWT\"}",
-				 kinds[i].method);
+				 kinds[i].alg);
 		append_base64(text, header, strlen(header));
 		strcat(text, ".");
 		append_base64(text, GOOD_CLAIMS, strlen(GOOD_CLAIMS));
 		assert_memory_equal(token, text, strlen(text));
 		assert_ptr_equal(token + strlen(text) + 1, signature);
 
-		assert_true(jwtoken_can_sign(provider));
+		assert_true(token_jwt_can_sign(provider));
 		assert_good(provider, token);
 		assert_refused(other, token, BAD_SIGNATURE);
 		/* three bytes too long, altered, too short, and none */
@@ -298,32 +302,32 @@ test_each_method(void **state)
 		strchr(token, '.')[10]++;
 		assert_refused(provider, token, BAD_SIGNATURE);
 		free(token);
-		jwtoken_close(provider);
-		jwtoken_close(other);
+		token_jwt_close(provider);
+		token_jwt_close(other);
 	}
 }
 
-/* what one method signs, no other takes, with the same key either */
+/* what one algorithm signs, no other takes, with the same key either */
 static void
-test_methods_do_not_mix(void **state)
+test_algs_do_not_mix(void **state)
 {
 	for (size_t i = 0; i < lengthof(kinds); i++)
 	{
-		JwtProvider *provider = open_kind(kinds[i].method, kinds[i].key);
+		JwtProvider *provider = open_kind(kinds[i].alg, kinds[i].key);
 		char	   *token = sign(provider);
 
 		for (size_t j = 0; j < lengthof(kinds); j++)
 		{
-			JwtProvider *other = open_kind(kinds[j].method, kinds[j].key);
+			JwtProvider *other = open_kind(kinds[j].alg, kinds[j].key);
 
 			if (i == j)
 				assert_good(other, token);
 			else
-				assert_refused(other, token, BAD_METHOD);
-			jwtoken_close(other);
+				assert_refused(other, token, BAD_ALG);
+			token_jwt_close(other);
 		}
 		free(token);
-		jwtoken_close(provider);
+		token_jwt_close(provider);
 	}
 }
 
@@ -336,7 +340,7 @@ test_examples_of_the_rfcs(void **state)
 {
 	static const struct
 	{
-		const char *method;
+		const char *alg;
 		const char *pem;
 		const char *token;
 		const char *reason;
@@ -357,14 +361,14 @@ test_examples_of_the_rfcs(void **state)
 
 		write_file("rfc.pub", rows[i].pem, strlen(rows[i].pem));
 		snprintf(setting, sizeof(setting), "jwt,pub-key=rfc.pub,sign-method=%s",
-				 rows[i].method);
+				 rows[i].alg);
 		provider = open_provider(setting);
 		assert_refused(provider, rows[i].token, rows[i].reason);
 		strcpy(token, rows[i].token);
 		strrchr(token, '.')[3] ^= 1;
 		assert_refused(provider, token, BAD_SIGNATURE);
-		assert_refused(provider, RFC7519_6_1, BAD_METHOD);
-		jwtoken_close(provider);
+		assert_refused(provider, RFC7519_6_1, BAD_ALG);
+		token_jwt_close(provider);
 	}
 
 	assert_true(base64_decode(BASE64_URL, BYTES_LITERAL(RFC7515_A1_KEY), secret,
@@ -373,8 +377,8 @@ test_examples_of_the_rfcs(void **state)
 	provider = open_provider("jwt,priv-key=rfc.key,sign-method=HS256");
 	assert_refused(provider, RFC7515_A1,
 				   "the claim username is missing or not a string");
-	assert_refused(provider, RFC7519_6_1, BAD_METHOD);
-	jwtoken_close(provider);
+	assert_refused(provider, RFC7519_6_1, BAD_ALG);
+	token_jwt_close(provider);
 }
 
 static void
@@ -382,7 +386,7 @@ test_tokens_of_etcd(void **state)
 {
 	static const struct
 	{
-		const char *method;
+		const char *alg;
 		const char *token;
 		int64_t		expires_s;
 	}			rows[] = {
@@ -399,9 +403,9 @@ test_tokens_of_etcd(void **state)
 		const char *why;
 
 		snprintf(setting, sizeof(setting), "jwt,pub-key=etcd.pub,sign-method=%s",
-				 rows[i].method);
+				 rows[i].alg);
 		provider = open_provider(setting);
-		assert_true(jwtoken_verify(provider, bytes_from_cstr(rows[i].token),
+		assert_true(token_jwt_verify(provider, bytes_from_cstr(rows[i].token),
 								   rows[i].expires_s - 1, &claims, &why));
 		assert_int_equal(claims.revision, 4);
 		assert_int_equal(claims.expires_s, rows[i].expires_s);
@@ -409,7 +413,7 @@ test_tokens_of_etcd(void **state)
 		assert_memory_equal(claims.user, "root", 4);
 		assert_refused_at(provider, rows[i].token, rows[i].expires_s,
 						  "the token has expired");
-		jwtoken_close(provider);
+		token_jwt_close(provider);
 	}
 }
 
@@ -422,7 +426,7 @@ test_tokens_of_openssl(void **state)
 {
 	static const struct
 	{
-		const char *method;
+		const char *alg;
 		const char *key;
 		const char *sign;
 		const char *verify;
@@ -437,7 +441,7 @@ test_tokens_of_openssl(void **state)
 
 	for (size_t i = 0; i < lengthof(rows); i++)
 	{
-		JwtProvider *provider = open_kind(rows[i].method, rows[i].key);
+		JwtProvider *provider = open_kind(rows[i].alg, rows[i].key);
 		char	   *ours = sign(provider);
 		char	   *signature = strrchr(ours, '.');
 		char		token[2048] = "";
@@ -445,7 +449,7 @@ test_tokens_of_openssl(void **state)
 		uint8_t		raw[1024];
 		size_t		len;
 
-		snprintf(header, sizeof(header), "{\"alg\":\"%s\"}", rows[i].method);
+		snprintf(header, sizeof(header), "{\"alg\":\"%s\"}", rows[i].alg);
 		append_base64(token, header, strlen(header));
 		strcat(token, ".");
 		append_base64(token, GOOD_CLAIMS, strlen(GOOD_CLAIMS));
@@ -462,43 +466,52 @@ test_tokens_of_openssl(void **state)
 		write_file("sig", raw, len);
 		run("openssl %s >verified", rows[i].verify);
 		free(ours);
-		jwtoken_close(provider);
+		token_jwt_close(provider);
 	}
 }
 
 static void
 test_forms_refused(void **state)
 {
-	static const char *const no_parts[] = {"", ".", "a", "a.b", "abcDEFghiJKLmnoP.31"};
+	static const char *const no_parts[] = {"", ".", "a", "aaaa.bbbb", "abcDEFghiJKLmnoP.31"};
 	JwtProvider *provider = open_kind("HS256", "hmac");
 	char	   *good = sign(provider);
-	char	   *token = malloc(JWTOKEN_MAX_BYTES + 2);
+	char	   *token = malloc(TOKEN_JWT_MAX_BYTES + 2);
+	JwtClaims	claims;
+	const char *why;
 
 	for (size_t i = 0; i < lengthof(no_parts); i++)
 		assert_refused(provider, no_parts[i], BAD_PARTS);
 	assert_refused(provider, "..", "the header is malformed");
 	/* padding, blanks, the other alphabet, and a fourth part */
-	for (const char *c = "= \n+/.A"; *c != '\0'; c++)
+	for (const char *c = "= \n+/"; *c != '\0'; c++)
 	{
 		sprintf(token, "%s%c", good, *c);
-		assert_refused(provider, token, BAD_SIGNATURE);
+		assert_refused(provider, token, BAD_BASE64);
 		sprintf(token, "%c%s", *c, good);
-		assert_refused(provider, token, "the header is malformed");
+		assert_refused(provider, token, BAD_BASE64);
 	}
+	sprintf(token, "%s.", good);
+	assert_refused(provider, token, BAD_PARTS);
+	sprintf(token, "%sA", good);
+	assert_refused(provider, token, BAD_SIGNATURE);
+	/* libjwt would stop reading at a zero byte */
+	assert_false(token_jwt_verify(provider, bytes_make(good, strlen(good) + 1),
+								  NOW, &claims, &why));
 	/* the last character of 32 bytes has two bits that mean nothing */
 	strcpy(token, good);
 	token[strlen(token) - 1]++;
-	assert_refused(provider, token, BAD_SIGNATURE);
+	assert_refused(provider, token, BAD_BASE64);
 	free(good);
 
 	/* the greatest length is looked at, one more is not */
-	memset(token, 'A', JWTOKEN_MAX_BYTES + 1);
-	token[JWTOKEN_MAX_BYTES] = '\0';
+	memset(token, 'A', TOKEN_JWT_MAX_BYTES + 1);
+	token[TOKEN_JWT_MAX_BYTES] = '\0';
 	assert_refused(provider, token, BAD_PARTS);
-	strcpy(token + JWTOKEN_MAX_BYTES, "A");
+	strcpy(token + TOKEN_JWT_MAX_BYTES, "A");
 	assert_refused(provider, token, "the token is longer than 16 KB");
 	free(token);
-	jwtoken_close(provider);
+	token_jwt_close(provider);
 }
 
 static void
@@ -509,19 +522,19 @@ test_headers_refused(void **state)
 		const char *header;
 		const char *reason;
 	}			rows[] = {
-		{"{\"alg\":\"none\"}", BAD_METHOD},
-		{"{\"alg\":\"None\"}", BAD_METHOD},
-		{"{\"alg\":\"hs256\"}", BAD_METHOD},
-		{"{\"alg\":\"HS512\"}", BAD_METHOD},
-		{"{\"alg\":\"RS256\"}", BAD_METHOD},
-		{"{\"alg\":\"HS256 \"}", BAD_METHOD},
-		{"{\"alg\":null}", BAD_METHOD},
-		{"{\"alg\":[\"HS256\"]}", BAD_METHOD},
-		{"{\"ALG\":\"HS256\"}", BAD_METHOD},
-		{"{}", BAD_METHOD},
-		{"{\"alg\":\"HS256\",\"alg\":\"HS256\"}", "the header is malformed"},
-		{"{\"alg\":\"HS256\",\"alg\":\"none\"}", "the header is malformed"},
-		{"{\"alg\":\"HS256\",\"x\":{\"a\":1,\"a\":1}}", "the header is malformed"},
+		{"{\"alg\":\"none\"}", BAD_ALG},
+		{"{\"alg\":\"None\"}", BAD_ALG},
+		{"{\"alg\":\"hs256\"}", BAD_ALG},
+		{"{\"alg\":\"HS512\"}", BAD_ALG},
+		{"{\"alg\":\"RS256\"}", BAD_ALG},
+		{"{\"alg\":\"HS256 \"}", BAD_ALG},
+		{"{\"alg\":null}", BAD_ALG},
+		{"{\"alg\":[\"HS256\"]}", BAD_ALG},
+		{"{\"ALG\":\"HS256\"}", BAD_ALG},
+		{"{}", BAD_ALG},
+		{"{\"alg\":\"HS256\",\"alg\":\"HS256\"}", TWICE},
+		{"{\"alg\":\"HS256\",\"alg\":\"none\"}", TWICE},
+		{"{\"alg\":\"HS256\",\"x\":{\"a\":1,\"a\":1}}", TWICE},
 		{"{\"alg\":\"HS256\\u0000\"}", "the header is malformed"},
 		{"{\"alg\":\"HS256\"}}", "the header is malformed"},
 		{"{\"alg\":\"HS256\"", "the header is malformed"},
@@ -533,6 +546,7 @@ test_headers_refused(void **state)
 		{"{\"alg\":\"HS256\",\"kid\":1}", "the header's kid is not a string"},
 	};
 	static const char *const good[] = {
+		"{\"alg\":\"HS256\",\"typ\":\"at+jwt\"}",
 		HS256_HEADER, " { \"alg\" : \"\\u0048S256\" } ",
 		"{\"alg\":\"HS256\",\"kid\":\"of another issuer\",\"jku\":\"http://evil\"}",
 	};
@@ -543,7 +557,7 @@ test_headers_refused(void **state)
 	for (size_t i = 0; i < lengthof(rows); i++)
 		assert_refused(provider, craft_text(rows[i].header, GOOD_CLAIMS),
 					   rows[i].reason);
-	jwtoken_close(provider);
+	token_jwt_close(provider);
 }
 
 static void
@@ -605,7 +619,7 @@ test_claims_refused(void **state)
 	snprintf(long_name, sizeof(long_name), "{\"revision\":0,\"username\":\"%0*d\"}",
 			 AUTH_MAX_NAME_BYTES, 0);
 	token = craft_text(HS256_HEADER, long_name);
-	assert_true(jwtoken_verify(provider, bytes_from_cstr(token), NOW, &claims,
+	assert_true(token_jwt_verify(provider, bytes_from_cstr(token), NOW, &claims,
 							   &why));
 	assert_int_equal(claims.user_len, AUTH_MAX_NAME_BYTES);
 	assert_int_equal(claims.revision, 0);
@@ -618,7 +632,7 @@ test_claims_refused(void **state)
 	assert_good(provider, craft_text(HS256_HEADER,
 									 "{\"exp\":1700000300,\"revision\":7,\"username\":\"alice\","
 									 "\"nbf\":1700000000,\"iat\":1800000000,\"aud\":[\"x\"]}"));
-	jwtoken_close(provider);
+	token_jwt_close(provider);
 }
 
 /* The classic: a public key as the secret of an HMAC. */
@@ -631,10 +645,45 @@ test_public_key_is_no_secret(void **state)
 	char	   *token = craft(HS256_HEADER, strlen(HS256_HEADER), GOOD_CLAIMS,
 							  strlen(GOOD_CLAIMS), pem, len);
 
-	assert_refused(provider, token, BAD_METHOD);
-	jwtoken_close(provider);
+	assert_refused(provider, token, BAD_ALG);
+	token_jwt_close(provider);
 	assert_not_opened("jwt,priv-key=rsa.pub,sign-method=HS256",
 					  "priv-key \"rsa.pub\" is public");
+}
+
+/* A module may pass any key with any alg, even the alg that a token names. */
+static void
+test_jose_refuses_confused_keys(void **state)
+{
+	const JwsAlg *hs256 = jws_alg_find("HS256");
+	char		pem[2048];
+	size_t		len = read_file("rsa.pub", pem, sizeof(pem));
+	BIO		   *bio = BIO_new_mem_buf(pem, (int) len);
+	EVP_PKEY   *pkey = PEM_read_bio_PUBKEY(bio, NULL, NULL, NULL);
+	Jwk		   *public = jwk_from_pkey(pkey, false);
+	Jwk		   *secret = jwk_from_secret(pem, len);
+	Jwk		   *empty = jwk_from_secret("", 0);
+	char	   *token = craft(HS256_HEADER, strlen(HS256_HEADER), GOOD_CLAIMS,
+							  strlen(GOOD_CLAIMS), pem, len);
+	Jws			jws;
+
+	assert_null(jws_alg_find("none"));
+	assert_null(jws_parse(&jws, token, strlen(token)));
+	assert_true(jws_verify(&jws, hs256, secret));
+	assert_false(jws_verify(&jws, hs256, public));
+	assert_false(jws_verify(&jws, jws_alg_find("RS256"), public));
+	assert_null(jws_sign(jws.claims, jws_alg_find("RS256"), public, NULL));
+	jws_free(&jws);
+	token = craft(HS256_HEADER, strlen(HS256_HEADER), GOOD_CLAIMS,
+				  strlen(GOOD_CLAIMS), "", 0);
+	assert_null(jws_parse(&jws, token, strlen(token)));
+	assert_false(jws_verify(&jws, hs256, empty));
+	jws_free(&jws);
+	jwk_free(empty);
+	jwk_free(secret);
+	jwk_free(public);
+	EVP_PKEY_free(pkey);
+	BIO_free(bio);
 }
 
 /* a member whose clock is ahead or behind; there is no tolerance, as in etcd */
@@ -647,15 +696,15 @@ test_clocks_differ(void **state)
 	JwtClaims	claims;
 	const char *why;
 
-	assert_true(jwtoken_verify(member, bytes_from_cstr(token), NOW - 86400,
+	assert_true(token_jwt_verify(member, bytes_from_cstr(token), NOW - 86400,
 							   &claims, &why));
-	assert_true(jwtoken_verify(member, bytes_from_cstr(token), NOW + TTL - 1,
+	assert_true(token_jwt_verify(member, bytes_from_cstr(token), NOW + TTL - 1,
 							   &claims, &why));
 	assert_refused_at(member, token, NOW + TTL, "the token has expired");
 	assert_refused_at(member, token, INT64_MAX, "the token has expired");
 	free(token);
-	jwtoken_close(issuer);
-	jwtoken_close(member);
+	token_jwt_close(issuer);
+	token_jwt_close(member);
 }
 
 static void
@@ -710,18 +759,18 @@ test_options(void **state)
 			JwtClaims	claims;
 			const char *why;
 
-			assert_true(jwtoken_verify(provider, bytes_from_cstr(token),
+			assert_true(token_jwt_verify(provider, bytes_from_cstr(token),
 									   NOW + ttls[i].sec - 1, &claims, &why));
 		}
 		free(token);
-		jwtoken_close(provider);
+		token_jwt_close(provider);
 	}
 	/* etcd warns as well */
-	provider = jwtoken_open("jwt,foo=bar,sign-method=HS256,priv-key=hmac.pem",
+	provider = token_jwt_open("jwt,foo=bar,sign-method=HS256,priv-key=hmac.pem",
 							text, sizeof(text));
 	assert_non_null(provider);
 	assert_string_equal(text, "option \"foo\" is unknown and has no effect");
-	jwtoken_close(provider);
+	token_jwt_close(provider);
 }
 
 static void
@@ -729,7 +778,7 @@ test_key_forms(void **state)
 {
 	static const struct
 	{
-		const char *method;
+		const char *alg;
 		const char *issuer;		/* options of a provider that signs */
 		const char *checker;	/* and of one that checks */
 	}			rows[] = {
@@ -763,23 +812,23 @@ test_key_forms(void **state)
 		const char *why;
 
 		snprintf(setting, sizeof(setting), "jwt,%s,sign-method=%s",
-				 rows[i].issuer, rows[i].method);
+				 rows[i].issuer, rows[i].alg);
 		issuer = open_provider(setting);
 		snprintf(setting, sizeof(setting), "jwt,%s,sign-method=%s",
-				 rows[i].checker, rows[i].method);
+				 rows[i].checker, rows[i].alg);
 		checker = open_provider(setting);
 		token = sign(issuer);
 		assert_good(issuer, token);
 		assert_good(checker, token);
 		free(token);
-		assert_false(jwtoken_can_sign(checker));
+		assert_false(token_jwt_can_sign(checker));
 		buf_init(&none, NULL);
-		assert_false(jwtoken_sign(checker, BYTES_LITERAL("alice"), 7, NOW, &none,
+		assert_false(token_jwt_sign(checker, BYTES_LITERAL("alice"), 7, NOW, &none,
 								  &why));
 		assert_string_equal(why, "there is no private key to sign with");
 		assert_int_equal(none.len, 0);
-		jwtoken_close(issuer);
-		jwtoken_close(checker);
+		token_jwt_close(issuer);
+		token_jwt_close(checker);
 	}
 	/* the authority behind a certificate does not sign tokens */
 	{
@@ -789,8 +838,8 @@ test_key_forms(void **state)
 
 		assert_refused(checker, token, BAD_SIGNATURE);
 		free(token);
-		jwtoken_close(authority);
-		jwtoken_close(checker);
+		token_jwt_close(authority);
+		token_jwt_close(checker);
 	}
 }
 
@@ -868,16 +917,16 @@ test_keys_are_exchanged(void **state)
 
 	/* 1. both keys on each member; one is signed with as before */
 	run("cat rsa.pub rsa2.pub >now.pub");
-	assert_true(jwtoken_reload(a, error, sizeof(error)));
+	assert_true(token_jwt_reload(a, error, sizeof(error)));
 	new = sign(a);
 	assert_good(b, new);
 	free(new);
-	assert_true(jwtoken_reload(b, error, sizeof(error)));
+	assert_true(token_jwt_reload(b, error, sizeof(error)));
 	assert_good(b, old);
 
 	/* 2. the new private key on one member, then on the other */
 	run("cp rsa2.pem now.pem");
-	assert_true(jwtoken_reload(a, error, sizeof(error)));
+	assert_true(token_jwt_reload(a, error, sizeof(error)));
 	new = sign(a);
 	assert_good(a, new);
 	assert_good(b, new);
@@ -893,21 +942,21 @@ test_keys_are_exchanged(void **state)
 
 	/* a file that is wrong changes nothing */
 	run("cp p256.pub now.pub");
-	assert_false(jwtoken_reload(a, error, sizeof(error)));
+	assert_false(token_jwt_reload(a, error, sizeof(error)));
 	assert_non_null(strstr(error, "pub-key \"now.pub\" holds a key of type EC"));
-	assert_true(jwtoken_can_sign(a));
+	assert_true(token_jwt_can_sign(a));
 	assert_good(a, old);
 	assert_good(a, new);
 
 	/* 3. without the old key; its name in a token is that of a stranger now */
 	run("cp rsa2.pub now.pub");
-	assert_true(jwtoken_reload(a, error, sizeof(error)));
+	assert_true(token_jwt_reload(a, error, sizeof(error)));
 	assert_good(a, new);
 	assert_refused(a, old, BAD_SIGNATURE);
 	free(old);
 	free(new);
-	jwtoken_close(a);
-	jwtoken_close(b);
+	token_jwt_close(a);
+	token_jwt_close(b);
 }
 
 /* kid chooses among known keys, and cannot make one good that is not */
@@ -941,7 +990,7 @@ test_kid_chooses_one_key(void **state)
 	len = read_file("sig", signature, sizeof(signature));
 	append_base64(forged, signature, len);
 	assert_refused(provider, forged, BAD_SIGNATURE);
-	jwtoken_close(provider);
+	token_jwt_close(provider);
 }
 
 static void
@@ -968,9 +1017,9 @@ test_names(void **state)
 		JwtClaims	claims;
 
 		buf_init(&token, NULL);
-		assert_true(jwtoken_sign(provider, good[i], INT64_MAX, NOW, &token,
+		assert_true(token_jwt_sign(provider, good[i], INT64_MAX, NOW, &token,
 								 &why));
-		assert_true(jwtoken_verify(provider, buf_bytes(&token), NOW, &claims,
+		assert_true(token_jwt_verify(provider, buf_bytes(&token), NOW, &claims,
 								   &why));
 		assert_true(bytes_equal(good[i],
 								bytes_make(claims.user, claims.user_len)));
@@ -982,19 +1031,19 @@ test_names(void **state)
 		Buf			token;
 
 		buf_init(&token, NULL);
-		assert_false(jwtoken_sign(provider, bad[i], 7, NOW, &token, &why));
+		assert_false(token_jwt_sign(provider, bad[i], 7, NOW, &token, &why));
 		assert_non_null(why);
 		assert_int_equal(token.len, 0);
 	}
-	jwtoken_close(provider);
+	token_jwt_close(provider);
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_each_method),
-		cmocka_unit_test(test_methods_do_not_mix),
+		cmocka_unit_test(test_each_alg),
+		cmocka_unit_test(test_algs_do_not_mix),
 		cmocka_unit_test(test_examples_of_the_rfcs),
 		cmocka_unit_test(test_tokens_of_etcd),
 		cmocka_unit_test(test_tokens_of_openssl),
@@ -1002,6 +1051,7 @@ main(void)
 		cmocka_unit_test(test_headers_refused),
 		cmocka_unit_test(test_claims_refused),
 		cmocka_unit_test(test_public_key_is_no_secret),
+		cmocka_unit_test(test_jose_refuses_confused_keys),
 		cmocka_unit_test(test_clocks_differ),
 		cmocka_unit_test(test_options),
 		cmocka_unit_test(test_key_forms),

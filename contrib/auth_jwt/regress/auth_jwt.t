@@ -110,6 +110,12 @@ def check_algorithms():
     module = Module('auth_jwt', jwks_file=write('all.jwks', jwks(*keys)), issuer=ISSUER, audience='claviger')
     for algorithm, kind in ALGORITHMS.items():
         check(module, algorithm, token(kind, algorithm), 'ok')
+        # libjwt 1.10 refuses this typ (RFC 9068)
+        text = token(kind, algorithm, typ='at+jwt')
+        check(module, algorithm + ' as an access token', text, 'ok')
+        head, _, signature = text.split('.')
+        check(module, 'but not with other claims', '.'.join((head, b64(claims(sub='root')), signature)), 'refused',
+              'signature is wrong')
     check(module, 'EdDSA with Ed448', token('Ed448', 'EdDSA'), 'ok')
     check(module, 'without kid all keys that fit are tried', token('P-384', 'ES384', kid=None), 'ok')
     check(module, 'an RSA key is no EC key', token('RSA', 'RS256', alg='ES256'), 'refused', 'no key that fits')
@@ -190,7 +196,7 @@ def check_forgeries(module, key):
             ('with alg None', '.'.join((b64({'alg': 'None'}), root, signature)), bad, 'not allowed'),
             ('without alg', '.'.join((b64({'kid': 'rsa'}), root, signature)), bad, 'not allowed'),
             ('with HS256 and the public key as secret', '.'.join((mac_head, root, mac)), bad, 'not allowed'),
-            ('with crit', token(crit=['b64'], b64=False), bad, '"crit"'),
+            ('with crit', token(crit=['b64'], b64=False), bad, 'member crit'),
             ('with its own key', token('stranger', jwk=key, kid='rsa'), bad, 'signature is wrong'),
             ('with a claim twice', '.'.join((head, b64(twice.encode()), signature)), bad, 'twice'),
             ('with alg twice', '.'.join((b64(b'{"alg":"RS256","alg":"none"}'), root, signature)), bad, 'twice'),

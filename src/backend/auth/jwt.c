@@ -1,16 +1,14 @@
 /*
  * jwt.c
- *	  JSON Web Tokens (RFC 7519) with the claims that etcd writes.
+ *	  The server's own JSON Web Tokens (RFC 7519), with etcd's claims.
  *
- *	base64url(header) . base64url(claims) . base64url(signature)
  *	{"alg":"RS256","typ":"JWT"}  {"exp":1700000000,"revision":7,"username":"a"}
  *
- * The order of the checks is: length, form, header, signature, claims.  So the
- * parser of claims reads only what a key holder wrote.
+ * The order of the checks is: length, form, header, signature, claims.
  *
- * The header of a token chooses neither the method nor the key.  Its alg must be
- * the configured method, and all keys come from the configuration; a kid only
- * says which of them to try.
+ * The header of a token chooses neither the algorithm nor the key.  Its alg
+ * must be the configured one, and all keys come from the configuration; a kid
+ * only says which of them to try.
  */
 #include "server.h"
 
@@ -18,15 +16,11 @@
 #include <jansson.h>
 
 /* lib and utils */
-#include "lib/base64.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
 #include "auth/jwt.h"
 #include "jwt_internal.h"
-
-/* what 16 KB of base64 hold */
-#define MAX_PART_BYTES (JWTOKEN_MAX_BYTES / 4 * 3)
 
 struct JwtProvider
 {
@@ -35,91 +29,79 @@ struct JwtProvider
 	JwtKeys		keys;
 };
 
-/* the three parts of a token, and the bytes that the signature covers */
-typedef struct TokenParts
-{
-	Bytes		header;
-	Bytes		claims;
-	Bytes		signature;
-	Bytes		is_signed;		/* header, point, claims */
-} TokenParts;
-
-static const char *make_token(const JwtProvider *provider, json_t *claims,
-							  Buf *token);
-static void put_base64(Buf *token, Bytes data);
-static const char *check_token(const JwtProvider *provider, Bytes token,
+static const char *check_token(const JwtProvider *provider, const Jws *jws,
 							   int64_t now_s, JwtClaims *claims);
-static bool split_token(Bytes token, TokenParts *parts);
-static json_t *decode_object(Bytes part);
-static const char *check_header(const json_t *header, const JwtMethod *method);
-static bool check_signature(const JwtMethod *method, const JwtKeys *keys,
-							const char *kid, const TokenParts *parts);
+static bool check_signature(const JwtProvider *provider, const Jws *jws);
 static const char *read_claims(const json_t *object, int64_t now_s,
 							   JwtClaims *claims);
 static bool get_number(const json_t *object, const char *name, int64_t absent,
 					   int64_t *number);
 
 JwtProvider *
-jwtoken_open(const char *setting, char *text, size_t text_size)
+token_jwt_open(const char *setting, char *text, size_t text_size)
 {
 	JwtProvider *provider = xcalloc(1, sizeof(*provider));
 	char		error[1024];
 
 	provider->setting = xmalloc(strlen(setting) + 1);
 	strcpy(provider->setting, setting);
-	if (!jwtoption_parse(provider->setting, &provider->options, text, text_size))
+	if (!token_jwt_parse_options(provider->setting, &provider->options, text, text_size))
 	{
-		jwtoken_close(provider);
+		token_jwt_close(provider);
 		return NULL;
 	}
 	/* text may hold a warning already, which only an error replaces */
-	if (!jwtkey_load(&provider->options, &provider->keys, error, sizeof(error)))
+	if (!token_jwt_load_keys(&provider->options, &provider->keys, error, sizeof(error)))
 	{
 		snprintf(text, text_size, "%s", error);
-		jwtoken_close(provider);
+		token_jwt_close(provider);
 		return NULL;
 	}
 	return provider;
 }
 
 void
-jwtoken_close(JwtProvider *provider)
+token_jwt_close(JwtProvider *provider)
 {
-	jwtkey_unload(&provider->keys);
+	token_jwt_unload_keys(&provider->keys);
 	free(provider->setting);
 	free(provider);
 }
 
 bool
-jwtoken_reload(JwtProvider *provider, char *error, size_t error_size)
+token_jwt_reload(JwtProvider *provider, char *error, size_t error_size)
 {
 	JwtKeys		fresh;
 
-	if (!jwtkey_load(&provider->options, &fresh, error, error_size))
+	if (!token_jwt_load_keys(&provider->options, &fresh, error, error_size))
 		return false;
-	jwtkey_unload(&provider->keys);
+	token_jwt_unload_keys(&provider->keys);
 	provider->keys = fresh;
 	return true;
 }
 
 bool
-jwtoken_can_sign(const JwtProvider *provider)
+token_jwt_can_sign(const JwtProvider *provider)
 {
 	return provider->keys.private_key != NULL;
 }
 
 bool
-jwtoken_sign(const JwtProvider *provider, Bytes user, uint64_t revision,
+token_jwt_sign(const JwtProvider *provider, Bytes user, uint64_t revision,
 			 int64_t now_s, Buf *token, const char **why)
 {
+	const JwtKeys *keys = &provider->keys;
 	json_t	   *claims;
+	char	   *text;
 
 	Assert(revision <= INT64_MAX);
+	*why = "there is no private key to sign with";
+	if (keys->private_key == NULL)
+		return false;
 	*why = "the user's name is empty, too long, or has a zero byte";
 	if (user.len == 0 || user.len > AUTH_MAX_NAME_BYTES ||
 		memchr(user.data, '\0', user.len) != NULL)
 		return false;
-	/* etcd's order */
 	claims = json_pack("{s:I,s:I,s:s%}",
 					   "exp", (json_int_t) (now_s + provider->options.ttl_sec),
 					   "revision", (json_int_t) revision,
@@ -127,171 +109,50 @@ jwtoken_sign(const JwtProvider *provider, Bytes user, uint64_t revision,
 	*why = "the user's name is not UTF-8";
 	if (claims == NULL)
 		return false;
-	*why = make_token(provider, claims, token);
+	/* with several keys the header names the key */
+	text = jws_sign(claims, provider->options.alg, keys->private_key,
+					keys->nkeys > 1 ? keys->keys[keys->private_at].kid : NULL);
 	json_decref(claims);
-	return *why == NULL;
-}
-
-bool
-jwtoken_verify(const JwtProvider *provider, Bytes token, int64_t now_s,
-			   JwtClaims *claims, const char **why)
-{
-	*why = "the token is longer than 16 KB";
-	if (token.len > JWTOKEN_MAX_BYTES)
+	*why = "the signature could not be made";
+	if (text == NULL)
 		return false;
-	*why = check_token(provider, token, now_s, claims);
-	return *why == NULL;
-}
-
-/* ---- making a token ---- */
-
-/* Returns NULL, or the reason of the failure. */
-static const char *
-make_token(const JwtProvider *provider, json_t *claims, Buf *token)
-{
-	const JwtMethod *method = provider->options.method;
-	const JwtKeys *keys = &provider->keys;
-	uint8_t		signature[JWTKEY_MAX_SIGNATURE_BYTES];
-	/* a control character takes six bytes in JSON */
-	char		json[AUTH_MAX_NAME_BYTES * 6 + 128];
-	size_t		begin = token->len;
-	size_t		len;
-
-	Assert(keys->private_key == NULL || keys->private_at < keys->nkeys);
-	if (keys->private_key == NULL)
-		return "there is no private key to sign with";
-	/* etcd's header; with several keys it also names the key */
-	if (keys->nkeys > 1)
-		len = (size_t) snprintf(json, sizeof(json),
-								"{\"alg\":\"%s\",\"kid\":\"%s\",\"typ\":\"JWT\"}",
-								method->name,
-								keys->keys[keys->private_at].kid);
-	else
-		len = (size_t) snprintf(json, sizeof(json),
-								"{\"alg\":\"%s\",\"typ\":\"JWT\"}",
-								method->name);
-	put_base64(token, bytes_make(json, len));
-	buf_put_u8(token, '.');
-	len = json_dumpb(claims, json, sizeof(json), JSON_COMPACT);
-	Assert(len > 0 && len <= sizeof(json));
-	put_base64(token, bytes_make(json, len));
-	len = jwtmethod_sign(method, keys->private_key,
-						 bytes_make(token->data + begin, token->len - begin),
-						 signature);
-	if (len == 0)
-	{
-		token->len = begin;
-		return "OpenSSL could not sign";
-	}
-	buf_put_u8(token, '.');
-	put_base64(token, bytes_make(signature, len));
-	secret_wipe(signature, len);
-	return NULL;
-}
-
-static void
-put_base64(Buf *token, Bytes data)
-{
-	char	   *out = (char *) buf_reserve(token, BASE64_CHARS(data.len));
-
-	token->len += base64_encode(BASE64_URL, data, out);
-}
-
-/* ---- checking a token ---- */
-
-/* Returns NULL, or the reason of the refusal. */
-static const char *
-check_token(const JwtProvider *provider, Bytes token, int64_t now_s,
-			JwtClaims *claims)
-{
-	const JwtMethod *method = provider->options.method;
-	TokenParts	parts;
-	json_t	   *object;
-	const char *why;
-
-	Assert(provider->keys.nkeys > 0);
-	if (!split_token(token, &parts))
-		return "the token does not have three parts";
-	object = decode_object(parts.header);
-	if (object == NULL)
-		return "the header is malformed";
-	why = check_header(object, method);
-	if (why == NULL &&
-		!check_signature(method, &provider->keys,
-						 json_string_value(json_object_get(object, "kid")),
-						 &parts))
-		why = "the signature is not that of a known key";
-	json_decref(object);
-	if (why != NULL)
-		return why;
-
-	object = decode_object(parts.claims);
-	if (object == NULL)
-		return "the claims are malformed";
-	why = read_claims(object, now_s, claims);
-	json_decref(object);
-	return why;
-}
-
-/* Cut a token at its first two dots.  Returns false if it has fewer. */
-static bool
-split_token(Bytes token, TokenParts *parts)
-{
-	const uint8_t *end = token.data + token.len;
-	const uint8_t *first;
-	const uint8_t *second;
-
-	if (token.len == 0)
-		return false;
-	first = memchr(token.data, '.', token.len);
-	if (first == NULL)
-		return false;
-	second = memchr(first + 1, '.', (size_t) (end - first - 1));
-	if (second == NULL)
-		return false;
-	parts->header = bytes_make(token.data, (size_t) (first - token.data));
-	parts->claims = bytes_make(first + 1, (size_t) (second - first - 1));
-	/* a third point fails later, because it is no digit of base64url */
-	parts->signature = bytes_make(second + 1, (size_t) (end - second - 1));
-	parts->is_signed = bytes_make(token.data, (size_t) (second - token.data));
+	buf_append(token, text, strlen(text));
+	secret_wipe(text, strlen(text));
+	free(text);
+	*why = NULL;
 	return true;
 }
 
-/*
- * Returns NULL unless the part is one JSON object.  jansson refuses duplicate
- * names, zero bytes, text that is not UTF-8, and integers beyond 64 bits.
- */
-static json_t *
-decode_object(Bytes part)
+bool
+token_jwt_verify(const JwtProvider *provider, Bytes token, int64_t now_s,
+			   JwtClaims *claims, const char **why)
 {
-	char		text[MAX_PART_BYTES];
-	size_t		len;
-	json_t	   *object;
+	Jws			jws;
 
-	if (!base64_decode(BASE64_URL, part, (uint8_t *) text, sizeof(text), &len))
-		return NULL;
-	object = json_loadb(text, len, JSON_REJECT_DUPLICATES, NULL);
-	if (json_is_object(object))
-		return object;
-	json_decref(object);
-	return NULL;
+	*why = "the token is longer than 16 KB";
+	if (token.len > TOKEN_JWT_MAX_BYTES)
+		return false;
+	*why = jws_parse(&jws, (const char *) token.data, token.len);
+	if (*why == NULL)
+		*why = check_token(provider, &jws, now_s, claims);
+	jws_free(&jws);
+	return *why == NULL;
 }
 
-/* Returns NULL, or why the header of a token is refused. */
+/* Returns NULL, or the reason of the refusal. */
 static const char *
-check_header(const json_t *header, const JwtMethod *method)
+check_token(const JwtProvider *provider, const Jws *jws, int64_t now_s,
+			JwtClaims *claims)
 {
-	const char *alg = json_string_value(json_object_get(header, "alg"));
-	const json_t *kid = json_object_get(header, "kid");
+	const char *why = jws_check_header(jws, provider->options.alg);
 
-	if (alg == NULL || strcmp(alg, method->name) != 0)
-		return "the header's alg is not the configured sign-method";
-	/* RFC 7515, 4.1.11: crit lists extensions, and we support none */
-	if (json_object_get(header, "crit") != NULL)
-		return "the header has a member crit";
-	if (kid != NULL && !json_is_string(kid))
-		return "the header's kid is not a string";
-	return NULL;
+	if (why != NULL)
+		return why;
+	if (!check_signature(provider, jws))
+		return "the signature is not that of a known key";
+	if (jws->claims == NULL)
+		return "the claims are malformed";
+	return read_claims(jws->claims, now_s, claims);
 }
 
 /*
@@ -300,26 +161,19 @@ check_header(const json_t *header, const JwtMethod *method)
  * issuers have names of their own.
  */
 static bool
-check_signature(const JwtMethod *method, const JwtKeys *keys, const char *kid,
-				const TokenParts *parts)
+check_signature(const JwtProvider *provider, const Jws *jws)
 {
-	uint8_t		signature[JWTKEY_MAX_SIGNATURE_BYTES];
-	size_t		len;
+	const JwsAlg *alg = provider->options.alg;
+	const JwtKeys *keys = &provider->keys;
 
-	if (!base64_decode(BASE64_URL, parts->signature, signature,
-					   sizeof(signature), &len))
-		return false;
-	for (uint32_t i = 0; kid != NULL && i < keys->nkeys; i++)
+	for (uint32_t i = 0; jws->kid != NULL && i < keys->nkeys; i++)
 	{
-		if (strcmp(keys->keys[i].kid, kid) == 0)
-			return jwtmethod_verify(method, keys->keys[i].pkey,
-									parts->is_signed,
-									bytes_make(signature, len));
+		if (strcmp(keys->keys[i].kid, jws->kid) == 0)
+			return jws_verify(jws, alg, keys->keys[i].jwk);
 	}
 	for (uint32_t i = 0; i < keys->nkeys; i++)
 	{
-		if (jwtmethod_verify(method, keys->keys[i].pkey, parts->is_signed,
-							 bytes_make(signature, len)))
+		if (jws_verify(jws, alg, keys->keys[i].jwk))
 			return true;
 	}
 	return false;

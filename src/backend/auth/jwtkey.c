@@ -1,6 +1,6 @@
 /*
  * jwtkey.c
- *	  The keys of JSON Web Tokens: from files to keys that fit the method.
+ *	  The keys of JSON Web Tokens: from files to keys that fit the algorithm.
  *
  * A faulty key is reported when it is loaded, not when the first user logs in.
  * For that the private key makes one signature, and its public key verifies it.
@@ -31,10 +31,6 @@
 /* this layer and below */
 #include "jwt_internal.h"
 
-/* RFC 7518, 3.3; the upper bound is that of JWTKEY_MAX_SIGNATURE_BYTES */
-#define MIN_RSA_BITS 2048
-#define MAX_RSA_BITS (JWTKEY_MAX_SIGNATURE_BYTES * 8)
-
 /* one token is enough to search for a short secret offline */
 #define MIN_SECRET_BYTES 32
 
@@ -57,7 +53,7 @@ typedef struct PemForm
 /* a key file with its content, and the buffer for its error */
 typedef struct KeyFile
 {
-	const JwtMethod *method;
+	const JwsAlg *alg;
 	const char *option;
 	const char *name;
 	char	   *error;
@@ -69,9 +65,10 @@ typedef struct KeyFile
 static bool load_secret(KeyFile *file, JwtKeys *keys);
 static bool load_public(KeyFile *file, JwtKeys *keys);
 static bool load_private(KeyFile *file, JwtKeys *keys);
-static bool pair_keys(const KeyFile *file, JwtKeys *keys);
+static bool pair_keys(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey);
 static bool add_key(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey);
-static bool check_fit(const KeyFile *file, EVP_PKEY *pkey);
+static bool signs_for(const JwsAlg *alg, const Jwk *private, const Jwk *public);
+static Jwk *make_jwk(const KeyFile *file, EVP_PKEY *pkey, bool is_private);
 static bool read_file(KeyFile *file);
 static void free_file(KeyFile *file);
 static bool next_key(BIO *bio, PemPart *part, EVP_PKEY **pkey);
@@ -93,15 +90,15 @@ static const PemForm forms[] = {
 };
 
 bool
-jwtkey_load(const JwtOptions *options, JwtKeys *keys, char *error,
+token_jwt_load_keys(const JwtOptions *options, JwtKeys *keys, char *error,
 			size_t error_size)
 {
 	KeyFile		public = {
-		.method = options->method,.option = "pub-key",.name = options->pub_key,
+		.alg = options->alg,.option = "pub-key",.name = options->pub_key,
 		.error = error,.error_size = error_size
 	};
 	KeyFile		private = public;
-	bool		is_hmac = options->method->is_hmac;
+	bool		is_hmac = jws_alg_is_hmac(options->alg);
 	bool		is_good;
 
 	private.option = "priv-key";
@@ -112,7 +109,7 @@ jwtkey_load(const JwtOptions *options, JwtKeys *keys, char *error,
 		return errtext_fail(error, error_size, is_hmac ?
 							"priv-key is missing: %s takes its secret from that file" :
 							"pub-key and priv-key are missing: %s needs one of them",
-							options->method->name);
+							jws_alg_name(options->alg));
 	if (is_hmac)
 		is_good = load_secret(&private, keys);
 	else
@@ -122,16 +119,16 @@ jwtkey_load(const JwtOptions *options, JwtKeys *keys, char *error,
 	free_file(&private);
 	ERR_clear_error();
 	if (!is_good)
-		jwtkey_unload(keys);
+		token_jwt_unload_keys(keys);
 	return is_good;
 }
 
 void
-jwtkey_unload(JwtKeys *keys)
+token_jwt_unload_keys(JwtKeys *keys)
 {
 	for (uint32_t i = 0; i < keys->nkeys; i++)
-		EVP_PKEY_free(keys->keys[i].pkey);
-	EVP_PKEY_free(keys->private_key);
+		jwk_free(keys->keys[i].jwk);
+	jwk_free(keys->private_key);
 	memset(keys, 0, sizeof(*keys));
 }
 
@@ -151,7 +148,7 @@ load_secret(KeyFile *file, JwtKeys *keys)
 	if (file->len < MIN_SECRET_BYTES)
 		return complain(file, "has %zu bytes, but the secret of %s needs %d or "
 						"more; make one with \"openssl rand -hex 32\"",
-						file->len, file->method->name, MIN_SECRET_BYTES);
+						file->len, jws_alg_name(file->alg), MIN_SECRET_BYTES);
 	bio = BIO_new_mem_buf(file->data, (int) file->len);
 	while (!is_public && next_key(bio, &part, &pkey))
 	{
@@ -163,13 +160,9 @@ load_secret(KeyFile *file, JwtKeys *keys)
 	BIO_free(bio);
 	if (is_public)
 		return complain(file, "is public, and %s needs a secret",
-						file->method->name);
-	pkey = EVP_PKEY_new_raw_private_key_ex(NULL, "HMAC", NULL, file->data,
-										   file->len);
-	if (pkey == NULL || EVP_PKEY_up_ref(pkey) != 1)
-		return complain(file, "cannot be used as a key");
-	keys->keys[keys->nkeys++].pkey = pkey;
-	keys->private_key = pkey;
+						jws_alg_name(file->alg));
+	keys->keys[keys->nkeys++].jwk = jwk_from_secret(file->data, file->len);
+	keys->private_key = jwk_from_secret(file->data, file->len);
 	return true;
 }
 
@@ -213,6 +206,7 @@ load_private(KeyFile *file, JwtKeys *keys)
 	BIO		   *bio;
 	PemPart		part = PEM_PUBLIC;
 	EVP_PKEY   *pkey = NULL;
+	bool		is_good;
 
 	if (!read_file(file))
 		return false;
@@ -225,7 +219,6 @@ load_private(KeyFile *file, JwtKeys *keys)
 		pkey = NULL;
 	}
 	BIO_free(bio);
-	keys->private_key = pkey;
 	if (part == PEM_ENCRYPTED)
 		return complain(file, "has a passphrase, which nobody is there to type; "
 						"remove it with \"openssl pkey -in FILE -out FILE\"");
@@ -234,7 +227,10 @@ load_private(KeyFile *file, JwtKeys *keys)
 						"unknown kind");
 	if (pkey == NULL)
 		return complain(file, "holds no private key in PEM form");
-	return check_fit(file, pkey) && pair_keys(file, keys);
+	keys->private_key = make_jwk(file, pkey, true);
+	is_good = keys->private_key != NULL && pair_keys(file, keys, pkey);
+	EVP_PKEY_free(pkey);
+	return is_good;
 }
 
 /*
@@ -242,27 +238,19 @@ load_private(KeyFile *file, JwtKeys *keys)
  * private key verifies as well.
  */
 static bool
-pair_keys(const KeyFile *file, JwtKeys *keys)
+pair_keys(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey)
 {
-	static const char text[] = "any text";
-	uint8_t		signature[JWTKEY_MAX_SIGNATURE_BYTES];
-	size_t		len;
 	uint32_t	i = 0;
 
 	Assert(keys->private_key != NULL);
-	if (keys->nkeys == 0 && !add_key(file, keys, keys->private_key))
+	if (keys->nkeys == 0 && !add_key(file, keys, pkey))
 		return false;
-	while (i < keys->nkeys &&
-		   EVP_PKEY_eq(keys->keys[i].pkey, keys->private_key) != 1)
+	while (i < keys->nkeys && EVP_PKEY_eq(keys->keys[i].pkey, pkey) != 1)
 		i++;
 	if (i == keys->nkeys)
 		return complain(file, "does not belong to %s in pub-key",
 						keys->nkeys == 1 ? "the key" : "any of the keys");
-	len = jwtmethod_sign(file->method, keys->private_key, BYTES_LITERAL(text),
-						 signature);
-	if (len == 0 ||
-		!jwtmethod_verify(file->method, keys->keys[i].pkey, BYTES_LITERAL(text),
-						  bytes_make(signature, len)))
+	if (!signs_for(file->alg, keys->private_key, keys->keys[i].jwk))
 		return complain(file, "makes signatures that its public key refuses");
 	keys->private_at = i;
 	return true;
@@ -281,51 +269,59 @@ add_key(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey)
 	int			len;
 
 	Assert(pkey != NULL);
-	if (keys->nkeys == JWTKEY_MAX_KEYS)
-		return complain(file, "holds more than %d keys", JWTKEY_MAX_KEYS);
-	if (!check_fit(file, pkey))
+	if (keys->nkeys == TOKEN_JWT_MAX_KEYS)
+		return complain(file, "holds more than %d keys", TOKEN_JWT_MAX_KEYS);
+	key->jwk = make_jwk(file, pkey, false);
+	if (key->jwk == NULL)
 		return false;
+	key->pkey = pkey;
+	keys->nkeys++;
 	len = i2d_PUBKEY(pkey, &der);
-	if (len <= 0 || SHA256(der, (size_t) len, hash) == NULL ||
-		EVP_PKEY_up_ref(pkey) != 1)
+	if (len <= 0 || SHA256(der, (size_t) len, hash) == NULL)
 	{
 		OPENSSL_free(der);
 		return complain(file, "holds a key that cannot be written as DER");
 	}
 	OPENSSL_free(der);
-	for (size_t i = 0; i < JWTKEY_KID_CHARS / 2; i++)
+	for (size_t i = 0; i < TOKEN_JWT_KID_CHARS / 2; i++)
 		snprintf(key->kid + 2 * i, 3, "%02x", hash[i]);
-	key->pkey = pkey;
-	keys->nkeys++;
 	return true;
 }
 
-/* Has the key the type, size and curve that the signing method needs? */
+/* Does the public key verify a token that the private key has signed? */
 static bool
-check_fit(const KeyFile *file, EVP_PKEY *pkey)
+signs_for(const JwsAlg *alg, const Jwk *private, const Jwk *public)
 {
-	const JwtMethod *method = file->method;
-	const char *type = EVP_PKEY_get0_type_name(pkey);
-	int			bits = EVP_PKEY_get_bits(pkey);
-	char		curve[64] = "";
+	json_t	   *claims = json_pack("{s:s}", "test", "any text");
+	char	   *token = jws_sign(claims, alg, private, NULL);
+	Jws			jws = {0};
+	bool		is_valid;
 
-	if (!EVP_PKEY_is_a(pkey, method->key_type))
-		return complain(file, "holds a key of type %s, but %s needs %s",
-						type == NULL ? "unknown" : type, method->name,
-						method->key_type);
-	if (strcmp(method->key_type, "RSA") == 0 &&
-		(bits < MIN_RSA_BITS || bits > MAX_RSA_BITS))
-		return complain(file, "holds an RSA key of %d bits, but %s needs %d to "
-						"%d", bits, method->name, MIN_RSA_BITS, MAX_RSA_BITS);
-	if (method->curve == NULL)
-		return true;
-	/* the name stays empty if the file spells out the curve's parameters */
-	(void) EVP_PKEY_get_group_name(pkey, curve, sizeof(curve), NULL);
-	if (strcmp(curve, method->curve) != 0)
-		return complain(file, "holds a key on the curve %s, but %s needs %s",
-						curve[0] == '\0' ? "without a name" : curve,
-						method->name, method->curve);
-	return true;
+	is_valid = token != NULL && jws_parse(&jws, token, strlen(token)) == NULL &&
+		jws_verify(&jws, alg, public);
+	jws_free(&jws);
+	free(token);
+	json_decref(claims);
+	return is_valid;
+}
+
+/* Returns NULL after complain() unless the key fits the algorithm. */
+static Jwk *
+make_jwk(const KeyFile *file, EVP_PKEY *pkey, bool is_private)
+{
+	Jwk		   *jwk = jwk_from_pkey(pkey, is_private);
+	char		reason[256] = "a key that cannot be written as PEM";
+
+	if (jwk != NULL && jwk_fits(jwk, file->alg, reason, sizeof(reason)))
+	{
+		/* etcd could not verify the tokens */
+		if (!EVP_PKEY_is_a(pkey, "ED448"))
+			return jwk;
+		strcpy(reason, "a key of type ED448, but EdDSA needs ED25519");
+	}
+	jwk_free(jwk);
+	(void) complain(file, "holds %s", reason);
+	return NULL;
 }
 
 /* ---- files ---- */
@@ -342,11 +338,11 @@ read_file(KeyFile *file)
 
 	if (fd >= 0)
 	{
-		file->data = xmalloc(JWTKEY_MAX_FILE_BYTES + 1);
+		file->data = xmalloc(TOKEN_JWT_MAX_FILE_BYTES + 1);
 		do
 		{
 			n = read(fd, file->data + file->len,
-					 JWTKEY_MAX_FILE_BYTES + 1 - file->len);
+					 TOKEN_JWT_MAX_FILE_BYTES + 1 - file->len);
 			file->len += n > 0 ? (size_t) n : 0;
 		} while (n > 0 || (n < 0 && errno == EINTR));
 	}
@@ -354,8 +350,8 @@ read_file(KeyFile *file)
 		(void) complain(file, "cannot be read: %m");
 	if (fd >= 0)
 		close(fd);
-	if (n == 0 && file->len > JWTKEY_MAX_FILE_BYTES)
-		return complain(file, "is larger than %zu bytes", JWTKEY_MAX_FILE_BYTES);
+	if (n == 0 && file->len > TOKEN_JWT_MAX_FILE_BYTES)
+		return complain(file, "is larger than %zu bytes", TOKEN_JWT_MAX_FILE_BYTES);
 	return n == 0;
 }
 

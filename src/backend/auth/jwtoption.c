@@ -17,7 +17,7 @@
 
 #define NS_PER_SEC INT64_C(1000000000)
 #define DEFAULT_TTL "5m"
-#define METHOD_NAMES \
+#define ALG_NAMES \
 	"RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, ES512, EdDSA, " \
 	"HS256, HS384 or HS512"
 
@@ -40,7 +40,7 @@ static bool parse_ttl(const char *value, int64_t *ttl_sec);
 
 /* An option with an empty value counts as missing. */
 bool
-jwtoption_parse(char *setting, JwtOptions *options, char *text,
+token_jwt_parse_options(char *setting, JwtOptions *options, char *text,
 				size_t text_size)
 {
 	const char *values[OPTION_COUNT] = {NULL};
@@ -61,11 +61,11 @@ jwtoption_parse(char *setting, JwtOptions *options, char *text,
 			values[i] = NULL;
 	}
 	if (values[OPTION_SIGN_METHOD] == NULL)
-		return errtext_fail(text, text_size, "sign-method is missing: " METHOD_NAMES);
-	options->method = jwtmethod_find(values[OPTION_SIGN_METHOD]);
-	if (options->method == NULL)
+		return errtext_fail(text, text_size, "sign-method is missing: " ALG_NAMES);
+	options->alg = jws_alg_find(values[OPTION_SIGN_METHOD]);
+	if (options->alg == NULL)
 		return errtext_fail(text, text_size, "sign-method \"%s\" is not one of "
-							METHOD_NAMES, values[OPTION_SIGN_METHOD]);
+							ALG_NAMES, values[OPTION_SIGN_METHOD]);
 	if (values[OPTION_TTL] == NULL)
 		values[OPTION_TTL] = DEFAULT_TTL;
 	if (!parse_ttl(values[OPTION_TTL], &options->ttl_sec))

@@ -82,7 +82,7 @@ open_jwt(void)
 	reload_generation = control_reload_generation();
 	if (strncmp(guc_auth_token, "jwt", 3) != 0)
 		return;
-	jwt = jwtoken_open(guc_auth_token, text, sizeof(text));
+	jwt = token_jwt_open(guc_auth_token, text, sizeof(text));
 	if (jwt == NULL)
 		elog_fatal("%s", text);
 	if (text[0] != '\0')
@@ -136,7 +136,7 @@ reload_if_asked(void)
 	reload_generation = generation;
 	old_modules = strdup(rules_modules());
 	logins_reload();
-	if (jwt != NULL && !jwtoken_reload(jwt, error, sizeof(error)))
+	if (jwt != NULL && !token_jwt_reload(jwt, error, sizeof(error)))
 		elog_error("the keys of JWTs stay as they were: %s", error);
 	take_rules();
 	choose_modules();

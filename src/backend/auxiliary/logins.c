@@ -339,7 +339,7 @@ check_possible(void)
 	/* there are no tokens: clients need a certificate */
 	if (guc_auth_token[0] == '\0')
 		return ERR_AUTH_FAILED;
-	return own_jwt() != NULL && !jwtoken_can_sign(own_jwt()) ? ERR_VERIFY_ONLY_KEY :
+	return own_jwt() != NULL && !token_jwt_can_sign(own_jwt()) ? ERR_VERIFY_ONLY_KEY :
 		ERR_NONE;
 }
 
@@ -864,7 +864,7 @@ answer_jwt(PasswordWork *work, Bytes user)
 	 * The revision of the credentials that were checked, not the current one: the
 	 * password may have been changed since.
 	 */
-	is_signed = jwtoken_sign(own_jwt(), user,
+	is_signed = token_jwt_sign(own_jwt(), user,
 							 work->auth_revision > 0 ? work->auth_revision : v->auth_revision,
 							 clock_realtime_ms() / 1000, &token, &why);
 	store_unpin();

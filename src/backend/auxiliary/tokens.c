@@ -358,7 +358,7 @@ check_jwt(Bytes token, const StoreVersion *v, Verdict *verdict)
 	const UserEntry *user;
 	const char *why;
 
-	if (!jwtoken_verify(own_jwt(), token, now_ms / 1000, &claims, &why))
+	if (!token_jwt_verify(own_jwt(), token, now_ms / 1000, &claims, &why))
 	{
 		elog_debug("refused a JWT: %s", why);
 		return true;

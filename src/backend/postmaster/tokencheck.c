@@ -30,5 +30,5 @@ static bool
 open_jwt(const void *setting, char *error, size_t error_size)
 {
 	/* the authenticator logs the warning that a good setting may give */
-	return jwtoken_open(setting, error, error_size) != NULL;
+	return token_jwt_open(setting, error, error_size) != NULL;
 }

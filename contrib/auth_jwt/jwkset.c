@@ -1,6 +1,6 @@
 /*
- * keyring.c
- *	  The issuer's keys, kept up to date.
+ * jwkset.c
+ *	  The issuer's JWK set, kept up to date.
  *
  * They come from a JWKS (RFC 7517), which is a file or lies at a URL.  The file
  * is read when it has changed.  An issuer does not announce that it has removed
@@ -20,7 +20,8 @@
 
 /* this module */
 #include "fetch.h"
-#include "keyring.h"
+#include "jwkset.h"
+#include "key.h"
 
 #define MAX_JWKS_BYTES (256 * 1024)
 #define MAX_KEYS 100
@@ -49,13 +50,13 @@ static json_t *read_jwks(void);
 static json_t *parse(const char *text, size_t bytes);
 static void take_keys(json_t *new_jwks);
 static bool is_key_gone(const json_t *new_jwks);
-static Match match(const Token *token, const Algorithm *algorithm);
+static Match match(const Jws *token, const JwsAlg *alg);
 
 /*
  * Check the settings.  A file of keys is read at once; a URL is fetched later.
  */
 bool
-keyring_start(void)
+jwkset_start(void)
 {
 	if (is_url())
 		return fetch_check_settings();	/* the server starts without the issuer */
@@ -70,7 +71,7 @@ keyring_start(void)
 }
 
 int64_t
-keyring_refresh(void)
+jwkset_refresh(void)
 {
 	if (clock_now_ms() - read_ms >= pause_ms() || (!is_url() && file_is_new(&file)))
 		read_keys();
@@ -84,16 +85,16 @@ keyring_refresh(void)
  * URL, at most once in refetch_seconds.
  */
 ClavResult
-keyring_verify(const Token *token, const Algorithm *algorithm)
+jwkset_verify(const Jws *token, const JwsAlg *alg)
 {
-	Match		result = match(token, algorithm);
+	Match		result = match(token, alg);
 
 	if (result == MATCH_NO_KEY && is_url() &&
 		clock_now_ms() - refetched_ms >= clav_setting_int("refetch_seconds") * 1000)
 	{
 		read_keys();
 		refetched_ms = read_ms;
-		result = match(token, algorithm);
+		result = match(token, alg);
 	}
 	if (!is_readable && (jwks == NULL || clock_now_ms() - confirmed_ms >
 						 clav_setting_int("max_stale_seconds") * 1000))
@@ -114,6 +115,13 @@ keyring_verify(const Token *token, const Algorithm *algorithm)
 		return token_refuse("the issuer has no key that fits it");
 	clav_log(CLAV_WARNING, "a token has an unknown key, and the issuer's keys cannot be read");
 	return CLAV_UNAVAILABLE;
+}
+
+ClavResult
+token_refuse(const char *reason)
+{
+	clav_log(CLAV_INFO, "a token is refused: %s", reason);
+	return CLAV_REFUSED;
 }
 
 static bool
@@ -225,7 +233,7 @@ is_key_gone(const json_t *new_jwks)
 	{
 		size_t		j = 0;
 
-		while (j < json_array_size(list) && !json_equal(json_array_get(list, j), keys[i].jwk))
+		while (j < json_array_size(list) && !json_equal(json_array_get(list, j), keys[i].json))
 			j++;
 		if (j == json_array_size(list))
 			return true;
@@ -235,18 +243,17 @@ is_key_gone(const json_t *new_jwks)
 
 /* Without `kid`, all keys that fit the algorithm are tried. */
 static Match
-match(const Token *token, const Algorithm *algorithm)
+match(const Jws *token, const JwsAlg *alg)
 {
-	const char *kid = json_string_value(json_object_get(token->header, "kid"));
 	Match		result = MATCH_NO_KEY;
 
 	for (size_t i = 0; i < nkeys; i++)
 	{
-		if (!key_fits(&keys[i], algorithm, kid))
+		if (!key_fits(&keys[i], alg, token->kid))
 			continue;
-		if (key_verify(&keys[i], algorithm, token))
+		if (jws_verify(token, alg, keys[i].jwk))
 			return MATCH_SIGNED;
-		if (kid != NULL)
+		if (token->kid != NULL)
 			result = MATCH_FORGED;
 	}
 	return result;

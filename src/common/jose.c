@@ -1,0 +1,563 @@
+/*
+ * jose.c
+ *	  Signs and verifies JSON Web Tokens, for the server and for modules.
+ *
+ *	base64url(header) . base64url(claims) . base64url(signature)
+ *
+ * libjwt signs and verifies the RS, ES and HS algorithms.  OpenSSL does PS and
+ * EdDSA, and verifies the tokens that libjwt 1.10 cannot read.
+ *
+ * libjwt lets the token choose the algorithm, and is lax about base64 and JSON.
+ * So it gets only tokens that have passed the strict checks in this file, and
+ * only keys that this file has encoded.  doc/design/jwt.md lists its traps.
+ *
+ * Each function leaves OpenSSL's error queue empty, because TLS code in the
+ * same thread would take an old entry for its own error.
+ */
+#include "server.h"
+
+/* system */
+#include <strings.h>
+
+/* libraries */
+#include <jwt.h>
+#include <openssl/ec.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/rsa.h>
+
+/* lib and utils */
+#include "lib/base64.h"
+#include "lib/buf.h"
+#include "lib/errtext.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "claviger/jose.h"
+
+#define MAX_SIGNATURE_BYTES (JWK_MAX_RSA_BITS / 8)
+/* sorted names without blanks, as etcd and libjwt write them */
+#define JSON_FORM (JSON_COMPACT | JSON_SORT_KEYS)
+
+typedef enum AlgFamily
+{
+	FAMILY_HS,
+	FAMILY_RS,
+	FAMILY_PS,
+	FAMILY_ES,
+	FAMILY_EDDSA
+} AlgFamily;
+
+struct JwsAlg
+{
+	const char *name;
+	AlgFamily	family;
+	jwt_alg_t	libjwt_alg;		/* JWT_ALG_INVAL: libjwt is not used */
+	const char *key_type;		/* OpenSSL's names from here on */
+	const char *digest;			/* NULL: part of the key type */
+	const char *curve;			/* ES only */
+};
+
+/* libjwt takes a key as a text: PEM, or the secret itself. */
+struct Jwk
+{
+	EVP_PKEY   *pkey;			/* NULL: a secret */
+	Bytes		verify_text;
+	Bytes		sign_text;		/* empty: the key cannot sign */
+};
+
+static const JwsAlg algs[] = {
+	{"HS256", FAMILY_HS, JWT_ALG_HS256, "HMAC", "SHA256", NULL},
+	{"HS384", FAMILY_HS, JWT_ALG_HS384, "HMAC", "SHA384", NULL},
+	{"HS512", FAMILY_HS, JWT_ALG_HS512, "HMAC", "SHA512", NULL},
+	{"RS256", FAMILY_RS, JWT_ALG_RS256, "RSA", "SHA256", NULL},
+	{"RS384", FAMILY_RS, JWT_ALG_RS384, "RSA", "SHA384", NULL},
+	{"RS512", FAMILY_RS, JWT_ALG_RS512, "RSA", "SHA512", NULL},
+	{"PS256", FAMILY_PS, JWT_ALG_INVAL, "RSA", "SHA256", NULL},
+	{"PS384", FAMILY_PS, JWT_ALG_INVAL, "RSA", "SHA384", NULL},
+	{"PS512", FAMILY_PS, JWT_ALG_INVAL, "RSA", "SHA512", NULL},
+	{"ES256", FAMILY_ES, JWT_ALG_ES256, "EC", "SHA256", "prime256v1"},
+	{"ES384", FAMILY_ES, JWT_ALG_ES384, "EC", "SHA384", "secp384r1"},
+	{"ES512", FAMILY_ES, JWT_ALG_ES512, "EC", "SHA512", "secp521r1"},
+	{"EdDSA", FAMILY_EDDSA, JWT_ALG_INVAL, "ED25519", NULL, NULL},
+};
+
+static Bytes encode_pem(EVP_PKEY *pkey, bool is_private);
+static Bytes copy_bytes(const void *data, size_t len);
+static void wipe_and_free(const void *data, size_t len);
+static json_t *load_object(const uint8_t *text, size_t len, bool *is_ambiguous);
+static size_t signature_bytes(const JwsAlg *alg, const Jwk *key);
+static bool libjwt_can_read(const Jws *jws, const JwsAlg *alg);
+static bool libjwt_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key);
+static char *libjwt_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
+						 const char *kid);
+static bool hmac_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key);
+static bool openssl_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key);
+static char *openssl_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
+						  const char *kid);
+static bool set_padding(const JwsAlg *alg, EVP_PKEY_CTX *ctx, int salt_len);
+static size_t ecdsa_to_der(Bytes signature, uint8_t **der);
+static void put_base64(Buf *token, Bytes data);
+
+bool
+jose_base64url_decode(const char *text, uint8_t *out, size_t *len)
+{
+	return base64_decode(BASE64_URL, bytes_from_cstr(text), out, *len, len);
+}
+
+const JwsAlg *
+jws_alg_find(const char *name)
+{
+	for (size_t i = 0; name != NULL && i < lengthof(algs); i++)
+	{
+		if (strcmp(algs[i].name, name) == 0)
+			return &algs[i];
+	}
+	return NULL;
+}
+
+const char *
+jws_alg_name(const JwsAlg *alg)
+{
+	return alg->name;
+}
+
+bool
+jws_alg_is_hmac(const JwsAlg *alg)
+{
+	return alg->family == FAMILY_HS;
+}
+
+Jwk *
+jwk_from_pkey(EVP_PKEY *pkey, bool is_private)
+{
+	Jwk		   *key = xcalloc(1, sizeof(*key));
+
+	key->verify_text = encode_pem(pkey, false);
+	if (is_private)
+		key->sign_text = encode_pem(pkey, true);
+	ERR_clear_error();
+	if (key->verify_text.len == 0 || (is_private && key->sign_text.len == 0) ||
+		EVP_PKEY_up_ref(pkey) != 1)
+	{
+		jwk_free(key);
+		return NULL;
+	}
+	key->pkey = pkey;
+	return key;
+}
+
+Jwk *
+jwk_from_secret(const void *secret, size_t len)
+{
+	Jwk		   *key = xcalloc(1, sizeof(*key));
+
+	key->verify_text = copy_bytes(secret, len);
+	key->sign_text = copy_bytes(secret, len);
+	return key;
+}
+
+void
+jwk_free(Jwk *key)
+{
+	if (key == NULL)
+		return;
+	EVP_PKEY_free(key->pkey);
+	wipe_and_free(key->verify_text.data, key->verify_text.len);
+	wipe_and_free(key->sign_text.data, key->sign_text.len);
+	free(key);
+}
+
+/* This check keeps a public key from serving as the secret of an HMAC. */
+bool
+jwk_fits(const Jwk *key, const JwsAlg *alg, char *reason, size_t reason_size)
+{
+	const char *type = key->pkey == NULL ? "HMAC" :
+		EVP_PKEY_get0_type_name(key->pkey);
+	char		curve[64] = "";
+	int			bits;
+
+	if (key->pkey == NULL ? alg->family != FAMILY_HS :
+		alg->family == FAMILY_HS ||
+		!(EVP_PKEY_is_a(key->pkey, alg->key_type) ||
+		  (alg->family == FAMILY_EDDSA && EVP_PKEY_is_a(key->pkey, "ED448"))))
+		return errtext_fail(reason, reason_size,
+							"a key of type %s, but %s needs %s",
+							type == NULL ? "unknown" : type, alg->name,
+							alg->key_type);
+	/* libjwt does not verify at all if the key is empty */
+	if (key->pkey == NULL)
+		return (key->verify_text.len > 0 && key->verify_text.len <= INT_MAX) ||
+			errtext_fail(reason, reason_size, "an empty or too long secret");
+	bits = EVP_PKEY_get_bits(key->pkey);
+	if ((alg->family == FAMILY_RS || alg->family == FAMILY_PS) &&
+		(bits < JWK_MIN_RSA_BITS || bits > JWK_MAX_RSA_BITS))
+		return errtext_fail(reason, reason_size,
+							"an RSA key of %d bits, but %s needs %d to %d", bits,
+							alg->name, JWK_MIN_RSA_BITS, JWK_MAX_RSA_BITS);
+	if (alg->family != FAMILY_ES)
+		return true;
+	/* the name stays empty if the key spells out the curve's parameters */
+	(void) EVP_PKEY_get_group_name(key->pkey, curve, sizeof(curve), NULL);
+	ERR_clear_error();
+	return strcmp(curve, alg->curve) == 0 ||
+		errtext_fail(reason, reason_size,
+					 "a key on the curve %s, but %s needs %s",
+					 curve[0] == '\0' ? "without a name" : curve, alg->name,
+					 alg->curve);
+}
+
+const char *
+jws_parse(Jws *jws, const char *text, size_t len)
+{
+	uint8_t    *parts[3];
+	size_t		lens[3];
+	uint8_t    *out;
+	size_t		at = 0;
+	bool		is_ambiguous;
+
+	*jws = (Jws) {.is_jws = false};
+	if (len > JWS_MAX_BYTES)
+		return "the token is too long";
+	/* one allocation: the text, a zero byte, and the decoded parts */
+	jws->text = xcalloc(2 * len + 1, 1);
+	jws->text_bytes = len;
+	if (len > 0)
+		memcpy(jws->text, text, len);
+	out = (uint8_t *) jws->text + len + 1;
+	for (int i = 0; i < 3; i++)
+	{
+		Bytes		part = bytes_make(jws->text + at, strcspn(jws->text + at, "."));
+
+		at += part.len;
+		/* a zero byte in the token ends a part too early, and so fails here */
+		if (i < 2 ? jws->text[at] != '.' : at != len)
+			return "the token does not have three parts";
+		if (!base64_decode(BASE64_URL, part, out, part.len, &lens[i]))
+			return "a part of the token is not base64url";
+		if (i == 1)
+			jws->signed_bytes = at;
+		parts[i] = out;
+		out += lens[i];
+		at++;
+	}
+	jws->signature = parts[2];
+	jws->signature_bytes = lens[2];
+
+	jws->header = load_object(parts[0], lens[0], &is_ambiguous);
+	jws->is_jws = jws->header != NULL || is_ambiguous;
+	if (jws->header == NULL)
+		return is_ambiguous ? "the header has a member twice" :
+			"the header is malformed";
+	jws->alg = json_string_value(json_object_get(jws->header, "alg"));
+	jws->kid = json_string_value(json_object_get(jws->header, "kid"));
+	jws->claims = load_object(parts[1], lens[1], &is_ambiguous);
+	return NULL;
+}
+
+void
+jws_free(Jws *jws)
+{
+	json_decref(jws->header);
+	json_decref(jws->claims);
+	wipe_and_free(jws->text, 2 * jws->text_bytes + 1);
+	*jws = (Jws) {.is_jws = false};
+}
+
+const char *
+jws_check_header(const Jws *jws, const JwsAlg *alg)
+{
+	if (jws->alg == NULL || strcmp(jws->alg, alg->name) != 0)
+		return "the header's alg is not the configured one";
+	/* RFC 7515, 4.1.11: crit lists extensions, and we support none */
+	if (json_object_get(jws->header, "crit") != NULL)
+		return "the header has a member crit";
+	if (jws->kid == NULL && json_object_get(jws->header, "kid") != NULL)
+		return "the header's kid is not a string";
+	return NULL;
+}
+
+bool
+jws_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
+{
+	bool		is_valid;
+
+	if (jws_check_header(jws, alg) != NULL || !jwk_fits(key, alg, NULL, 0))
+		return false;
+	/* Upstream libjwt 1.10 compares HMACs with strcmp() (CVE-2024-25189). */
+	if (alg->family == FAMILY_HS)
+		is_valid = hmac_verify(jws, alg, key) &&
+			(!libjwt_can_read(jws, alg) || libjwt_verify(jws, alg, key));
+	/* libjwt writes beyond its buffer if the signature is empty. */
+	else if (jws->signature_bytes != signature_bytes(alg, key))
+		is_valid = false;
+	else if (libjwt_can_read(jws, alg))
+		is_valid = libjwt_verify(jws, alg, key);
+	else
+		is_valid = openssl_verify(jws, alg, key);
+	ERR_clear_error();
+	return is_valid;
+}
+
+char *
+jws_sign(const json_t *claims, const JwsAlg *alg, const Jwk *key,
+		 const char *kid)
+{
+	char	   *text;
+	char	   *token;
+
+	if (key->sign_text.len == 0 || !jwk_fits(key, alg, NULL, 0) ||
+		(text = json_dumps(claims, JSON_FORM)) == NULL)
+		return NULL;
+	/* libjwt encodes on the stack */
+	if (strlen(text) > JWS_MAX_BYTES)
+		token = NULL;
+	else if (alg->libjwt_alg != JWT_ALG_INVAL)
+		token = libjwt_sign(text, alg, key, kid);
+	else
+		token = openssl_sign(text, alg, key, kid);
+	free(text);
+	ERR_clear_error();
+	return token;
+}
+
+/* ---- keys and parts ---- */
+
+/*
+ * Returns an empty text on failure.  The PEM is never encrypted, so libjwt
+ * never asks for a passphrase on the terminal.
+ */
+static Bytes
+encode_pem(EVP_PKEY *pkey, bool is_private)
+{
+	BIO		   *bio = BIO_new(BIO_s_secmem());
+	Bytes		pem = {0};
+	char	   *data;
+	long		len;
+
+	if (bio != NULL &&
+		(is_private ?
+		 PEM_write_bio_PrivateKey(bio, pkey, NULL, NULL, 0, NULL, NULL) :
+		 PEM_write_bio_PUBKEY(bio, pkey)) == 1 &&
+		(len = BIO_get_mem_data(bio, &data)) > 0)
+		pem = copy_bytes(data, (size_t) len);
+	BIO_free(bio);
+	return pem;
+}
+
+static Bytes
+copy_bytes(const void *data, size_t len)
+{
+	return len == 0 ? (Bytes) {0} :
+		bytes_make(memcpy(xmalloc(len), data, len), len);
+}
+
+static void
+wipe_and_free(const void *data, size_t len)
+{
+	if (data != NULL)
+		secret_wipe((void *) data, len);
+	free((void *) data);
+}
+
+/*
+ * Returns NULL unless the text is one JSON object.  jansson refuses zero bytes,
+ * text that is not UTF-8, integers beyond 64 bits, and duplicate names; the
+ * last sets *is_ambiguous.
+ */
+static json_t *
+load_object(const uint8_t *text, size_t len, bool *is_ambiguous)
+{
+	json_error_t error;
+	json_t	   *value = json_loadb((const char *) text, len,
+								   JSON_REJECT_DUPLICATES, &error);
+
+	*is_ambiguous = value == NULL &&
+		json_error_code(&error) == json_error_duplicate_key;
+	if (json_is_object(value))
+		return value;
+	json_decref(value);
+	return NULL;
+}
+
+/* RFC 7518, 3.4: an ECDSA signature is r and s, each as long as the curve. */
+static size_t
+signature_bytes(const JwsAlg *alg, const Jwk *key)
+{
+	if (alg->family == FAMILY_ES)
+		return 2 * (((size_t) EVP_PKEY_get_bits(key->pkey) + 7) / 8);
+	return (size_t) EVP_PKEY_get_size(key->pkey);
+}
+
+/* ---- libjwt ---- */
+
+/*
+ * libjwt 1.10 refuses each typ but JWT, also "at+jwt" of OAuth access tokens
+ * (RFC 9068).  Its parser must not see claims that ours has refused.
+ */
+static bool
+libjwt_can_read(const Jws *jws, const JwsAlg *alg)
+{
+	const char *typ = json_string_value(json_object_get(jws->header, "typ"));
+
+	return alg->libjwt_alg != JWT_ALG_INVAL && jws->claims != NULL &&
+		(typ == NULL || strcasecmp(typ, "JWT") == 0);
+}
+
+static bool
+libjwt_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
+{
+	jwt_t	   *token = NULL;
+	bool		is_valid;
+
+	/*
+	 * If libjwt 1.10 cannot allocate its copy of the key, it returns success
+	 * with the algorithm "none".  The second condition refuses that too.
+	 */
+	is_valid = jwt_decode(&token, jws->text, key->verify_text.data,
+						  (int) key->verify_text.len) == 0 &&
+		jwt_get_alg(token) == alg->libjwt_alg;
+	jwt_free(token);
+	return is_valid;
+}
+
+static char *
+libjwt_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
+			const char *kid)
+{
+	jwt_t	   *token = NULL;
+	char	   *text = NULL;
+
+	if (jwt_new(&token) == 0 && jwt_add_grants_json(token, claims) == 0 &&
+		(kid == NULL || jwt_add_header(token, "kid", kid) == 0) &&
+		jwt_set_alg(token, alg->libjwt_alg, key->sign_text.data,
+					(int) key->sign_text.len) == 0)
+		text = jwt_encode_str(token);
+	jwt_free(token);
+	return text;
+}
+
+/* ---- OpenSSL ---- */
+
+/* Compares in constant time.  The length of an HMAC is no secret. */
+static bool
+hmac_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
+{
+	uint8_t		mac[EVP_MAX_MD_SIZE];
+	size_t		len;
+	bool		is_valid;
+
+	is_valid = EVP_Q_mac(NULL, "HMAC", NULL, alg->digest, NULL,
+						 key->verify_text.data, key->verify_text.len,
+						 (const uint8_t *) jws->text, jws->signed_bytes,
+						 mac, sizeof(mac), &len) != NULL &&
+		len == jws->signature_bytes &&
+		CRYPTO_memcmp(mac, jws->signature, len) == 0;
+	secret_wipe(mac, sizeof(mac));
+	return is_valid;
+}
+
+static bool
+openssl_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
+{
+	EVP_MD_CTX *ctx = EVP_MD_CTX_new();
+	EVP_PKEY_CTX *key_ctx;		/* belongs to ctx */
+	Bytes		signature = bytes_make(jws->signature, jws->signature_bytes);
+	uint8_t    *der = NULL;
+	bool		is_valid;
+
+	if (alg->family == FAMILY_ES)
+	{
+		signature.len = ecdsa_to_der(signature, &der);
+		signature.data = der;
+	}
+	/*
+	 * RFC 7518, 3.5 demands a salt as long as the digest.  Old JWT libraries
+	 * for Go sign with the longest possible salt, so etcd accepts any length.
+	 */
+	is_valid = ctx != NULL && signature.len > 0 &&
+		EVP_DigestVerifyInit_ex(ctx, &key_ctx, alg->digest, NULL, NULL,
+								key->pkey, NULL) == 1 &&
+		set_padding(alg, key_ctx, RSA_PSS_SALTLEN_AUTO) &&
+		EVP_DigestVerify(ctx, signature.data, signature.len,
+						 (const uint8_t *) jws->text, jws->signed_bytes) == 1;
+	OPENSSL_free(der);
+	EVP_MD_CTX_free(ctx);
+	return is_valid;
+}
+
+static char *
+openssl_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
+			 const char *kid)
+{
+	json_t	   *object = json_pack("{s:s,s:s*,s:s}", "alg", alg->name,
+								   "kid", kid, "typ", "JWT");
+	char	   *header = json_dumps(object, JSON_FORM);
+	EVP_MD_CTX *ctx;
+	EVP_PKEY_CTX *key_ctx;		/* belongs to ctx */
+	uint8_t		signature[MAX_SIGNATURE_BYTES];
+	size_t		len = sizeof(signature);
+	Buf			token;
+
+	json_decref(object);
+	if (header == NULL)
+		return NULL;
+	buf_init(&token, NULL);
+	put_base64(&token, bytes_from_cstr(header));
+	buf_put_u8(&token, '.');
+	put_base64(&token, bytes_from_cstr(claims));
+	free(header);
+	ctx = EVP_MD_CTX_new();
+	if (ctx != NULL &&
+		EVP_DigestSignInit_ex(ctx, &key_ctx, alg->digest, NULL, NULL, key->pkey,
+							  NULL) == 1 &&
+		set_padding(alg, key_ctx, RSA_PSS_SALTLEN_DIGEST) &&
+		EVP_DigestSign(ctx, signature, &len, token.data, token.len) == 1)
+	{
+		buf_put_u8(&token, '.');
+		put_base64(&token, bytes_make(signature, len));
+		buf_put_u8(&token, '\0');
+	}
+	else
+		buf_free(&token);
+	secret_wipe(signature, sizeof(signature));
+	EVP_MD_CTX_free(ctx);
+	return (char *) token.data;
+}
+
+static bool
+set_padding(const JwsAlg *alg, EVP_PKEY_CTX *ctx, int salt_len)
+{
+	return alg->family != FAMILY_PS ||
+		(EVP_PKEY_CTX_set_rsa_padding(ctx, RSA_PKCS1_PSS_PADDING) > 0 &&
+		 EVP_PKEY_CTX_set_rsa_pss_saltlen(ctx, salt_len) > 0);
+}
+
+/* Convert r and s to DER, which the caller frees.  Returns 0 on failure. */
+static size_t
+ecdsa_to_der(Bytes signature, uint8_t **der)
+{
+	int			half = (int) signature.len / 2;
+	ECDSA_SIG  *pair = ECDSA_SIG_new();
+	BIGNUM	   *r = BN_bin2bn(signature.data, half, NULL);
+	BIGNUM	   *s = BN_bin2bn(signature.data + half, half, NULL);
+	int			len = 0;
+
+	if (pair != NULL && r != NULL && s != NULL && ECDSA_SIG_set0(pair, r, s))
+		len = i2d_ECDSA_SIG(pair, der);
+	else
+	{
+		BN_free(r);
+		BN_free(s);
+	}
+	ECDSA_SIG_free(pair);
+	return len > 0 ? (size_t) len : 0;
+}
+
+static void
+put_base64(Buf *token, Bytes data)
+{
+	char	   *out = (char *) buf_reserve(token, BASE64_CHARS(data.len));
+
+	token->len += base64_encode(BASE64_URL, data, out);
+}
