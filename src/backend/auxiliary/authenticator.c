@@ -110,6 +110,8 @@ work(void)
 	next_ms = pulse_work();
 	lapses_work();
 	tokens_work();
+	if (!tokenqueue_is_empty())
+		next_ms = 0;
 	next_ms = clock_earlier(next_ms, idletime_work());
 	/* after the tokens, which may add a grant with an end */
 	next_ms = clock_earlier(next_ms, livegrants_work());

@@ -6,6 +6,7 @@
  *	logins.c          passwords: logins, and hashes of new passwords
  *	tokens.c          whose token is this?
  *	lapses.c          which connections have lost their users?
+ *	tokenqueue.c      the fair order of tokens
  *	idletime.c        for how long have simple tokens not been used?
  *	pulse.c           is this member up to date?
  *	livegrants.c      tokens of others that clients go on using
@@ -100,6 +101,10 @@ extern void tokens_work(void);
 /* ---- lapses.c ---- */
 extern void lapses_note_accepted(const Asker *asker, const Identity *identity);
 extern void lapses_work(void);
+
+/* ---- tokenqueue.c ---- */
+extern bool tokenqueue_next(MailboxQuestion *request);
+extern bool tokenqueue_is_empty(void);
 
 /* ---- idletime.c ---- */
 extern void idletime_begin(void);

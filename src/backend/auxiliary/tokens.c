@@ -143,7 +143,7 @@ take_tokens(void)
 {
 	MailboxQuestion question;
 
-	while (mailbox_next(MAILBOX_TOKENS, &question))
+	while (tokenqueue_next(&question))
 	{
 		Asker		asker = {
 			.lane = MAILBOX_TOKENS,
