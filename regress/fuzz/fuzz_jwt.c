@@ -2,9 +2,12 @@
  * fuzz_jwt.c
  *	  Any bytes as a token, and as the header or the claims of a signed one.
  *
- * The first byte says which: T, H or C.  Without a good signature the parser of
- * claims would never be reached.  What is taken must have a name that a user may
- * have, and a token made of it must say the same.
+ * The first byte says which: T, H or C.  Without a good signature the checks of
+ * claims would never be reached.  An accepted token must have a name that a user
+ * may have, and a token made of it must say the same.
+ *
+ * A forged HMAC never reaches libjwt.  So E checks the bytes as a token with a
+ * random ES256 key, which must refuse them.
  */
 /* needs: auth/jwt auth/jwtkey auth/jwtoption common */
 #include "server.h"
@@ -14,6 +17,7 @@
 #include <unistd.h>
 
 /* libraries */
+#include <openssl/ec.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
@@ -23,6 +27,7 @@
 
 /* this layer and below */
 #include "auth/jwt.h"
+#include "claviger/jose.h"
 
 #define SECRET "0123456789abcdef0123456789abcdef"
 #define NOW INT64_C(1700000000)
@@ -102,6 +107,24 @@ check_claims(JwtProvider *provider, const JwtClaims *claims)
 	buf_free(&token);
 }
 
+static void
+check_forged(Bytes token)
+{
+	static Jwk *key;
+	Jws			jws;
+
+	if (key == NULL)
+	{
+		EVP_PKEY   *pkey = EVP_EC_gen("P-256");
+
+		key = jwk_from_pkey(pkey, false);
+		EVP_PKEY_free(pkey);
+	}
+	if (jws_parse(&jws, (const char *) token.data, token.len) == NULL)
+		require(!jws_verify(&jws, jws_alg_find("ES256"), key));
+	jws_free(&jws);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -116,6 +139,11 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (provider == NULL)
 		provider = open_provider();
 	rest = bytes_make(data + 1, size - 1);
+	if (data[0] == 'E')
+	{
+		check_forged(rest);
+		return 0;
+	}
 	buf_init(&token, NULL);
 	if (data[0] == 'C')
 		make_token(&token, BYTES_LITERAL("{\"alg\":\"HS256\"}"), rest);
