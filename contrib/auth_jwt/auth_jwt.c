@@ -3,8 +3,8 @@
  *	  Authentication method: tokens (JWT, RFC 7519) of an external issuer.
  *
  * This file decides by the claims of a token who its owner is.  jwkset.c finds
- * the key that has signed it.  The server's claviger/jose.h decodes the token and
- * verifies the signature.
+ * the key that has signed it.  The server's claviger/jose.h decodes the token
+ * and verifies the signature.
  */
 
 /* system */

@@ -61,7 +61,7 @@ open_provider(void)
 static void
 put_base64(Buf *token, Bytes part)
 {
-	char	   *out = (char *) buf_reserve(token, BASE64_CHARS(part.len));
+	char	   *out = (char *) buf_reserve(token, BASE64_CHARS(part.len) + 1);
 
 	token->len += base64_encode(BASE64_URL, part, out);
 }

@@ -227,7 +227,8 @@ jws_parse(Jws *jws, const char *text, size_t len)
 	out = (uint8_t *) jws->text + len + 1;
 	for (int i = 0; i < 3; i++)
 	{
-		Bytes		part = bytes_make(jws->text + at, strcspn(jws->text + at, "."));
+		const char *begin = jws->text + at;
+		Bytes		part = bytes_make(begin, strcspn(begin, "."));
 
 		at += part.len;
 		/* a zero byte in the token ends a part too early, and so fails here */
