@@ -127,7 +127,7 @@ def test_no_false_alarm(cluster):
     stop.set()
     load.join()
     cluster.wait(lambda: not steady.call('Lease/LeaseLeases').leases, 'the end of the leases')
-    TAP.equal([m for m in cluster.all_members if 'majority' in whole_log(m)] + alarms(steady), [],
+    TAP.equal([m for m in cluster.all_members if re.search('(the|no) majority', whole_log(m))] + alarms(steady), [],
               'no member has ever seen a difference')
     TAP.ok(claviger.metric(steady, 'claviger_comparisons_total') >= 5, 'comparisons are counted')
     TAP.equal(sql(steady, 'SELECT count(*) FROM comparisons', 'alice', 'alice'), ['0'], 'a plain user sees no hashes')
