@@ -11,12 +11,9 @@
  * that cannot be accessed, so that an overflow is a SIGSEGV and not a write
  * into other memory.
  *
- * swapcontext() makes a system call to keep the signal mask, which is the same
- * on both sides.  That takes 1.5 us, twice for each row of a query, and more
- * than all the rest of the row.  So it is used for the first switch only, and
- * after that GCC's __builtin_setjmp(): it keeps the two registers that make a
- * stack, and the compiler saves the others.  The library's longjmp() refuses to
- * go to another stack if _FORTIFY_SOURCE is set.
+ * Each side has a signal mask of its own, which swapcontext() sets with a system
+ * call (rt_sigprocmask, which the sandbox permits).  The fiber copies the mask of
+ * the process at the first fiber_run(), so the process must not change it later.
  */
 #include "server.h"
 
@@ -30,19 +27,10 @@
 
 /* lib and utils */
 #include "utils/clock.h"
+#include "utils/elog.h"
 
 /* this layer and below */
 #include "fiber.h"
-
-/*
- * clang has the builtins on some processors only, and AddressSanitizer follows
- * swapcontext()
- */
-#if defined(__clang__) || defined(__SANITIZE_ADDRESS__)
-#define HAS_FAST_SWITCH 0
-#else
-#define HAS_FAST_SWITCH 1
-#endif
 
 /* as much as the main stack has; only pages that are used take memory */
 #define STACK_BYTES ((size_t) 8 * 1024 * 1024)
@@ -50,8 +38,6 @@
 typedef struct Side
 {
 	ucontext_t	context;
-	void	   *jump[5];		/* for __builtin_setjmp() */
-	bool		can_jump;		/* jump is set: this side was left by it */
 	/* for AddressSanitizer, which has to know on which stack the program is */
 	const void *stack;
 	size_t		stack_bytes;
@@ -59,6 +45,7 @@ typedef struct Side
 
 static Side outside;
 static Side inside;
+static bool is_started;
 static bool is_inside;
 static bool is_paused;
 static bool is_cancelled;
@@ -66,6 +53,7 @@ static int64_t deadline_us;
 static void (*work) (void *arg);
 static void *work_arg;
 
+static void make_context(void);
 static void loop(void);
 static void switch_sides(Side *from, Side *to);
 static void note_arrival(void *fake_stack, Side *from);
@@ -85,16 +73,13 @@ fiber_prepare(void)
 				  MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	if (memory == MAP_FAILED)
 		return false;
-	if (mprotect(memory, guard, PROT_NONE) != 0 || getcontext(&inside.context) != 0)
+	if (mprotect(memory, guard, PROT_NONE) != 0)
 	{
 		munmap(memory, guard + STACK_BYTES);
 		return false;
 	}
 	inside.stack = memory + guard;
 	inside.stack_bytes = STACK_BYTES;
-	inside.context.uc_stack.ss_sp = memory + guard;
-	inside.context.uc_stack.ss_size = STACK_BYTES;
-	makecontext(&inside.context, loop, 0);
 	return true;
 }
 
@@ -108,6 +93,8 @@ fiber_run(void (*fn) (void *arg), void *arg, int64_t slice_us)
 	Assert(fn != NULL);
 	Assert(inside.stack != NULL && !is_inside);
 	Assert(!is_paused || (work == fn && work_arg == arg));
+	if (!is_started)
+		make_context();
 	work = fn;
 	work_arg = arg;
 	deadline_us = clock_monotonic_us() + slice_us;
@@ -153,6 +140,18 @@ fiber_pause(void)
 	return fiber_rest();
 }
 
+/* Not in fiber_prepare(), because a backend unblocks a signal after that. */
+static void
+make_context(void)
+{
+	if (getcontext(&inside.context) != 0)
+		elog_fatal("could not start a fiber: %s", strerror(errno));
+	inside.context.uc_stack.ss_sp = (void *) inside.stack;
+	inside.context.uc_stack.ss_size = inside.stack_bytes;
+	makecontext(&inside.context, loop, 0);
+	is_started = true;
+}
+
 /* The other stack begins here, and comes back here for each piece of work. */
 static void
 loop(void)
@@ -165,21 +164,13 @@ loop(void)
 	}
 }
 
-/* Not inlined, because a function must not set and use the same jump. */
-static __attribute__((noinline)) void
+static void
 switch_sides(Side *from, Side *to)
 {
 	void	   *fake_stack = NULL;
 
 #ifdef __SANITIZE_ADDRESS__
 	__sanitizer_start_switch_fiber(&fake_stack, to->stack, to->stack_bytes);
-#endif
-#if HAS_FAST_SWITCH
-	from->can_jump = true;
-	if (__builtin_setjmp(from->jump) != 0)
-		return;
-	if (to->can_jump)
-		__builtin_longjmp(to->jump, 1);
 #endif
 	(void) swapcontext(&from->context, &to->context);
 	note_arrival(fake_stack, to);
