@@ -78,7 +78,7 @@ $(DATA_TOOLS) $(BIN)/clav_ctl $(BIN)/clavsql: $(call objects_of,frontend/secretl
 # Small tools use only code that does not depend on a server.
 $(SMALL_TOOLS): $(call objects_of,backend/lib backend/postmaster/pidfile \
 	$(addprefix backend/utils/,error guc injection mmgr))
-$(SMALL_TOOLS): LINK_WITH = -lconfig -lyaml
+$(SMALL_TOOLS): LINK_WITH = -lconfig -lyaml -lpcre2-8
 $(BIN)/clav_bench: $(PROTO_OBJ)
 $(BIN)/clav_bench: LINK_WITH += $(LIBS_BENCH) -lm
 $(BIN)/clavsql: LINK_WITH += -lpq -ledit

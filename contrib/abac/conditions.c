@@ -100,7 +100,9 @@ condition_holds(const Condition *condition, Client *client, int64_t time_s)
 			holds = strcmp(clav_subject_user(client->subject), condition->name) == 0;
 			break;
 		case CONDITION_USER_PATTERN:
-			holds = clav_regex_search(condition->pattern, clav_subject_user(client->subject));
+			if (!clav_regex_search(condition->pattern,
+								   clav_subject_user(client->subject), &holds))
+				client->fault = "a regular expression reached a limit";
 			break;
 		case CONDITION_ROLE:
 			holds = clav_subject_has_role(client->subject, condition->name);

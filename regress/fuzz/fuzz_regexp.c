@@ -1,60 +1,38 @@
 /*
  * fuzz_regexp.c
- *	  A pattern and a text, separated by a zero byte.
+ *	  A pattern and a subject, separated by a zero byte.
  *
- * The console's engine and lib/nameregex.h, which uses the C library, must agree whether a short pattern of their
- * common syntax matches.
+ * Each search must end soon, leak nothing, and return a group that lies inside
+ * the subject.
  */
-/* needs: console/engine/regexp console/engine/fiber */
+/* needs: lib */
 #include "server.h"
 
 /* lib and utils */
-#include "lib/nameregex.h"
-#include "utils/mmgr.h"
-
-/* this layer and below */
-#include "console/engine/regexp.h"
+#include "lib/regexp.h"
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
-
-#define PLAIN "abc012|().^$[]-*+?"
-
-/*
- * Without what one of the two lacks, or takes otherwise: escapes, braces, non-greedy forms, collating symbols such as
- * [[.-.]], characters of several bytes.
- */
-static bool
-is_common(const char *pattern, const char *text)
-{
-	return strspn(pattern, PLAIN) == strlen(pattern) && strlen(pattern) < 20 &&
-		strstr(pattern, "*?") == NULL && strstr(pattern, "+?") == NULL &&
-		strstr(pattern, "??") == NULL && strstr(pattern, "(?") == NULL &&
-		strstr(pattern, "[.") == NULL &&
-		strspn(text, PLAIN "\n") == strlen(text);
-}
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	char	   *pattern = xcalloc(1, size + 2);
-	const char *text;
-	const char *problem;
-	Regexp	   *regexp;
-	char		why[NAMEREGEX_PROBLEM_BYTES];
+	size_t		len = size == 0 ? 0 : strnlen((const char *) data, size);
+	Bytes		subject = len == size ? BYTES_EMPTY :
+		bytes_make(data + len + 1, size - len - 1);
 
-	if (size > 0)
-		memcpy(pattern, data, size);
-	text = pattern + strlen(pattern) + 1;
-	regexp = regexp_compile(bytes_from_cstr(pattern), &problem);
-	if (regexp != NULL)
+	for (RegexpUnit unit = REGEXP_BYTES; unit <= REGEXP_UTF8; unit++)
 	{
-		bool		matches = regexp_matches(regexp, bytes_from_cstr(text));
+		char		problem[REGEXP_PROBLEM_BYTES];
+		Regexp	   *regexp = regexp_compile(bytes_make(data, len), unit, problem);
+		Bytes		group = BYTES_EMPTY;
 
-		if (is_common(pattern, text) && nameregex_check(pattern, why) &&
-			nameregex_search(pattern, bytes_from_cstr(text), NULL) != matches)
+		if (regexp == NULL)
+			continue;
+		(void) regexp_search(regexp, subject, &group, NULL);
+		if (group.len > 0 && (group.data < subject.data ||
+							  group.data + group.len > subject.data + subject.len))
 			abort();
 		regexp_free(regexp);
 	}
-	free(pattern);
 	return 0;
 }

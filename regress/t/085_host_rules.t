@@ -123,6 +123,9 @@ def test_certificates():
     TAP.equal([write('long1024'), write('long1025')], ['etcdserver: permission denied', NO_USER],
               'a name that no user can have is none')
     TAP.equal(write('root'), NO_USER, 'a certificate for root, whose rule demands a password')
+    for pattern, want in (('^x', None), (r'^(.|..)+\s', NO_USER)):
+        set_rules(server, 'hostssl guest all cert map=people\nhostssl alice all trust\n', 'people URI:/%s guest\n' % pattern)
+        TAP.equal(write('long1024'), want, 'the next rule decides only if the search of a map has ended: ' + pattern)
     server.kill9()
 
 

@@ -240,11 +240,15 @@ def naughty_modules():
 
 
 def long_token_as_name():
-    """A search can take the square of the length, and the client has not proved anything yet."""
+    """The time of a search grows with the length, and the client has not proved anything yet."""
     server = start('host root all password\nhost /^naughty.*z all reject\nhost all all naughty\n')
     log_in = lambda user: text_of(lambda: token_of(server, 'naughty-token-of-' + user, 'x'))
     TAP.equal(log_in('a' * 1000 + 'z'), FAILED, 'rules see the beginning of a token in the place of the name')
     TAP.equal(log_in('a' * 1010 + 'z'), None, 'but no more than a name can have')
+    server.stop()
+    server = start('host root all password\nhost /(a|aa)+x|z$ all reject\nhost all all naughty\n')
+    TAP.equal(log_in('aaay'), None, 'a short search ends, and the next rule decides')
+    TAP.equal(log_in('a' * 60 + 'z'), FAILED, 'a search that reaches its limit does not skip a rule that rejects')
     server.stop()
 
 

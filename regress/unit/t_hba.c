@@ -149,7 +149,7 @@ assert_maps(const Hba *hba, const HbaRule *rule, const char *system, const char 
 
 	buf_init(&users, mcx);
 	buf_init(&text, mcx);
-	hba_map(hba, rule, bytes_from_cstr(system), &users);
+	assert_true(hba_map(hba, rule, bytes_from_cstr(system), &users));
 	cur = cursor_make(buf_bytes(&users));
 	while (cursor_get_bytes(&cur, &user))
 		buf_printf(&text, "%.*s ", (int) user.len, user.data);
@@ -190,6 +190,24 @@ test_maps(void **state)
 	assert_maps(hba, plain, "DNS:alice", "");
 }
 
+/* The name matches the second alternative, but the search never gets there. */
+static void
+test_search_at_limit_refuses(void **state)
+{
+	static const char name[] = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!";
+	Hba		   *hba = parse("local /^(a|aa)+$|! reject\nlocal all peer map=m\n",
+							"m /(a|aa)+$|! guest\nm /. admin\n");
+	const HbaRule *peer = hba_next_rule(hba, hba_next_rule(hba, NULL));
+	Buf			users;
+
+	assert_int_equal(decides(hba, "aa!", NULL, "local"), 1);
+	assert_int_equal(decides(hba, "b", NULL, "local"), 2);
+	assert_int_equal(decides(hba, name, NULL, "local"), 0);
+	buf_init(&users, mcx);
+	assert_false(hba_map(hba, peer, bytes_from_cstr(mcx_printf(mcx, "OS:%s", name)),
+						 &users));
+}
+
 static void
 test_mistakes(void **state)
 {
@@ -206,15 +224,14 @@ test_mistakes(void **state)
 		{"host all all peer", "", "claviger_hba.conf line 1 column 1: the method peer"},
 		{"host all all cert", "", "claviger_hba.conf line 1 column 1: the method cert"},
 		{"hostssl all all cert map=x", "", "claviger_hba.conf line 1 column 22: there is no map"},
-		{"host /( all trust", "", "claviger_hba.conf line 1 column 6: regular expression \"(\": Unmatched"},
-		{"host /(^ci-)+ all reject", "", "claviger_hba.conf line 1 column 6: regular expression \"(^ci-)+\": ^ and $"},
-		{"", "m /(a*)* x", "claviger_ident.conf line 1 column 3: regular expression \"(a*)*\": a part that may be empty"},
+		{"host /( all trust", "", "claviger_hba.conf line 1 column 6: regular expression \"(\": missing closing"},
+		{"", "m /(*UTF)a x", "claviger_ident.conf line 1 column 3: regular expression \"(*UTF)a\": options"},
 		{"host \"all all trust", "", "claviger_hba.conf line 1 column 6: a quote"},
 		{"host a,,b all trust", "", "claviger_hba.conf line 1 column 8: a word"},
 		{"host a, all trust", "", "claviger_hba.conf line 1 column 13: \"trust\" is no IP"},
 		{"host all all trust token", "", "claviger_hba.conf line 1 column 20: an option"},
 		{"", "m x", "claviger_ident.conf line 1 column 1: a line has"},
-		{"", "\nm /[ x", "claviger_ident.conf line 2 column 3: regular expression \"[\": Invalid regular expression"},
+		{"", "\nm /[ x", "claviger_ident.conf line 2 column 3: regular expression \"[\": missing terminating"},
 		{"", "m DNS: x", "claviger_ident.conf line 1 column 3: a name"},
 	};
 
@@ -247,6 +264,7 @@ main(void)
 		cmocka_unit_test_setup_teardown(test_first_rule_decides, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_module_options, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_maps, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_search_at_limit_refuses, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_mistakes, setup, teardown),
 	};
 

@@ -1,8 +1,8 @@
 /*
  * t_regexp.c
- *	  Regular expressions: what they match, and that no pattern takes long.
+ *	  Regular expressions: what they match, what is refused, and the limits.
  */
-/* needs: console/engine/regexp console/engine/fiber */
+/* needs: lib */
 #include "server.h"
 
 /* system */
@@ -13,29 +13,31 @@
 #include <cmocka.h>
 
 /* lib and utils */
-#include "utils/clock.h"
-#include "utils/mmgr.h"
+#include "lib/regexp.h"
 
-/* this layer and below */
-#include "console/engine/regexp.h"
+static char problem[REGEXP_PROBLEM_BYTES];
+static int	checks_left;
 
-/* "match", "no match", or the problem */
-static const char *
-answer(const char *pattern, const char *text)
+static RegexpResult
+search(const char *pattern, RegexpUnit unit, Bytes subject, Bytes *group)
 {
-	const char *problem;
-	Regexp	   *regexp = regexp_compile(bytes_from_cstr(pattern), &problem);
-	bool		matches;
+	Regexp	   *regexp = regexp_compile(bytes_from_cstr(pattern), unit, problem);
+	RegexpResult result;
 
 	if (regexp == NULL)
-		return problem;
-	matches = regexp_matches(regexp, bytes_from_cstr(text));
-	/* again: nothing is left over from the first search */
-	assert_int_equal(regexp_matches(regexp, bytes_from_cstr(text)), matches);
+		fail_msg("%s: %s", pattern, problem);
+	result = regexp_search(regexp, subject, group, NULL);
 	regexp_free(regexp);
-	return matches ? "match" : "no match";
+	return result;
 }
 
+static RegexpResult
+search_text(const char *pattern, const char *text)
+{
+	return search(pattern, REGEXP_UTF8, bytes_from_cstr(text), NULL);
+}
+
+/* The forms that psql and drivers send, which were written for PostgreSQL. */
 static void
 test_matches(void **state)
 {
@@ -51,17 +53,8 @@ test_matches(void **state)
 		{"^(us.*)$", {"us", "users"}, {"u", "bus"}},
 		{"r|p", {"r", "xp"}, {"q"}},
 		{"^(a|bc|d|ef)$", {"a", "bc", "d", "ef"}, {"b", "c", "abc", "e"}},
-		{"^a*$", {"", "aaa"}, {"ab"}},
-		{"^a+b?$", {"a", "aab"}, {"", "b", "abb"}},
-		{"^(ab)*c$", {"c", "ababc"}, {"abac", "bc"}},
-		{"^(a*)*$", {"", "aaaa"}, {"b"}},
-		{"^(a|b*)+c$", {"c", "abbac"}, {"abd"}},
-		{"^a{2}$", {"aa"}, {"a", "aaa"}},
-		{"^a{2,}$", {"aa", "aaaaa"}, {"a"}},
-		{"^a{1,3}$", {"a", "aaa"}, {"", "aaaa"}},
-		{"^(ab){0,2}$", {"", "ab", "abab"}, {"ababab"}},
-		{"^xa{0}y$", {"xy"}, {"xay"}},
-		{"^a*?b$", {"b", "aab"}, {"a"}},
+		{"^(a\\$b\\[]\\-)$", {"a$b[]-"}, {"ab"}},
+		{"^pg_(toast|temp_[0-9]{1,3})", {"pg_toast", "pg_temp_1"}, {"pg_temp_"}},
 		{"[a-c_]", {"xb", "_"}, {"x"}},
 		{"^[^a-c]$", {"x", "\xc3\xa9"}, {"a", ""}},
 		{"^[]x-]$", {"]", "-", "x"}, {"a"}},
@@ -78,44 +71,121 @@ test_matches(void **state)
 	for (size_t i = 0; i < lengthof(cases); i++)
 	{
 		for (int k = 0; k < 4 && cases[i].yes[k] != NULL; k++)
-			if (strcmp(answer(cases[i].pattern, cases[i].yes[k]), "match") != 0)
+			if (search_text(cases[i].pattern, cases[i].yes[k]) != REGEXP_MATCH)
 				fail_msg("%s does not match %s", cases[i].pattern, cases[i].yes[k]);
 		for (int k = 0; k < 4 && cases[i].no[k] != NULL; k++)
-			if (strcmp(answer(cases[i].pattern, cases[i].no[k]), "no match") != 0)
+			if (search_text(cases[i].pattern, cases[i].no[k]) != REGEXP_NO_MATCH)
 				fail_msg("%s matches %s", cases[i].pattern, cases[i].no[k]);
 	}
 }
 
 static void
-test_refused(void **state)
+assert_refused(const char *pattern, const char *reason)
 {
-	static const char *const refused[] = {
-		"(", ")", "(a", "a)", "[", "[a", "*", "a|*", "\\", "a{", "a{2", "a{3,2}", "a{256}", "[b-a]", "(a)\\1", "(?=a)",
-	};
-
-	for (size_t i = 0; i < lengthof(refused); i++)
-		if (strstr(answer(refused[i], ""), "match") != NULL)
-			fail_msg("%s is accepted", refused[i]);
+	for (RegexpUnit unit = REGEXP_BYTES; unit <= REGEXP_UTF8; unit++)
+		if (regexp_compile(bytes_from_cstr(pattern), unit, problem) != NULL ||
+			strstr(problem, reason) == NULL)
+			fail_msg("%s is not refused for \"%s\"", pattern, reason);
 }
 
-/* Patterns that take other engines minutes, or all memory. */
 static void
-test_never_long(void **state)
+test_refused(void **state)
 {
-	static char text[100001];
-	static char deep[2001];
-	static const char *const patterns[] = {
-		"^(a*)*b$", "^(a|a)*b$", "^(a|aa)+$b", "^(a?){200}a{200}b$", "((((a{99}){99}){99}){99}){99}",
-		"(((((){255}){255}){255}){255}){255}", "((((((((((a*)*)*)*)*)*)*)*)*)*)*b",
+	static char pattern[4098];
+
+	assert_refused("(a", "missing closing");
+	assert_refused("(*UTF)a", "not supported");
+	assert_refused("(*UCP)a", "not supported");
+	assert_refused("(*LIMIT_MATCH=999999999)a", "not supported");
+	assert_refused("(?i)(*UTF)a", "not recognized");
+	assert_refused("a\\C", "\\C");
+	assert_refused("a{,3}", "{0,n}");
+	assert_refused("((((a{99}){99}){99}){99}){99}", "too large");
+	memset(pattern, '(', 51);
+	memset(pattern + 51, ')', 51);
+	assert_refused(pattern, "nested");
+	memset(pattern, 'a', sizeof(pattern) - 1);
+	assert_refused(pattern, "too long");
+	pattern[4096] = '\0';
+	assert_int_equal(search_text(pattern, pattern), REGEXP_MATCH);
+}
+
+#define NAME_MATCHES(pattern, name) \
+	(search(pattern, REGEXP_BYTES, BYTES_LITERAL(name), NULL) == REGEXP_MATCH)
+
+/* No byte of a name gets into a rule, or round one. */
+static void
+test_special_bytes(void **state)
+{
+	assert_false(NAME_MATCHES("^root$", "root\n"));
+	assert_false(NAME_MATCHES("^root$", "x\nroot"));
+	assert_false(NAME_MATCHES("^root$", "root\0x"));
+	assert_true(NAME_MATCHES("^ci-.*$", "ci-\n\r\0\xff\xc3x"));
+	assert_true(NAME_MATCHES("^..$", "\xc3\xa9"));
+	assert_false(NAME_MATCHES("\\w|[[:alpha:]]", "\xc3\xa9"));
+	assert_int_equal(search_text("b$", "a\xff" "b"), REGEXP_MATCH);
+	assert_int_equal(search("^$", REGEXP_BYTES, BYTES_EMPTY, NULL), REGEXP_MATCH);
+}
+
+static void
+test_group(void **state)
+{
+	static const char *const cases[][3] = {
+		{"^ci-(.*)$", "ci-7", "7"},
+		{"(a)(b)(c)", "abc", "a"},
+		{"a", "a", ""},
+		{"^(x)?y", "y", ""},
+		{"^(x)?(y)(z)", "yz", ""},
+		{"(a)x|b", "ab", ""},
 	};
-	int64_t		begun_ms = clock_monotonic_ms();
+
+	for (size_t i = 0; i < lengthof(cases); i++)
+	{
+		Bytes		group = BYTES_LITERAL("stale");
+
+		assert_int_equal(search(cases[i][0], REGEXP_BYTES,
+								bytes_from_cstr(cases[i][1]), &group), REGEXP_MATCH);
+		assert_true(bytes_equal_cstr(group, cases[i][2]));
+	}
+}
+
+static void
+test_limits(void **state)
+{
+	static char text[200001];
+
+	memset(text, 'a', 60);
+	assert_int_equal(search_text("^(a|aa)+\\d", text), REGEXP_FAILED);
+	/* few steps from each position, but too many in all */
+	memset(text, 'a', 1000);
+	assert_int_equal(search_text("(a|b){9}(a|a){9}\\d", text), REGEXP_FAILED);
+	/* few steps, but too much memory */
+	memset(text, 'a', sizeof(text) - 1);
+	assert_int_equal(search_text("^(a|b)*$", text), REGEXP_FAILED);
+	assert_int_equal(search_text("^[ab]*$", text), REGEXP_MATCH);
+	assert_int_equal(search_text("(a|b)(c|d)", text), REGEXP_NO_MATCH);
+}
+
+static bool
+count_check(void)
+{
+	return --checks_left > 0;
+}
+
+/* This search has few steps, but each of them reads the rest of the text. */
+static void
+test_cancel(void **state)
+{
+	static char text[1000001];
+	Regexp	   *regexp = regexp_compile(BYTES_LITERAL("[a-z]*[0-9]"),
+										REGEXP_UTF8, problem);
 
 	memset(text, 'a', sizeof(text) - 1);
-	for (size_t i = 0; i < lengthof(patterns); i++)
-		assert_string_not_equal(answer(patterns[i], text), "match");
-	memset(deep, '(', sizeof(deep) - 1);
-	assert_string_equal(answer(deep, ""), "regular expression is too complex");
-	assert_true(clock_monotonic_ms() - begun_ms < 20000);
+	checks_left = 3;
+	assert_int_equal(regexp_search(regexp, bytes_from_cstr(text), NULL, count_check),
+					 REGEXP_FAILED);
+	assert_int_equal(checks_left, 0);
+	regexp_free(regexp);
 }
 
 int
@@ -124,7 +194,10 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_matches),
 		cmocka_unit_test(test_refused),
-		cmocka_unit_test(test_never_long),
+		cmocka_unit_test(test_special_bytes),
+		cmocka_unit_test(test_group),
+		cmocka_unit_test(test_limits),
+		cmocka_unit_test(test_cancel),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

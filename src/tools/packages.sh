@@ -5,7 +5,7 @@
 
 PACKAGES_BUILD="gcc make bison libc6-dev pkg-config libssl-dev libdb5.3-dev
 	libargon2-dev libconfig-dev libyaml-dev libnghttp2-dev libprotobuf-c-dev
-	protobuf-c-compiler libisal-dev libjansson-dev
+	protobuf-c-compiler libisal-dev libpcre2-dev libjansson-dev
 	libhttp-parser-dev libwslay-dev libseccomp-dev libsqlite3-dev
 	libpq-dev libedit-dev libjwt-dev"
 PACKAGES_SHOW="etcd-client"

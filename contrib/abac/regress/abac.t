@@ -57,6 +57,8 @@ def test_rules():
             ('quotation marks', limits(module, '/x/'), [('deny', 'read', b'a "b\\ #', b'')]),
             ('allow', limits(module, 'bob', 'guest'), [('allow', 'read', b'/public/', b'/public0')])):
         TAP.equal(got, ('ok', want), what)
+    slow = Module('abac', file=rules('deny read everything for user /^(a|aa)+$/'))
+    TAP.equal(limits(slow, 'a' * 60 + '!')[0], 'unavailable', 'a search that reaches a limit gives no access')
     for address in ('', 'x', '1.2.3', '10.0.0.1.1', '10.0.0.1/8', ':' * 100, '1' * 1000):
         module.log = ''
         result = limits(module, 'ann', 'ops', address=address)[0]
@@ -172,8 +174,8 @@ def test_mistakes():
             (15, 'after the second quotation mark', 'deny read key "a"b for all'),
             (26, 'regular expression stands', 'deny read key a for user /a'),
             (26, 'regular expression stands', 'deny read key a for user /a b/'),
-            (26, 'Unmatched', 'deny read key a for user /(/'),
-            (26, 'that are repeated', r'deny read key a for user /^([a-z]+(\.|$)){3}$/'),
+            (26, 'missing closing', 'deny read key a for user /(/'),
+            (26, 'not supported', 'deny read key a for user /(*UTF)a/'),
             (26, 'longer than 256', 'deny read key a for user /%s/' % ('a' * 257)),
             (36, 'more bits', 'deny read key a for all if address 10.0.0.1/8'),
             (36, 'from 0 to 32', 'deny read key a for all if address 10.0.0.0/33'),

@@ -16,6 +16,7 @@ SELECT key FROM keys WHERE key LIKE '/app/%' ORDER BY key DESC LIMIT 2;
 SELECT count(*), sum(length(value)) FROM keys WHERE key >= '/app/b';
 SELECT key, value FROM keys WHERE key IN ('/app/a', '/other', '/none');
 SELECT key FROM keys WHERE key ~ '[bc]$';
+SELECT 'Ab' ~* '^a\D$' AS yes, 'Ab' !~* ('^' || 'aB') AS no;
 SELECT split_part(key, '/', 2) AS directory, count(*) FROM keys GROUP BY 1 ORDER BY 2 DESC, 1;
 
 -- The history since the last compaction

@@ -21,7 +21,8 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/buf.h"
-#include "lib/nameregex.h"
+#include "lib/regexp.h"
+#include "utils/elog.h"
 
 /* this layer and below */
 #include "auth/hba.h"
@@ -50,7 +51,7 @@ typedef struct UserItem
 {
 	UserItemKind kind;
 	Bytes		name;			/* NAME, ROLE */
-	const char *pattern;		/* PATTERN */
+	const Regexp *pattern;		/* PATTERN */
 } UserItem;
 
 typedef struct Rule
@@ -106,7 +107,7 @@ static bool read_option(HbaReader *reader, const HbaLine *line, const HbaWord *w
 static bool check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule);
 static bool fits_origin(const Rule *rule, const HbaOrigin *origin);
 static bool fits_address(const Rule *rule, const uint8_t address[16]);
-static bool fits_user(const Rule *rule, const HbaUser *user);
+static RegexpResult fits_user(const Rule *rule, const HbaUser *user);
 
 /* Parse the maps first, because rules refer to them. */
 Hba *
@@ -191,10 +192,21 @@ hba_find(const Hba *hba, const HbaOrigin *origin, const HbaUser *user,
 {
 	const HbaRule *rule = after;
 
-	do
-		rule = hba_next(hba, origin, rule);
-	while (rule != NULL && !fits_user((const Rule *) rule, user));
-	return rule;
+	while ((rule = hba_next(hba, origin, rule)) != NULL)
+	{
+		RegexpResult result = fits_user((const Rule *) rule, user);
+
+		if (result == REGEXP_MATCH)
+			return rule;
+		/* The rule may be meant for this user, so no later rule may decide. */
+		if (result == REGEXP_FAILED)
+		{
+			elog_warning(HBA_FILE " line %d: the regular expression reached "
+						 "a limit, so the user is refused", rule->line);
+			break;
+		}
+	}
+	return NULL;
 }
 
 const HbaRule *
@@ -265,10 +277,10 @@ hba_only_user(const HbaRule *rule)
 		whole->users[0].name : BYTES_EMPTY;
 }
 
-void
+bool
 hba_map(const Hba *hba, const HbaRule *rule, Bytes system, Buf *users)
 {
-	identmap_apply(hba->maps, rule->map, system, users);
+	return identmap_apply(hba->maps, rule->map, system, users);
 }
 
 const char *
@@ -605,19 +617,21 @@ fits_address(const Rule *rule, const uint8_t address[16])
 		(rest == 0 || (rule->address[whole] ^ address[whole]) >> (8 - rest) == 0);
 }
 
-static bool
+static RegexpResult
 fits_user(const Rule *rule, const HbaUser *user)
 {
 	for (uint32_t i = 0; i < rule->nusers; i++)
 	{
 		const UserItem *item = &rule->users[i];
+		RegexpResult result = item->kind != USER_PATTERN ? REGEXP_NO_MATCH :
+			regexp_search(item->pattern, user->name, NULL, NULL);
 
+		if (result != REGEXP_NO_MATCH)
+			return result;
 		if (item->kind == USER_ALL ||
 			(item->kind == USER_NAME && bytes_equal(item->name, user->name)) ||
-			(item->kind == USER_ROLE && user->has_role(user, item->name)) ||
-			(item->kind == USER_PATTERN &&
-			 nameregex_search(item->pattern, user->name, NULL)))
-			return true;
+			(item->kind == USER_ROLE && user->has_role(user, item->name)))
+			return REGEXP_MATCH;
 	}
-	return false;
+	return REGEXP_NO_MATCH;
 }

@@ -17,7 +17,8 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/buf.h"
-#include "lib/nameregex.h"
+#include "lib/regexp.h"
+#include "utils/elog.h"
 
 /* this layer and below */
 #include "auth/hba.h"
@@ -28,7 +29,7 @@ typedef struct Entry
 	const char *map;
 	Bytes		kind;			/* "DNS:", "URI:", "email:"; empty: CN or OS */
 	Bytes		name;			/* unless there is a pattern */
-	const char *pattern;
+	const Regexp *pattern;
 	Bytes		user;			/* may have \1 */
 } Entry;
 
@@ -44,7 +45,7 @@ static const char *const plain_kinds[] = {"CN:", "OS:"};
 
 static bool read_entry(HbaReader *reader, const HbaLine *line, Entry *entry);
 static Bytes without(Bytes text, size_t n);
-static bool entry_fits(const Entry *entry, Bytes system, Bytes *part);
+static RegexpResult entry_fits(const Entry *entry, Bytes system, Bytes *part);
 static void put_user(const Entry *entry, Bytes part, Buf *users);
 
 const IdentMap *
@@ -83,7 +84,7 @@ identmap_exists(const IdentMap *maps, const char *name)
  * Append each user that the map gives to a system name.  Without a map, the
  * user is the system name without its kind.
  */
-void
+bool
 identmap_apply(const IdentMap *maps, const char *name, Bytes system, Buf *users)
 {
 	for (size_t i = 0; i < lengthof(plain_kinds) && name == NULL; i++)
@@ -94,23 +95,37 @@ identmap_apply(const IdentMap *maps, const char *name, Bytes system, Buf *users)
 	for (uint32_t i = 0; i < maps->n && name != NULL; i++)
 	{
 		Bytes		part = BYTES_EMPTY;
+		RegexpResult result;
 
-		if (strcmp(maps->entries[i].map, name) == 0 &&
-			entry_fits(&maps->entries[i], system, &part))
+		if (strcmp(maps->entries[i].map, name) != 0)
+			continue;
+		result = entry_fits(&maps->entries[i], system, &part);
+		if (result == REGEXP_FAILED)
+		{
+			elog_warning(IDENT_FILE ": a regular expression of map \"%s\" "
+						 "reached a limit, so the client gets no user", name);
+			return false;
+		}
+		if (result == REGEXP_MATCH)
 			put_user(&maps->entries[i], part, users);
 	}
+	return true;
 }
 
-const char *
+const Regexp *
 identmap_read_pattern(HbaReader *reader, const HbaLine *line, int column, Bytes pattern)
 {
-	char	   *text = mcx_strndup(reader->mcx, pattern.data, pattern.len);
-	char		problem[NAMEREGEX_PROBLEM_BYTES];
+	char		problem[REGEXP_PROBLEM_BYTES];
+	Regexp	   *regexp = regexp_compile(pattern, REGEXP_BYTES, problem);
 
-	if (nameregex_check(text, problem))
-		return text;
-	(void) hbaline_complain(reader, line, column, "regular expression \"%s\": %s", text, problem);
-	return NULL;
+	if (regexp == NULL)
+		(void) hbaline_complain(reader, line, column,
+								"regular expression \"%.*s\": %s",
+								(int) size_min(pattern.len, 100), pattern.data,
+								problem);
+	else
+		mcx_on_reset(reader->mcx, regexp_free, regexp);
+	return regexp;
 }
 
 /* False with the error set. */
@@ -163,7 +178,7 @@ without(Bytes text, size_t n)
  * Does an entry of a map apply to this system name, by its kind and its text?
  * A pattern also sets *part.
  */
-static bool
+static RegexpResult
 entry_fits(const Entry *entry, Bytes system, Bytes *part)
 {
 	size_t		kind_len = 0;
@@ -176,10 +191,11 @@ entry_fits(const Entry *entry, Bytes system, Bytes *part)
 			kind_len = strlen(plain_kinds[i]);
 	}
 	if (kind_len == 0)
-		return false;
+		return REGEXP_NO_MATCH;
 	system = without(system, kind_len);
-	return entry->pattern != NULL ? nameregex_search(entry->pattern, system, part) :
-		bytes_equal(entry->name, system);
+	if (entry->pattern != NULL)
+		return regexp_search(entry->pattern, system, part, NULL);
+	return bytes_equal(entry->name, system) ? REGEXP_MATCH : REGEXP_NO_MATCH;
 }
 
 /* Replace \1 by the part that the pattern has matched. */

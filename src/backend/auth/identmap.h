@@ -9,6 +9,7 @@
 
 #include "hbaline.h"
 #include "lib/buf.h"
+#include "lib/regexp.h"
 
 typedef struct IdentMap IdentMap;
 
@@ -18,14 +19,15 @@ extern const IdentMap *identmap_parse(Bytes text, MemContext *mcx, char *error,
 extern bool identmap_exists(const IdentMap *maps, const char *name);
 
 /* See hba_map(); name: NULL for no map. */
-extern void identmap_apply(const IdentMap *maps, const char *name, Bytes system,
+extern bool identmap_apply(const IdentMap *maps, const char *name, Bytes system,
 						   Buf *users);
 
 /*
- * Check a regular expression for lib/nameregex.h.  Returns a copy in the
- * reader's memory context, or NULL with the reader's error set.
+ * Compile a regular expression, which lives as long as the reader's memory
+ * context.  Returns NULL with the reader's error set.
  */
-extern const char *identmap_read_pattern(HbaReader *reader, const HbaLine *line, int column,
-										 Bytes pattern);
+extern const Regexp *identmap_read_pattern(HbaReader *reader,
+										   const HbaLine *line, int column,
+										   Bytes pattern);
 
 #endif							/* AUTH_IDENTMAP_H */

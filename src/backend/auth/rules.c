@@ -208,7 +208,8 @@ proves(const StoreVersion *v, const HbaOrigin *origin, const HbaRule *rule,
 
 /*
  * Append to *user the first user that the rule maps one of the system names to,
- * and that the rule may let in.  Returns false if there is none.
+ * and that the rule may let in.  Returns false if there is none.  If the map
+ * fails, returns true without a user, so that no later rule is tried.
  */
 static bool
 find_mapped_user(const StoreVersion *v, const HbaOrigin *origin, const HbaRule *rule,
@@ -217,10 +218,10 @@ find_mapped_user(const StoreVersion *v, const HbaOrigin *origin, const HbaRule *
 	Cursor		systems = cursor_make(names);
 	Bytes		system;
 	Buf			mapped;
-	bool		is_found = false;
+	bool		is_decided = false;
 
 	buf_init(&mapped, NULL);
-	while (!is_found && cursor_get_bytes(&systems, &system))
+	while (!is_decided && cursor_get_bytes(&systems, &system))
 	{
 		Cursor		cur;
 		Bytes		name;
@@ -230,15 +231,15 @@ find_mapped_user(const StoreVersion *v, const HbaOrigin *origin, const HbaRule *
 			(system.len > 3 && memcmp(system.data, "OS:", 3) == 0))
 			continue;
 		mapped.len = 0;
-		hba_map(current, rule, system, &mapped);
+		is_decided = !hba_map(current, rule, system, &mapped);
 		cur = cursor_make(buf_bytes(&mapped));
-		while (!is_found && cursor_get_bytes(&cur, &name))
+		while (!is_decided && cursor_get_bytes(&cur, &name))
 		{
-			is_found = name.len > 0 && proves(v, origin, rule, name);
-			if (is_found)
+			is_decided = name.len > 0 && proves(v, origin, rule, name);
+			if (is_decided)
 				buf_append(user, name.data, name.len);
 		}
 	}
 	buf_free(&mapped);
-	return is_found;
+	return is_decided;
 }

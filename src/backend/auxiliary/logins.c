@@ -503,7 +503,7 @@ try_next_rule(PasswordWork *work)
 
 /*
  * The name of a login, as host rules see it.  A token for a module may stand in
- * its place, and a regular expression can take the square of its length.  So it
+ * its place, and the time of a regular expression grows with its length.  So it
  * is cut, to one byte more than any user's name has.
  */
 static Identity

@@ -11,7 +11,7 @@
 
 /* lib and utils */
 #include "lib/array.h"
-#include "lib/nameregex.h"
+#include "lib/regexp.h"
 #include "utils/mmgr.h"
 
 /* this program */
@@ -532,13 +532,27 @@ host_functions(const ClavModule *module)
 const char *
 clav_regex_check(const char *expression)
 {
-	static char problem[NAMEREGEX_PROBLEM_BYTES];
+	static char problem[REGEXP_PROBLEM_BYTES];
+	Regexp	   *regexp = regexp_compile(bytes_from_cstr(expression),
+										REGEXP_BYTES, problem);
 
-	return nameregex_check(expression, problem) ? NULL : problem;
+	if (regexp == NULL)
+		return problem;
+	regexp_free(regexp);
+	return NULL;
 }
 
+/* The expression is compiled for this one search. */
 bool
-clav_regex_search(const char *expression, const char *name)
+clav_regex_search(const char *expression, const char *name, bool *matches)
 {
-	return nameregex_search(expression, bytes_from_cstr(name), NULL);
+	char		problem[REGEXP_PROBLEM_BYTES];
+	Regexp	   *regexp = regexp_compile(bytes_from_cstr(expression),
+										REGEXP_BYTES, problem);
+	RegexpResult result = regexp == NULL ? REGEXP_FAILED :
+		regexp_search(regexp, bytes_from_cstr(name), NULL, NULL);
+
+	regexp_free(regexp);
+	*matches = result == REGEXP_MATCH;
+	return result != REGEXP_FAILED;
 }

@@ -91,7 +91,8 @@ typedef struct HbaUser
 
 /*
  * The first rule behind `after` that fits; NULL if none does: then the user is
- * refused.  after is NULL for the first of all.
+ * refused.  after is NULL for the first of all.  The result is also NULL if a
+ * regular expression on the way reaches a limit.
  */
 extern const HbaRule *hba_find(const Hba *hba, const HbaOrigin *origin,
 							   const HbaUser *user, const HbaRule *after);
@@ -118,9 +119,10 @@ extern Bytes hba_only_user(const HbaRule *rule);
  * Add the users that a name is mapped to, as buf_put_bytes() writes them.
  * system is a name with its kind before it: "CN:alice", "DNS:host.example",
  * "URI:spiffe://x", "email:a@b", "OS:alice".  Without a map, a CN and a user of
- * the operating system are themselves.
+ * the operating system are themselves.  Returns false if a regular expression
+ * reaches a limit; then the caller must give the connection no user.
  */
-extern void hba_map(const Hba *hba, const HbaRule *rule, Bytes system, Buf *users);
+extern bool hba_map(const Hba *hba, const HbaRule *rule, Bytes system, Buf *users);
 
 extern const char *hba_method_name(const HbaRule *rule);
 

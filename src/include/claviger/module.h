@@ -97,15 +97,18 @@ extern void clav_count(const char *name, uint64_t n);
 /* ---- regular expressions ---- */
 
 /*
- * These functions match names as host rules do.  Use them instead of the C
- * library's regexec(), whose faults can give access to the wrong user.
+ * These functions match names as HBA rules do, with PCRE2.
  *
  * clav_regex_check() returns NULL for an expression that can be used; else a
- * text for the operator, which is valid until the next call.  Only such an
- * expression may be given to clav_regex_search().
+ * text for the operator, which is valid until the next call.
+ *
+ * clav_regex_search() sets *matches and returns true.  It returns false if the
+ * expression is invalid or the search reaches a limit.  Then the name may or may
+ * not match, and the module must refuse the user.
  */
 extern const char *clav_regex_check(const char *expression);
-extern bool clav_regex_search(const char *expression, const char *name);
+extern bool clav_regex_search(const char *expression, const char *name,
+							  bool *matches);
 
 /* ---- logins ---- */
 

@@ -44,6 +44,7 @@ static const Phrase phrases[] = {
 	{"unrecognized configuration parameter", "42704", NULL},
 	{"invalid input syntax", "22P02", NULL},
 	{"invalid regular expression", "2201B", NULL},
+	{"regular expression is too complex", "54001", NULL},
 	{"not supported", "0A000", NULL},
 
 	{"near ", "42601", "syntax error at or near %s"},

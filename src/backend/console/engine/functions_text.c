@@ -9,13 +9,13 @@
 
 /* lib and utils */
 #include "lib/base64.h"
+#include "lib/regexp.h"
 #include "lib/utf8.h"
 
 /* this layer and below */
 #include "fiber.h"
 #include "functions.h"
 #include "console/keytext.h"
-#include "regexp.h"
 
 #define STEPS_BETWEEN_RESTS 100000
 
@@ -24,7 +24,6 @@ static size_t last_character(Bytes text);
 static size_t count_characters(Bytes text);
 static size_t offset_of_character(Bytes text, size_t number);
 static bool is_format(sqlite3_value *value, const char *name);
-static void free_regexp(void *regexp);
 
 /* ---- comparing ---- */
 
@@ -99,20 +98,25 @@ fn_regexp(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	Regexp	   *regexp = sqlite3_get_auxdata(context, 0);
 	bool		is_new = regexp == NULL;
-	const char *problem;
+	char		problem[REGEXP_PROBLEM_BYTES];
+	RegexpResult result;
 
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
 	if (is_new)
-		regexp = regexp_compile(fn_text(args[0]), &problem);
+		regexp = regexp_compile(fn_text(args[0]), REGEXP_UTF8, problem);
 	if (regexp == NULL)
 	{
 		fn_fail(context, "invalid regular expression: %s", problem);
 		return;
 	}
-	sqlite3_result_int(context, regexp_matches(regexp, fn_text(args[1])));
+	result = regexp_search(regexp, fn_text(args[1]), NULL, fiber_rest);
+	if (result == REGEXP_FAILED)
+		fn_fail(context, "regular expression is too complex for this text");
+	else
+		sqlite3_result_int(context, result == REGEXP_MATCH);
 	if (is_new)
-		sqlite3_set_auxdata(context, 0, regexp, free_regexp);
+		sqlite3_set_auxdata(context, 0, regexp, regexp_free);
 }
 
 void
@@ -568,10 +572,4 @@ is_format(sqlite3_value *value, const char *name)
 	const char *text = (const char *) sqlite3_value_text(value);
 
 	return text != NULL && strcasecmp(text, name) == 0;
-}
-
-static void
-free_regexp(void *regexp)
-{
-	regexp_free(regexp);
 }
