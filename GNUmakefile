@@ -79,7 +79,7 @@ $(DATA_TOOLS) $(BIN)/clav_ctl $(BIN)/clavsql: $(call objects_of,frontend/secretl
 $(SMALL_TOOLS): $(call objects_of,backend/lib backend/postmaster/pidfile \
 	$(addprefix backend/utils/,error guc injection mmgr))
 $(SMALL_TOOLS): LINK_WITH = -lconfig -lyaml -lpcre2-8
-$(BIN)/clav_bench: $(PROTO_OBJ)
+$(BIN)/clav_bench: $(call objects_of,frontend/remote frontend/etcdfile/pbfields)
 $(BIN)/clav_bench: LINK_WITH += $(LIBS_BENCH) -lm
 $(BIN)/clavsql: LINK_WITH += -lpq -ledit
 $(BIN)/clav_ctl: $(call objects_of,backend/comm/certmake \

@@ -15,11 +15,9 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-/* libraries */
-#include <openssl/err.h>
-
 /* lib and utils */
 #include "utils/clock.h"
+#include "utils/elog.h"
 #include "utils/mmgr.h"
 
 /* this program */
@@ -61,10 +59,8 @@ typedef struct Bench
 static volatile sig_atomic_t is_interrupted;
 
 static void parse_options(int argc, char **argv, BenchOptions *options);
-static bool parse_endpoint(BenchOptions *options);
 static void raise_descriptor_limit(void);
-static SSL_CTX *make_tls(const BenchOptions *options);
-static bool log_in(Bench *bench);
+static void log_in(Bench *bench);
 static void on_interrupt(int signo);
 static void open_connections(Bench *bench);
 static void run(Bench *bench, double seconds);
@@ -81,8 +77,9 @@ static void begin_asking(Slot *slot);
 static void ask_and_wait(Slot *slot);
 static void load_keys(Bench *bench);
 static void send_next(Slot *slot);
-static void on_answer(void *arg, int status, const char *message, Bytes body,
-					  uint64_t latency_us);
+static void send_request(Slot *slot, BenchOp op, uint64_t key);
+static bool on_response(void *arg, const ClientResponse *response);
+static void flush_slot(Slot *slot);
 static void poll_slot(Slot *slot);
 static void wait_once(Bench *bench, int timeout_ms);
 static bool all_idle(const Bench *bench);
@@ -95,7 +92,7 @@ int
 main(int argc, char **argv)
 {
 	BenchOptions options = {
-		.endpoint = "http://127.0.0.1:2379",
+		.remote.endpoint = "http://127.0.0.1:2379",
 		.op = BENCH_RANGE,
 		.read_percent = 90,
 		.connections = 1,
@@ -108,11 +105,11 @@ main(int argc, char **argv)
 	};
 	Bench		bench = {.options = &options,.rng = 0x9E3779B97F4A7C15};
 
-	signal(SIGPIPE, SIG_IGN);
+	elog_set_process_name("clav_bench");
+	elog_set_format(LOG_FORMAT_CONSOLE);
 	signal(SIGINT, on_interrupt);
 	parse_options(argc, argv, &options);
-	if (options.use_tls)
-		bench.tls = make_tls(&options);
+	bench.tls = client_make_tls(&options.remote);
 	buf_init(&bench.message, NULL);
 	bench.epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	/* one more: the writer of watch */
@@ -120,11 +117,8 @@ main(int argc, char **argv)
 	for (int i = 0; i <= options.connections; i++)
 		bench.slots[i].bench = &bench;
 	raise_descriptor_limit();
-	if (options.user != NULL && options.op != BENCH_LOGIN && !log_in(&bench))
-	{
-		secret_free(options.user);
-		return 1;
-	}
+	if (options.remote.user != NULL && options.op != BENCH_LOGIN)
+		log_in(&bench);
 	if (options.op == BENCH_CONNECT)
 		run_connect(&bench, options.seconds);
 	else if (options.op == BENCH_IDLE)
@@ -142,7 +136,7 @@ main(int argc, char **argv)
 	}
 	report(&bench);
 	close_connections(&bench);
-	secret_free(options.user);
+	secret_free(options.remote.user);
 	return bench.result.errors > 0 ? 1 : 0;
 }
 
@@ -174,12 +168,7 @@ run(Bench *bench, double seconds)
 	for (int i = 0; i < bench->options->connections; i++)
 	{
 		begin_asking(&bench->slots[i]);
-		if (!client_flush(bench->slots[i].client))
-		{
-			fprintf(stderr, "clav_bench: a connection broke\n");
-			exit(1);
-		}
-		poll_slot(&bench->slots[i]);
+		flush_slot(&bench->slots[i]);
 	}
 	for (;;)
 	{
@@ -193,8 +182,6 @@ run(Bench *bench, double seconds)
 	bench->result.seconds = (double) (clock_monotonic_us() -
 									  bench->began_us) / 1e6;
 	bench->is_sending = false;
-	for (int i = 0; i < bench->options->connections; i++)
-		client_stop_repeating(bench->slots[i].client);
 	end_us = clock_monotonic_us() + DRAIN_SECONDS * 1000000;
 	while (!all_idle(bench) && clock_monotonic_us() < end_us)
 		wait_once(bench, 100);
@@ -269,6 +256,7 @@ run_watch(Bench *bench, double seconds)
 	bench->began_us = last_us = clock_monotonic_us();
 	end_us = bench->began_us + (int64_t) (seconds * 1e6);
 	put_watched(bench);
+	flush_slot(&bench->slots[bench->options->connections]);
 	while (clock_monotonic_us() < end_us && !is_interrupted)
 	{
 		show_progress(bench, clock_monotonic_us(), &last_us);
@@ -296,22 +284,22 @@ run_watch(Bench *bench, double seconds)
 static void
 make_watches(Bench *bench)
 {
+	size_t		nrequests = (size_t) bench->options->streams;
+	Bytes	   *requests = xcalloc(nrequests, sizeof(Bytes));
 	uint64_t	nwatches = 0;
 	int64_t		end_us = clock_monotonic_us() + DRAIN_SECONDS * 1000000;
 
-	bench->message.len = 0;
-	for (int n = 0; n < bench->options->streams; n++)
-		request_add_watch(bench->options, 0, &bench->message);
+	request_build(bench->options, BENCH_WATCH, 0, &bench->message);
+	for (size_t n = 0; n < nrequests; n++)
+		requests[n] = buf_bytes(&bench->message);
 	for (int i = 0; i < bench->options->connections; i++)
 	{
-		Slot	   *slot = &bench->slots[i];
-
-		client_listen(slot->client, request_path(BENCH_WATCH),
-					  buf_bytes(&bench->message));
-		client_flush(slot->client);
-		poll_slot(slot);
-		nwatches += (uint64_t) bench->options->streams;
+		client_call(bench->slots[i].client, CALL_STREAM,
+					request_path(BENCH_WATCH), requests, nrequests);
+		flush_slot(&bench->slots[i]);
+		nwatches += nrequests;
 	}
+	free(requests);
 	while (bench->nwatches < nwatches && clock_monotonic_us() < end_us)
 		wait_once(bench, 100);
 	if (bench->nwatches < nwatches)
@@ -326,18 +314,8 @@ make_watches(Bench *bench)
 static void
 put_watched(Bench *bench)
 {
-	Slot	   *writer = &bench->slots[bench->options->connections];
-
-	request_build(bench->options, BENCH_PUT, 0, &bench->message);
 	bench->put_us = clock_monotonic_us();
-	if (!client_send(writer->client, request_path(BENCH_PUT),
-					 buf_bytes(&bench->message)) ||
-		!client_flush(writer->client))
-	{
-		fprintf(stderr, "clav_bench: a request could not be sent\n");
-		exit(1);
-	}
-	poll_slot(writer);
+	send_request(&bench->slots[bench->options->connections], BENCH_PUT, 0);
 }
 
 /* a message on a stream of watches */
@@ -367,12 +345,7 @@ ask_and_wait(Slot *slot)
 	int64_t		end_us = clock_monotonic_us() + DRAIN_SECONDS * 1000000;
 
 	send_next(slot);
-	if (!client_flush(slot->client))
-	{
-		fprintf(stderr, "clav_bench: a connection broke\n");
-		exit(1);
-	}
-	poll_slot(slot);
+	flush_slot(slot);
 	while (client_outstanding(slot->client) > 0 &&
 		   clock_monotonic_us() < end_us)
 		wait_once(bench, 100);
@@ -396,8 +369,7 @@ load_keys(Bench *bench)
 		/* loading wants throughput: more streams than the run may have */
 		for (int n = 0; n < 64; n++)
 			send_next(&bench->slots[i]);
-		client_flush(bench->slots[i].client);
-		poll_slot(&bench->slots[i]);
+		flush_slot(&bench->slots[i]);
 	}
 	while (bench->remaining > 0 || !all_idle(bench))
 		wait_once(bench, 100);
@@ -426,18 +398,12 @@ make_leases(Bench *bench)
 	{
 		Slot	   *slot = &bench->slots[i % bench->options->connections];
 
-		request_build(bench->options, BENCH_LEASE_GRANT,
-					  bench->first_lease + (uint64_t) i, &bench->message);
-		client_send(slot->client, request_path(BENCH_LEASE_GRANT),
-					buf_bytes(&bench->message));
+		send_request(slot, BENCH_LEASE_GRANT, bench->first_lease + (uint64_t) i);
 		/* a few at a time */
 		if (i % 64 == 63 || i == n - 1)
 		{
 			for (int c = 0; c < bench->options->connections; c++)
-			{
-				client_flush(bench->slots[c].client);
-				poll_slot(&bench->slots[c]);
-			}
+				flush_slot(&bench->slots[c]);
 			while (!all_idle(bench))
 				wait_once(bench, 100);
 		}
@@ -461,14 +427,10 @@ begin_asking(Slot *slot)
 	for (int n = 0; n < options->streams; n++)
 	{
 		if (options->op != BENCH_KEEP_ALIVE)
-		{
 			send_next(slot);
-			continue;
-		}
-		request_build(options, BENCH_KEEP_ALIVE, bench->first_lease + first +
-					  (uint64_t) (n * options->connections), &bench->message);
-		client_repeat(slot->client, request_path(BENCH_KEEP_ALIVE),
-					  buf_bytes(&bench->message));
+		else
+			send_request(slot, BENCH_KEEP_ALIVE, bench->first_lease + first +
+						 (uint64_t) (n * options->connections));
 	}
 }
 
@@ -493,34 +455,42 @@ send_next(Slot *slot)
 		op = request_next_op(bench->options, &bench->rng);
 		key = request_random(&bench->rng);
 	}
-	request_build(bench->options, op, key, &bench->message);
-	if (!client_send(slot->client, request_path(op), buf_bytes(&bench->message)))
-	{
-		fprintf(stderr, "clav_bench: a request could not be sent\n");
-		exit(1);
-	}
+	send_request(slot, op, key);
 }
 
-/* Count an answer or an error, and send the next request in its place. */
+/* Queue a request.  A keepalive opens a stream, on which it is repeated. */
 static void
-on_answer(void *arg, int status, const char *message, Bytes body,
-		  uint64_t latency_us)
+send_request(Slot *slot, BenchOp op, uint64_t key)
+{
+	Bytes		message;
+
+	request_build(slot->bench->options, op, key, &slot->bench->message);
+	message = buf_bytes(&slot->bench->message);
+	client_call(slot->client, op == BENCH_KEEP_ALIVE ? CALL_REPEAT : CALL_UNARY,
+				request_path(op), &message, 1);
+}
+
+/* Count a response or an error, and send the next request in its place. */
+static bool
+on_response(void *arg, const ClientResponse *response)
 {
 	Slot	   *slot = arg;
 	Bench	   *bench = slot->bench;
+	int			status = response->status;
 
-	if (bench->options->op == BENCH_WATCH &&
-		slot != &bench->slots[bench->options->connections])
+	if (response->kind != CALL_UNARY && response->is_last)
+		elog_fatal("a stream ended: code %d: %s", status, response->error);
+	if (response->kind == CALL_STREAM)
 	{
-		on_event(slot, body);
-		return;
+		on_event(slot, response->message);
+		return false;
 	}
 	if (status != 0)
 	{
 		if (bench->result.errors++ == 0)
 			snprintf(bench->result.first_error,
 					 sizeof(bench->result.first_error), "code %d: %s", status,
-					 message);
+					 response->error);
 		/* stop if there are only errors */
 		if (bench->result.errors > 1000)
 		{
@@ -531,23 +501,23 @@ on_answer(void *arg, int status, const char *message, Bytes body,
 	}
 	else if (bench->is_sending && bench->options->op == BENCH_KEEP_ALIVE)
 	{
-		if (response_ttl(body) == 0 && bench->result.errors++ == 0)
+		if (response_ttl(response->message) == 0 &&
+			bench->result.errors++ == 0)
 			snprintf(bench->result.first_error,
 					 sizeof(bench->result.first_error), "a lease is gone");
-		histogram_add(&bench->result.latency, latency_us);
+		histogram_add(&bench->result.latency, response->latency_us);
 	}
 	else if (bench->is_sending && bench->options->op != BENCH_WATCH)
-		histogram_add(&bench->result.latency, latency_us);
+		histogram_add(&bench->result.latency, response->latency_us);
 	if (bench->options->op == BENCH_WATCH)
 	{
 		bench->nputs += status == 0;
 		if (bench->is_sending)
 			put_watched(bench);
-		return;
 	}
-	/* the client sends keepalives again by itself */
-	if (bench->is_sending && bench->options->op != BENCH_KEEP_ALIVE)
+	else if (bench->is_sending && response->kind == CALL_UNARY)
 		send_next(slot);
+	return bench->is_sending;
 }
 
 /* Wait for the sockets once, and serve those that are ready. */
@@ -562,21 +532,30 @@ wait_once(Bench *bench, int timeout_ms)
 	{
 		Slot	   *slot = events[i].data.ptr;
 
-		if (!client_on_ready(slot->client))
-		{
-			fprintf(stderr, "clav_bench: a connection broke\n");
-			exit(1);
-		}
+		client_on_ready(slot->client);
 		poll_slot(slot);
 	}
 }
 
-/* Wait for room in the socket only while there is something to send. */
+static void
+flush_slot(Slot *slot)
+{
+	client_flush(slot->client);
+	poll_slot(slot);
+}
+
+/*
+ * End the program if the connection has failed.  Wait for room in the socket
+ * only while there is something to send.
+ */
 static void
 poll_slot(Slot *slot)
 {
 	bool		wants = client_wants_write(slot->client);
 
+	if (client_error(slot->client) != NULL)
+		elog_fatal("\"%s\": %s", slot->bench->options->remote.endpoint,
+				   client_error(slot->client));
 	if (wants == slot->polls_write)
 		return;
 	slot->polls_write = wants;
@@ -610,15 +589,12 @@ open_connection(Slot *slot)
 {
 	Bench	   *bench = slot->bench;
 
-	slot->client = client_open(bench->options, bench->tls, on_answer, slot);
-	if (slot->client == NULL)
-		exit(1);
+	slot->client = client_open(bench->options->remote.endpoint, bench->tls,
+							   bench->token, on_response, slot);
 	slot->polls_write = false;
-	client_set_token(slot->client, bench->token);
-	/* the preface: before it the server takes this for half a connection */
-	(void) client_flush(slot->client);
 	epoll_ctl(bench->epoll_fd, EPOLL_CTL_ADD, client_fd(slot->client),
 			  &(struct epoll_event) {.events = EPOLLIN,.data.ptr = slot});
+	poll_slot(slot);
 }
 
 static void
@@ -633,63 +609,17 @@ close_connections(Bench *bench)
 	close(bench->epoll_fd);
 }
 
-static void
-take_token(void *arg, int status, const char *message, Bytes body,
-		   uint64_t latency_us UNUSED)
-{
-	Bench	   *bench = arg;
-
-	if (status == 0)
-		response_token(body, bench->token, sizeof(bench->token));
-	else
-		fprintf(stderr, "clav_bench: login failed: %s\n", message);
-}
-
 /* One login on a connection of its own; all others carry its token. */
-static bool
+static void
 log_in(Bench *bench)
 {
-	int64_t		end_us = clock_monotonic_us() + DRAIN_SECONDS * 1000000;
-	Client	   *client = client_open(bench->options, bench->tls, take_token,
-									 bench);
+	Remote	   *remote = remote_create(&bench->options->remote);
+	const char *token = remote_token(remote);
 
-	if (client == NULL)
-		return false;
-	request_build(bench->options, BENCH_LOGIN, 0, &bench->message);
-	client_send(client, request_path(BENCH_LOGIN), buf_bytes(&bench->message));
-	while (client_outstanding(client) > 0 && clock_monotonic_us() < end_us &&
-		   client_on_ready(client))
-		usleep(1000);
-	if (client_outstanding(client) > 0)
-		fprintf(stderr, "clav_bench: the login got no answer\n");
-	client_close(client);
-	return bench->token[0] != '\0';
-}
-
-/* The server's certificate is checked only with --cacert.  Exits on failure. */
-static SSL_CTX *
-make_tls(const BenchOptions *options)
-{
-	SSL_CTX    *tls = SSL_CTX_new(TLS_client_method());
-	bool		ok = tls != NULL &&
-		SSL_CTX_set_alpn_protos(tls, (const uint8_t *) "\x02h2", 3) == 0;
-
-	if (ok && options->ca_file != NULL)
-	{
-		ok = SSL_CTX_load_verify_file(tls, options->ca_file) == 1;
-		SSL_CTX_set_verify(tls, SSL_VERIFY_PEER, NULL);
-	}
-	if (ok && options->cert_file != NULL)
-		ok = SSL_CTX_use_certificate_chain_file(tls, options->cert_file) == 1
-			&& SSL_CTX_use_PrivateKey_file(tls, options->key_file,
-										   SSL_FILETYPE_PEM) == 1;
-	if (!ok)
-	{
-		fprintf(stderr, "clav_bench: TLS files: %s\n",
-				ERR_reason_error_string(ERR_peek_last_error()));
-		exit(1);
-	}
-	return tls;
+	if (token == NULL)
+		elog_fatal("login failed: %s", remote_error(remote));
+	snprintf(bench->token, sizeof(bench->token), "%s", token);
+	remote_destroy(remote);
 }
 
 static void
@@ -813,7 +743,7 @@ parse_options(int argc, char **argv, BenchOptions *options)
 		switch (c)
 		{
 			case 'e':
-				options->endpoint = optarg;
+				options->remote.endpoint = optarg;
 				break;
 			case 'o':
 				ok = false;
@@ -848,16 +778,16 @@ parse_options(int argc, char **argv, BenchOptions *options)
 				options->read_percent = atoi(optarg);
 				break;
 			case 'u':
-				options->user = secret_take_argument(optarg, ':');
+				options->remote.user = secret_take_argument(optarg, ':');
 				break;
 			case 'A':
-				options->ca_file = optarg;
+				options->remote.ca_file = optarg;
 				break;
 			case 'C':
-				options->cert_file = optarg;
+				options->remote.cert_file = optarg;
 				break;
 			case 'K':
-				options->key_file = optarg;
+				options->remote.key_file = optarg;
 				break;
 			case 'L':
 				options->load = true;
@@ -888,38 +818,16 @@ parse_options(int argc, char **argv, BenchOptions *options)
 	ok = ok && optind == argc && options->connections > 0 &&
 		options->streams > 0 && options->seconds > 0 && options->keys > 0 &&
 		options->range_keys > 0 && options->range_keys <= options->keys &&
-		(options->user == NULL || strchr(options->user, ':') != NULL) &&
-		(options->op != BENCH_LOGIN || options->user != NULL) &&
-		(options->cert_file == NULL) == (options->key_file == NULL) &&
-		parse_endpoint(options);
+		(options->remote.user == NULL ||
+		 strchr(options->remote.user, ':') != NULL) &&
+		(options->op != BENCH_LOGIN || options->remote.user != NULL) &&
+		(options->remote.cert_file == NULL) ==
+		(options->remote.key_file == NULL);
 	if (!ok)
 	{
 		print_help(stderr);
 		exit(2);
 	}
-}
-
-/* http://host:port, https://host:port or host:port */
-static bool
-parse_endpoint(BenchOptions *options)
-{
-	const char *rest = options->endpoint;
-	const char *colon;
-
-	if (strncmp(rest, "https://", 8) == 0)
-	{
-		options->use_tls = true;
-		rest += 8;
-	}
-	else if (strncmp(rest, "http://", 7) == 0)
-		rest += 7;
-	colon = strrchr(rest, ':');
-	if (colon == NULL || colon == rest)
-		return false;
-	return snprintf(options->host, sizeof(options->host), "%.*s",
-					(int) (colon - rest), rest) < (int) sizeof(options->host)
-		&& snprintf(options->port, sizeof(options->port), "%s", colon + 1) <
-		(int) sizeof(options->port);
 }
 
 static void

@@ -49,6 +49,7 @@ void
 request_build(const BenchOptions *options, BenchOp op, uint64_t key_number,
 			  Buf *out)
 {
+	const char *user = options->remote.user;
 	const char *colon;
 
 	out->len = 0;
@@ -69,10 +70,15 @@ request_build(const BenchOptions *options, BenchOp op, uint64_t key_number,
 			pbwire_put_int(out, 1, (int64_t) key_number);
 			break;
 		case BENCH_LOGIN:
-			colon = strchr(options->user, ':');
-			pbwire_put_bytes(out, 1, bytes_make(options->user,
-												(size_t) (colon - options->user)));
+			colon = strchr(user, ':');
+			pbwire_put_bytes(out, 1, bytes_make(user, (size_t) (colon - user)));
 			pbwire_put_bytes(out, 2, bytes_from_cstr(colon + 1));
+			break;
+		case BENCH_WATCH:
+			/* create_request: the key behind its tag and its length */
+			pbwire_tag(out, 1, PBWIRE_BYTES);
+			buf_put_varint(out, 2 + KEY_BYTES);
+			put_key(options, key_number, out);
 			break;
 		default:
 			put_range(options, key_number, out);
@@ -100,25 +106,6 @@ request_random(uint64_t *rng)
 	return *rng;
 }
 
-bool
-response_token(Bytes body, char *token, size_t size)
-{
-	Cursor		cur = cursor_make(body);
-	uint64_t	tag;
-	Bytes		field;
-
-	while (cursor_get_varint(&cur, &tag) && (tag & 7) == PBWIRE_BYTES &&
-		   cursor_get_bytes(&cur, &field))
-	{
-		if (tag >> 3 != 2 || field.len >= size)
-			continue;
-		memcpy(token, field.data, field.len);
-		token[field.len] = '\0';
-		return true;
-	}
-	return false;
-}
-
 uint64_t
 response_ttl(Bytes body)
 {
@@ -140,20 +127,6 @@ response_ttl(Bytes body)
 			return number;
 	}
 	return 0;
-}
-
-void
-request_add_watch(const BenchOptions *options, uint64_t key_number, Buf *out)
-{
-	static Buf	create;
-	static Buf	request;
-
-	create.len = request.len = 0;
-	put_key(options, key_number, &create);
-	pbwire_put_bytes(&request, 1, buf_bytes(&create));
-	buf_put_u8(out, 0);
-	buf_put_u32be(out, (uint32_t) request.len);
-	buf_append(out, request.data, request.len);
 }
 
 int

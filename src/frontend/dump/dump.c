@@ -33,7 +33,6 @@
 /* this program */
 #include "../etcdfile/export.h"
 #include "../etcdfile/import.h"
-#include "../remote/remote.h"
 #include "../snapinput/snapinput.h"
 
 #define EXIT_USAGE 2
@@ -79,7 +78,7 @@ main(int argc, char **argv)
 	read_options(argc, argv, &options);
 	snapinput_open_store();
 	if (options.fetch.endpoint != NULL)
-		file = snapinput_map_fd(fileno(remote_fetch_snapshot(&options.fetch)),
+		file = snapinput_map_fd(fileno(snapinput_fetch(&options.fetch)),
 								options.file);
 	else
 		file = import_map(options.file, options.skip_hash_check);

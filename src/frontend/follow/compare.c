@@ -167,7 +167,7 @@ static void
 fetch_state(Side *side, bool is_etcd, State *state)
 {
 	const char *name = side->options.endpoint;
-	FILE	   *file = remote_fetch_snapshot(&side->options);
+	FILE	   *file = snapinput_fetch(&side->options);
 	SnapReader	reader;
 	char		path[64];
 

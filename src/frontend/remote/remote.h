@@ -1,6 +1,6 @@
 /*
  * remote.h
- *	  A gRPC client for tools: one connection, one call at a time, blocking.
+ *	  Blocking gRPC calls for tools, one at a time.
  *
  * A Remote connects and logs in when a call needs it, also after a failure.
  * Unusable options end the program.  All other failures are returned, and
@@ -9,8 +9,7 @@
 #ifndef REMOTE_H
 #define REMOTE_H
 
-#include <stdio.h>
-
+#include "client.h"
 #include "lib/buf.h"
 
 /* how long a server may be silent when it owes an answer */
@@ -26,15 +25,6 @@
 #define REMOTE_OUT_OF_RANGE 11
 #define REMOTE_UNAVAILABLE 14	/* also each failure of the connection */
 #define REMOTE_UNAUTHENTICATED 16
-
-typedef struct RemoteOptions
-{
-	const char *endpoint;		/* host:port, http://host:port or https://... */
-	char	   *user;			/* "name:password", or NULL; heap */
-	const char *ca_file;		/* NULL: the system's */
-	const char *cert_file;		/* NULL: none */
-	const char *key_file;
-} RemoteOptions;
 
 typedef enum RemoteEvent
 {
@@ -59,8 +49,8 @@ extern bool remote_begin(Remote *remote, const char *path,
 						 const Bytes *requests, size_t nrequests);
 extern RemoteEvent remote_next(Remote *remote, int timeout_ms, Bytes *answer);
 
-/* A snapshot in a temporary file without a name; FATAL on failure. */
-extern FILE *remote_fetch_snapshot(const RemoteOptions *options);
+/* Log in, if needed.  The token is valid until the next call; NULL: failure. */
+extern const char *remote_token(Remote *remote);
 
 /* Close the connection and keep this reason.  Returns false. */
 extern bool remote_fail(Remote *remote, const char *fmt,...)

@@ -28,10 +28,13 @@
 #include "storage/cow/store.h"
 
 /* this program */
+#include "../etcdfile/pbfields.h"
 #include "snapinput.h"
 
 /* address space beyond the machine's memory; pages appear as they are used */
 #define STORE_BYTES ((size_t) 4 * 1024 * 1024 * 1024)
+/* of SnapshotResponse */
+#define FIELD_BLOB 3
 
 static StorePinWord pin_word;
 
@@ -93,6 +96,35 @@ snapinput_create_temporary(void)
 	if (fd < 0 || unlink(path) != 0 || (file = fdopen(fd, "w+")) == NULL)
 		elog_fatal_hint(NULL, SNAPINPUT_TEMPORARY_HINT, "could not make a "
 						"temporary file in \"%s\": %s", dir, strerror(errno));
+	return file;
+}
+
+/* Uses a connection of its own.  The caller closes the file. */
+FILE *
+snapinput_fetch(const RemoteOptions *options)
+{
+	Remote	   *remote = remote_create(options);
+	FILE	   *file = snapinput_create_temporary();
+	RemoteEvent event;
+	Bytes		message;
+	Bytes		blob;
+
+	if (!remote_begin(remote, "/etcdserverpb.Maintenance/Snapshot", &BYTES_EMPTY, 1))
+		elog_fatal("%s", remote_error(remote));
+	while ((event = remote_next(remote, REMOTE_TIMEOUT_MS, &message)) == REMOTE_MESSAGE)
+	{
+		Cursor		fields = cursor_make(message);
+
+		if (pbfields_next_of(&fields, FIELD_BLOB, &blob) &&
+			fwrite(blob.data, 1, blob.len, file) != blob.len)
+			break;
+	}
+	if (ferror(file) || fflush(file) != 0)
+		elog_fatal_hint(NULL, SNAPINPUT_TEMPORARY_HINT,
+						"could not write to a temporary file: %s", strerror(errno));
+	if (event != REMOTE_END)
+		elog_fatal("%s", remote_error(remote));
+	remote_destroy(remote);
 	return file;
 }
 

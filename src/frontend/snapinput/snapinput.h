@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "../remote/remote.h"
 #include "snapshot/snapfile.h"
 
 /*
@@ -24,6 +25,9 @@ extern const char *snapinput_temporary_dir(void);
 extern FILE *snapinput_create_temporary(void);
 #define SNAPINPUT_TEMPORARY_HINT \
 	"Set TMPDIR to a directory with room for a copy of the data."
+
+/* The snapshot of a running server, in such a file.  FATAL on failure. */
+extern FILE *snapinput_fetch(const RemoteOptions *options);
 
 /* End a file with its SHA-256, and flush it.  False with errno. */
 extern bool snapinput_append_hash(FILE *file);
