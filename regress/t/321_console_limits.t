@@ -37,6 +37,7 @@ def test_endless_queries(server):
 
     client = console.Client(server, statement_timeout='100ms')
     TAP.equal(client.error(ENDLESS % 'count(*)'), '57014', 'statement_timeout ends it')
+    TAP.equal(client.error("SELECT '%s' ~ '[a-z]*[0-9]'" % ('a' * 900000)), '57014', 'also within a regular expression')
     TAP.equal(client.value('SELECT 1'), '1', 'and the session goes on')
     client.close()
 
