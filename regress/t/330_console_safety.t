@@ -105,7 +105,7 @@ def test_memory(server):
             ('results of functions', '53200', run(columns(400, 'concat($1, #)'), MEGABYTE)),
             ('aggregates', 'closed', run(columns(40, 'length(array_agg($1) FILTER (WHERE i > -#))') +
                                          ' FROM generate_series(1, 10) g(i)', MEGABYTE)),
-            ('compiled patterns', 'closed', run(columns(1500, "i ~ 'a#' OR i ~ 'b#' OR i ~ 'c#'") +
+            ('compiled patterns', 'closed', run(columns(1500, ' OR '.join("i ~ '(%sx){1500}#'" % c for c in 'abcde')) +
                                                 ' FROM generate_series(1, 2) g(i)'))):
         if expected == 'closed' and claviger.SANITIZER:
             continue

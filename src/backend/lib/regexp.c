@@ -22,6 +22,7 @@
 
 /* lib and utils */
 #include "lib/regexp.h"
+#include "utils/elog.h"
 
 #define MAX_PATTERN_BYTES 4096
 #define MAX_NESTING 50
@@ -74,11 +75,13 @@ regexp_compile(Bytes pattern, RegexpUnit unit,
 
 	context = pcre2_compile_context_create(NULL);
 	if (context == NULL)
-		return refuse(problem, "out of memory");
+		elog_fatal("out of memory in a regular expression");
 	pcre2_set_parens_nest_limit(context, MAX_NESTING);
 	code = pcre2_compile(pattern.data, pattern.len, options, &error, &offset,
 						 context);
 	pcre2_compile_context_free(context);
+	if (code == NULL && error == PCRE2_ERROR_HEAP_FAILED)
+		elog_fatal("out of memory in a regular expression");
 	if (code == NULL)
 	{
 		pcre2_get_error_message(error, (uint8_t *) problem,

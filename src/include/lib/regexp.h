@@ -35,7 +35,10 @@ typedef enum RegexpResult
 	REGEXP_FAILED
 } RegexpResult;
 
-/* Returns NULL, with the reason in problem, for an invalid or large pattern. */
+/*
+ * Returns NULL, with the reason in problem, for an invalid or large pattern.
+ * Without memory the process ends (FATAL).
+ */
 extern Regexp *regexp_compile(Bytes pattern, RegexpUnit unit,
 							  char problem[REGEXP_PROBLEM_BYTES]);
 
