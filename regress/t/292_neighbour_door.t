@@ -17,6 +17,7 @@ def without_grace():
     """The grace is a minute here, so nothing that is served has waited for it."""
     port = claviger.free_port()
     server = claviger.Server(['--max-connections=12', '--reserved-connections=2', '--handshake-timeout=600000',
+                              '--max-connections-per-user=12',
                               '--listen-metrics-urls=http://127.0.0.1:%d' % port] + claviger.CHEAP_LOGINS).start()
     enable_auth(server)
     silent = [Visitor(server) for _ in range(220)]
@@ -47,11 +48,7 @@ def without_grace():
     crowd = [Visitor(server, 2).get() for _ in range(2)] + [Visitor(server, 2) for _ in range(10)]
     roots = [Visitor(server).log_in('root') for _ in range(2)]
     TAP.equal([root.post() for root in roots], [200, 200], 'root gets the reserved places, although strangers had them')
-    for n in range(1, 5):
-        TAP.ok(wait_until(lambda: len(news(users)) == n), 'root leaves the last reserved place for ordinary place %d' % n)
-        roots.append(Visitor(server).log_in('root'))
-        assert roots[-1].post() == 200
-    TAP.equal((Visitor(server).post(), len(news(users)), news(roots)), (429, 4, []), 'beyond that share the server refuses')
+    TAP.equal((Visitor(server).post(), news(users + roots)), (429, []), 'beyond them the server refuses, and closes no user')
 
     scrapers = [Visitor(server, 2, port).get('/livez') for _ in range(32)]
     Visitor(server, 1, port).get('/livez')
@@ -71,42 +68,60 @@ def attempt(server, name):
     return visitor.http.close()
 
 
-def shares():
-    server = claviger.Server(['--max-connections=6', '--reserved-connections=2', '--handshake-timeout=600000'] +
-                             claviger.CHEAP_LOGINS).start()
+def start_with_bob(*args):
+    server = claviger.Server([*args, '--handshake-timeout=600000'] + claviger.CHEAP_LOGINS).start()
     enable_auth(server)
-    alice = [attempt(server, 'alice') for _ in range(6)]
     root = Visitor(server).log_in('root')
     root.post('auth/user/add', {'name': 'bob', 'password': 'p'})
-    TAP.equal((all(alice), news(alice)), (True, []), 'one user may have all places')
-    bob = []
-    for n in (1, 2):
-        bob.append(attempt(server, 'bob'))
-        TAP.ok(bob[-1] and wait_until(lambda: len(news(alice)) == n), 'another user takes place %d from her' % n)
-    TAP.equal(attempt(server, 'bob'), None, 'but none from a user who has not far more')
-    TAP.equal(len(news(alice)), 2, 'a refused connection closes no other')
+    leave(server, [root])
+    return server
+
+
+def default_user_limit():
+    server = start_with_bob('--max-connections=20')
+    alice = [attempt(server, 'alice') for _ in range(19)]
+    TAP.equal(list(map(bool, alice)), [True] * 18 + [False], 'by default a user leaves a tenth of the slots')
+    wait_until(lambda: len(claviger.children(server)) == 1 + 18)
+    bob = [attempt(server, 'bob') for _ in range(2)]
+    TAP.equal((all(bob), news(alice[:18])), (True, []), 'another user gets them')
     TAP.equal(server.stop(), 0, 'stops in order')
 
 
-def strangers_again():
-    """Without a reserve, only a stranger makes room."""
-    server = claviger.Server(['--max-connections=4', '--reserved-connections=0'] + claviger.CHEAP_LOGINS).start()
-    enable_auth(server)
-    root = Visitor(server).log_in('root')
-    root.post('auth/user/add', {'name': 'bob', 'password': 'p'})
-    root.post('auth/disable', {})
-    early = [Visitor(server) for _ in range(3)]
-    TAP.equal([v.post() for v in early] + [Visitor(server).post()], [200] * 3 + [429], 'full without authentication')
-    root.post('auth/enable', {})
-    root.log_in('root')
-    early[0].log_in('alice')
-    alice = [early[0], attempt(server, 'alice'), attempt(server, 'alice')]
-    TAP.equal((all(alice), news(early)), (True, [1, 2]), 'with authentication, those that have not logged in make room')
-    root.post('auth/user/delete', {'name': 'alice'})
-    bob = []
-    TAP.ok(wait_until(lambda: bob.append(attempt(server, 'bob')) or sum(map(bool, bob)) == 3),
-           'so do all connections of a deleted user')
-    TAP.equal((Visitor(server).post(), root.post()), (429, 200), 'and no others')
+def user_limit():
+    server = start_with_bob('--max-connections-per-user=3')
+    alice = [Visitor(server).log_in('alice'), attempt(server, 'alice'), Visitor(server)]
+    alice[2].headers = alice[0].headers
+    TAP.equal(alice[2].post(), 403, 'a user has connections up to the limit')
+    by_token, by_login = Visitor(server), Visitor(server).log_in('alice')
+    by_token.headers = alice[0].headers
+    for what, late in (('token', by_token), ('login', by_login)):
+        TAP.equal((late.post(), b'claviger: too many connections for this user' in late.body), (429, True),
+                  'one more is refused after a ' + what)
+        TAP.ok(wait_until(late.has_news), 'and closed')
+    TAP.equal((claviger.metric(server, 'claviger_connections_refused_total'),
+               'too many connections for user "alice"' in claviger.log_since(server, 0)), (2, True),
+              'the refusals are counted and logged')
+    others = [Visitor(server).log_in(name) for name in ['root'] * 5 + ['bob']]
+    TAP.equal([other.post() for other in others], [200] * 5 + [403], 'root has no limit, and bob has his own')
+    alice[1].log_in('bob').post()
+    TAP.equal(attempt(server, 'alice'), None, 'a connection still counts after a login as another user')
+    os.kill(claviger.backend_of(server, alice[0].sock), signal.SIGKILL)
+    TAP.ok(wait_until(lambda: alice.append(attempt(server, 'alice')) or alice[-1]), 'a crashed backend frees its slot')
+    TAP.equal(attempt(server, 'alice'), None, 'and only that one')
+    TAP.equal(server.stop(), 0, 'stops in order')
+
+
+def user_limit_without_token():
+    """A host rule names the user at the start of the connection, as a certificate does."""
+    server = start_with_bob('--max-connections-per-user=2')
+    server.stop()
+    path = os.path.join(server.data, 'claviger_hba.conf')
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as rules:
+        rules.write('host alice 127.0.0.2/32 trust\nhost root 127.0.0.1/32 trust\n')
+    server.start()
+    alice, roots = [Visitor(server, 2).get() for _ in range(3)], [Visitor(server).get() for _ in range(3)]
+    TAP.equal([visitor.post() for visitor in alice + roots], [403, 403, 429] + [200] * 3,
+              'the limit also holds for a user without a token, and spares root')
     TAP.equal(server.stop(), 0, 'stops in order')
 
 
@@ -132,7 +147,8 @@ def by_address():
 
 
 without_grace()
-shares()
-strangers_again()
+default_user_limit()
+user_limit()
+user_limit_without_token()
 by_address()
 TAP.done()

@@ -71,11 +71,6 @@ test_tokens(void **state)
 	proof_note_accepted(slot, generation, alice.user);
 	proof_note_accepted(slot, generation - 1, BYTES_LITERAL("bob"));
 	assert_true(proof_has_any(slot));
-	proof_set_lapsed(slot, generation - 1);
-	assert_true(proof_has_user(slot));
-	proof_set_lapsed(slot, generation);
-	assert_false(proof_has_user(slot));
-	proof_set_last_login(slot, generation, &alice);
 	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 0));
 
 	proof_set_token(slot, generation, 3, &alice);

@@ -2,9 +2,8 @@
  * proof.c
  *	  Which identities the client of each slot has proved.
  *
- *	for each slot:  page of the handshake | last login, tokens[PROOF_TOKENS]
+ *	for each slot:  page of the handshake | tokens[PROOF_TOKENS]
  *	then for each slot:  SlotNote
- *	then once:  the request for a review
  *
  * Each entry names the generation of the slot that it is for, which is written last
  * and cleared first.  So a reader that finds its generation before and after the
@@ -59,8 +58,7 @@ static_assert(sizeof(Handshake) <= PAGE_BYTES, "a process can write one page");
 typedef struct SlotProofs
 {
 	alignas(PAGE_BYTES) Handshake handshake;
-	alignas(PAGE_BYTES) Proof last_login;
-	Proof		tokens[PROOF_TOKENS];
+	alignas(PAGE_BYTES) Proof tokens[PROOF_TOKENS];
 } SlotProofs;
 
 typedef struct SlotNote
@@ -70,13 +68,11 @@ typedef struct SlotNote
 	_Atomic uint32_t nplaces;	/* that the owner has used, from 0 on; by the authenticator */
 	_Atomic uint64_t accepted_generation;	/* by the authenticator */
 	_Atomic uint64_t accepted_key;	/* of its user; by the authenticator */
-	_Atomic uint64_t lapsed_generation; /* by the authenticator */
 } SlotNote;
 
 /* set before the first fork, the same in all processes */
 static SlotProofs *records;
 static SlotNote *notes;
-static _Atomic bool *wants_review;
 
 /* of the own slot, writable; NULL: the name has been set */
 static Handshake *own_handshake;
@@ -90,8 +86,7 @@ static bool matches(const Proof *proof, uint64_t generation,
 size_t
 proof_shmem_size(const ControlSizes *sizes)
 {
-	return sizes->nslots * (sizeof(SlotProofs) + sizeof(SlotNote)) +
-		sizeof(*wants_review);
+	return sizes->nslots * (sizeof(SlotProofs) + sizeof(SlotNote));
 }
 
 void
@@ -99,7 +94,6 @@ proof_shmem_init(void *memory, const ControlSizes *sizes)
 {
 	records = memory;
 	notes = (SlotNote *) (records + sizes->nslots);
-	wants_review = (_Atomic bool *) (notes + sizes->nslots);
 }
 
 /* Postmaster.  The generation tells that nothing is valid; the names go, too. */
@@ -251,14 +245,6 @@ proof_note_accepted(int slot, uint64_t generation, Bytes user)
 	atomic_store(&notes[slot].accepted_generation, generation);
 }
 
-void
-proof_set_last_login(int slot, uint64_t generation, const Identity *identity)
-{
-	if (identity->user.len <= AUTH_MAX_NAME_BYTES)
-		put(&records[slot].last_login, generation,
-			&(Identity) {.kind = identity->kind,.user = identity->user});
-}
-
 bool
 proof_has_any(int slot)
 {
@@ -266,31 +252,6 @@ proof_has_any(int slot)
 
 	return atomic_load(&notes[slot].accepted_generation) == generation ||
 		atomic_load(&records[slot].handshake.certificate.generation) == generation;
-}
-
-void
-proof_set_lapsed(int slot, uint64_t generation)
-{
-	atomic_store(&notes[slot].lapsed_generation, generation);
-}
-
-bool
-proof_has_user(int slot)
-{
-	return proof_has_any(slot) &&
-		atomic_load(&notes[slot].lapsed_generation) != control_generation(slot);
-}
-
-void
-proof_request_review(void)
-{
-	atomic_store(wants_review, true);
-}
-
-bool
-proof_take_review_request(void)
-{
-	return atomic_exchange(wants_review, false);
 }
 
 uint64_t
@@ -332,13 +293,12 @@ proof_get(int slot, uint32_t place, ProofCopy *copy, Identity *identity)
 {
 	uint64_t	generation = control_generation(slot);
 	const Proof *proof = place == PROOF_TOKENS ? &records[slot].handshake.certificate :
-		place == PROOF_LAST_LOGIN ? &records[slot].last_login :
 		&records[slot].tokens[place];
 	uint32_t	user_len;
 	uint32_t	roles_len;
 	uint32_t	limits_len;
 
-	Assert(place <= PROOF_LAST_LOGIN);
+	Assert(place <= PROOF_TOKENS);
 	if (atomic_load(&proof->generation) != generation ||
 		atomic_load(&proof->is_revoked) != 0)
 		return false;
@@ -400,7 +360,7 @@ is_proved(int slot, uint64_t generation, const Identity *identity, bool revoked_
 	return false;
 }
 
-/* FNV-1a.  Two names with one hash would only share their places. */
+/* FNV-1a.  Two names with one hash would only share a connection limit. */
 static uint64_t
 key_of(Bytes user)
 {

@@ -108,7 +108,6 @@ work(void)
 	modules_work();
 	note_hooks();
 	next_ms = pulse_work();
-	lapses_work();
 	tokens_work();
 	if (!tokenqueue_is_empty())
 		next_ms = 0;
@@ -303,7 +302,8 @@ answer(const Asker *asker, const Verdict *verdict)
 	Assert(verdict->error == ERR_NONE || verdict->error == ERR_PASSWORD_REFUSED ||
 		   verdict->text.len == 0);
 	if (verdict->error == ERR_NONE && verdict->identity.user.len > 0)
-		lapses_note_accepted(asker, &verdict->identity);
+		proof_note_accepted(asker->slot, asker->generation,
+							verdict->identity.user);
 	text.len = 0;
 	verdict_encode(verdict, &text);
 	mailbox_answer(asker->lane, asker->slot, asker->id, buf_bytes(&text));

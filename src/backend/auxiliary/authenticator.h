@@ -5,7 +5,6 @@
  *	authenticator.c   start, reload, answers
  *	logins.c          passwords: logins, and hashes of new passwords
  *	tokens.c          whose token is this?
- *	lapses.c          which connections have lost their users?
  *	tokenqueue.c      the fair order of tokens
  *	idletime.c        for how long have simple tokens not been used?
  *	pulse.c           is this member up to date?
@@ -97,10 +96,6 @@ extern int64_t hashtime_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t 
 /* ---- tokens.c ---- */
 extern void tokens_begin(void);
 extern void tokens_work(void);
-
-/* ---- lapses.c ---- */
-extern void lapses_note_accepted(const Asker *asker, const Identity *identity);
-extern void lapses_work(void);
 
 /* ---- tokenqueue.c ---- */
 extern bool tokenqueue_next(MailboxQuestion *request);

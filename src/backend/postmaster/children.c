@@ -147,29 +147,6 @@ children_kind(int slot)
 	return children[slot].kind;
 }
 
-Child
-children_get(int slot)
-{
-	Assert(children_kind(slot) != CHILD_NONE);
-	return children[slot];
-}
-
-void
-children_set_kind(int slot, ChildKind kind)
-{
-	Assert(children_kind(slot) != CHILD_NONE && kind != CHILD_NONE);
-	counts[children[slot].kind]--;
-	counts[kind]++;
-	children[slot].kind = kind;
-}
-
-void
-children_set_known(int slot, bool is_known)
-{
-	Assert(children_kind(slot) != CHILD_NONE);
-	children[slot].is_known = is_known;
-}
-
 uint32_t
 children_count_clients(void)
 {

@@ -30,7 +30,6 @@ typedef struct Child
 	pid_t		pid;
 	int			slot;
 	bool		is_killed;		/* by children_kill_once() */
-	bool		is_known;		/* a backend that is no visitor of door.c */
 } Child;
 
 /*
@@ -61,10 +60,6 @@ extern Child children_remove(pid_t pid);
 extern uint32_t children_count(ChildKind kind);
 /* of the process in a slot; CHILD_NONE: there is none */
 extern ChildKind children_kind(int slot);
-/* these three are for a slot that has a process */
-extern Child children_get(int slot);
-extern void children_set_kind(int slot, ChildKind kind);
-extern void children_set_known(int slot, bool is_known);
 /* backends, for metrics and the console too, and refusers */
 extern uint32_t children_count_clients(void);
 extern void children_signal_clients(int signo);

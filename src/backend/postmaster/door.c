@@ -6,9 +6,7 @@
  *	           '----- the lobby ------'
  *
  * A connection is a visitor (visitors.h) until its client has proved an
- * identity.  On a full server it becomes a visitor again if it has lost that
- * identity, or must give its place to another user (census.c).  The door asks
- * the kernel how many bytes have come; it reads none.
+ * identity.  The door asks the kernel how many bytes have come; it reads none.
  *
  * Each kind of listener has a gate with its own lobby and places, so that
  * clients, monitoring and the console cannot keep each other out.
@@ -40,14 +38,12 @@
 /* this layer and below */
 #include "auth/proof.h"
 #include "backend.h"
-#include "census.h"
 #include "certwatch.h"
 #include "consoleconn.h"
 #include "door.h"
 #include "heapholes.h"
 #include "source.h"
 #include "storage/ipc/control.h"
-#include "storage/ipc/mailbox.h"
 #include "storage/ipc/wakeup.h"
 #include "visitors.h"
 
@@ -110,11 +106,10 @@ static struct
 	int			nlisteners;
 	void		(*on_new_certificates) (void);
 	int			waitset;		/* listeners, silent visitors, bell */
-	int			bell_fd;		/* backends write it for a permit or a place */
+	int			bell_fd;		/* backends write it for a permit */
 	uint64_t	turn;
 	int64_t		now_ms;			/* when this turn began */
 	int64_t		next_ms;		/* see door_next_ms() */
-	int64_t		review_ms;		/* when the authenticator was last asked */
 } door;
 
 static Gate *gate_of(const Listener *listener);
@@ -130,10 +125,6 @@ static void end_silence(Gate *gate, Visitor *visitor);
 static void review(Gate *gate);
 static void review_backend(Gate *gate, Visitor *visitor);
 static bool has_identity(int slot);
-static bool settle_reserved(int slot);
-static bool leave_reserve(int slot);
-static void recall_strangers(Gate *gate);
-static Visitor *recall(Gate *gate, int slot);
 static void admit_visitors(Gate *gate);
 static bool admit(Gate *gate, Visitor *visitor);
 static ChildKind choose_kind(const Gate *gate);
@@ -502,9 +493,6 @@ review_backend(Gate *gate, Visitor *visitor)
 	if (!atomic_load(&slot->claims_identity) || gate->kind == CHILD_METRICS ||
 		!has_identity(visitor->child.slot))
 		return;
-	if (visitor->child.kind == CHILD_RESERVED && !settle_reserved(visitor->child.slot))
-		return;
-	children_set_known(visitor->child.slot, true);
 	visitors_remove(&gate->visitors, visitor);
 }
 
@@ -512,87 +500,7 @@ review_backend(Gate *gate, Visitor *visitor)
 static bool
 has_identity(int slot)
 {
-	return !atomic_load(&store_status()->auth_enabled) || proof_has_user(slot);
-}
-
-/*
- * Find a lasting place for a user in the reserve; false if there is none.  An
- * administrator may stay, but leaves the last reserved place if possible,
- * because all further clients need that place to log in.
- */
-static bool
-settle_reserved(int slot)
-{
-	int			nkept = 0;
-
-	if (atomic_load(&control_slot(slot)->wants_place))
-		return leave_reserve(slot);
-	for (int i = 0; i < (int) control_sizes()->nslots; i++)
-		nkept += children_kind(i) == CHILD_RESERVED && children_get(i).is_known;
-	if (nkept + 1 >= guc_reserved_connections)
-		(void) leave_reserve(slot);
-	return true;
-}
-
-/*
- * Give a backend in the reserve an ordinary place, if its user is due one.  A
- * displaced backend takes the reserved place until it has ended.
- */
-static bool
-leave_reserve(int slot)
-{
-	if (children_count(CHILD_BACKEND) >= client_gate->nplaces)
-	{
-		int			victim;
-
-		census_take();
-		victim = census_find_victim(proof_user_key(slot));
-		if (victim < 0)
-			return false;
-		children_set_kind(victim, CHILD_RESERVED);
-		dismiss(client_gate, recall(client_gate, victim));
-		look_again(IDLE_LOOK_MS);
-	}
-	children_set_kind(slot, CHILD_BACKEND);
-	return true;
-}
-
-/*
- * Make visitors of the known connections that have no identity now: their users
- * were deleted, or authentication was off when they came.
- */
-static void
-recall_strangers(Gate *gate)
-{
-	for (int slot = 0; slot < (int) control_sizes()->nslots; slot++)
-	{
-		ChildKind	kind = children_kind(slot);
-
-		if ((kind == CHILD_RESERVED ? CHILD_BACKEND : kind) == gate->kind &&
-			children_get(slot).is_known && !has_identity(slot))
-			(void) recall(gate, slot);
-	}
-	/* nothing else tells the authenticator of new clients with certificates */
-	if (door.now_ms >= door.review_ms + IDLE_LOOK_MS)
-	{
-		door.review_ms = door.now_ms;
-		proof_request_review();
-		mailbox_wake_service(MAILBOX_TOKENS);
-	}
-}
-
-/* The new visitor has had its time of grace. */
-static Visitor *
-recall(Gate *gate, int slot)
-{
-	const HbaOrigin origin = proof_origin(slot);
-	Visitor    *visitor = visitors_add_served(&gate->visitors, &origin);
-
-	Assert(children_get(slot).is_known);
-	children_set_known(slot, false);
-	visitor->child = children_get(slot);
-	visitor->since_ms = door.now_ms - guc_handshake_timeout;
-	return visitor;
+	return !atomic_load(&store_status()->auth_enabled) || proof_has_any(slot);
 }
 
 static void
@@ -600,8 +508,6 @@ admit_visitors(Gate *gate)
 {
 	uint32_t	nready = gate->visitors.count[VISITOR_READY];
 
-	if (nready > 0 && children_count(gate->kind) + nready > gate->nplaces)
-		recall_strangers(gate);
 	for (int i = 0; i < ADMISSIONS_PER_TURN && nready > 0; i++)
 	{
 		Visitor    *visitor = take_next(gate, waits_for_place);
@@ -845,8 +751,6 @@ start_backend(Gate *gate, Visitor *visitor, ChildKind kind)
 	visitors_advance(&gate->visitors, visitor);
 	if (kind == CHILD_REFUSER)
 		counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
-	if (kind == CHILD_RESERVED)
-		census_take();
 	if (kind != gate->kind)
 		warn_of_lack();
 	/* door_count_slots() has as many as there may be of each kind */

@@ -14,6 +14,10 @@
  *	above BUSY_BYTES     it does not read while requests run; one of them may
  *	                     prove the identity
  *	above MAX_MESSAGES   it closes the connection
+ *
+ * An identity ends these limits only if its user may have one more connection
+ * (max_connections_per_user).  Otherwise the first request that is not open to
+ * everybody is refused, and the session ends.  The role root has no such limit.
  */
 #include "server.h"
 
@@ -24,11 +28,11 @@
 
 /* lib and utils */
 #include "utils/elog.h"
+#include "utils/guc.h"
 
 /* this layer and below */
 #include "auth/authorize.h"
 #include "auth/proof.h"
-#include "census.h"
 #include "comm/outqueue.h"
 #include "request/arrival.h"
 #include "request/lifecycle.h"
@@ -41,13 +45,16 @@
 /* as JSON in a buffer that doubles, one message takes up to 8/3 of its size */
 #define MAX_MESSAGES 3
 #define MIN_MESSAGE_BYTES ((size_t) 2 * 1024 * 1024)
+/* by default, one user leaves this part of max_connections to the others */
+#define OTHER_USERS_PART 10
 
 /* a backend is one process with one connection */
 static struct
 {
 	bool		is_limited;
 	bool		is_reserved;
-	bool		is_turned_away;
+	bool		is_for_metrics;
+	ErrCode		refusal;		/* not ERR_NONE: the session must end */
 	bool		needs_permit;	/* the few places of other kinds need none */
 	bool		must_wait;
 	bool		holds_too_much;
@@ -61,7 +68,9 @@ extern size_t __sanitizer_get_current_allocated_bytes(void);
 
 static ErrCode on_decision(const StoreVersion *v, const Identity *identity,
 						   ErrCode decision);
-static bool may_stay(const StoreVersion *v, const Identity *identity);
+static ErrCode admit_user(const StoreVersion *v, const Identity *identity);
+static bool claim_user_slot(void);
+static uint32_t user_limit(void);
 static void on_login(void);
 static void become_known(void);
 static void want_permit(bool is_wanted);
@@ -74,6 +83,7 @@ stranger_begin(const BackendStart *start, bool has_user)
 
 	stranger.bell_fd = start->bell_fd;
 	stranger.is_reserved = start->is_reserved;
+	stranger.is_for_metrics = start->use == LISTENER_FOR_METRICS;
 
 	/*
 	 * The console reads only a few kB before its login.  A certificate or a
@@ -81,7 +91,8 @@ stranger_begin(const BackendStart *start, bool has_user)
 	 */
 	if (start->use == LISTENER_FOR_CONSOLE)
 		return;
-	if (has_user && !start->is_reserved && !start->is_refused)
+	if (has_user && !start->is_reserved && !start->is_refused &&
+		claim_user_slot())
 	{
 		become_known();
 		return;
@@ -89,7 +100,7 @@ stranger_begin(const BackendStart *start, bool has_user)
 	requests_report_identity(&ops);
 	stranger.is_limited = true;
 	stranger.needs_permit = !start->is_reserved && !start->is_refused &&
-		start->use != LISTENER_FOR_METRICS;
+		!stranger.is_for_metrics;
 	stranger.first_bytes = heap_bytes();
 	outbox_set_room(UNREAD_BYTES);
 }
@@ -109,7 +120,7 @@ stranger_is_limited(void)
 bool
 stranger_is_turned_away(void)
 {
-	return stranger.is_turned_away;
+	return stranger.refusal != ERR_NONE;
 }
 
 void
@@ -149,45 +160,93 @@ stranger_holds_too_much(void)
 static ErrCode
 on_decision(const StoreVersion *v, const Identity *identity, ErrCode decision)
 {
-	if (stranger.is_reserved && !may_stay(v, identity))
+	if (stranger.refusal != ERR_NONE)
+		return stranger.refusal;
+	stranger.refusal = admit_user(v, identity);
+	if (stranger.refusal != ERR_NONE)
 	{
-		if (!stranger.is_turned_away)
-			counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
-		stranger.is_turned_away = true;
-		return ERR_TOO_MANY_CONNECTIONS;
+		counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
+		return stranger.refusal;
 	}
 	if (v->auth_enabled ? identity->kind != IDENTITY_NONE : decision == ERR_NONE)
 		become_known();
 	return decision;
 }
 
-/*
- * May the client of a reserved place stay?  An administrator may.  A user with few
- * places may too, and the door is asked to give that user an ordinary place.
- */
-static bool
-may_stay(const StoreVersion *v, const Identity *identity)
+/* May the connection stay with this identity?  Returns ERR_NONE or the refusal. */
+static ErrCode
+admit_user(const StoreVersion *v, const Identity *identity)
 {
 	AccessOp	need = {.need = NEED_ADMIN};
-	const AccessList access = {.ops = &need,.n = 1};
+	const AccessList admin = {.ops = &need,.n = 1};
 
-	if (!v->auth_enabled)
-		return false;
-	if (authorize(v, identity, &access) == ERR_NONE)
-		return true;
-	need.need = NEED_IDENTITY;
-	if (stranger.is_turned_away || authorize(v, identity, &access) != ERR_NONE ||
-		census_find_victim(proof_user_key(control_own_slot())) < 0)
-		return false;
-	atomic_store(&control_self()->wants_place, true);
-	return true;
+	if (v->auth_enabled && authorize(v, identity, &admin) == ERR_NONE)
+		return ERR_NONE;
+	if (stranger.is_reserved)
+		return ERR_TOO_MANY_CONNECTIONS;
+	if (!v->auth_enabled || identity->kind == IDENTITY_NONE || claim_user_slot())
+		return ERR_NONE;
+	elog_warning("too many connections for user \"%.*s\": "
+				 "max_connections_per_user allows %u", (int) identity->user.len,
+				 identity->user.data, user_limit());
+	return ERR_USER_CONNECTION_LIMIT;
 }
 
-/* IdentityOps.logged_in.  In a reserved place the next request decides. */
+/*
+ * Count this connection for the user that its client has proved, until the
+ * backend ends.  Returns false if that user is at the limit.
+ *
+ * There is no counter that a crash could leave wrong: the postmaster clears the
+ * slot of a dead backend.  The claim comes before the count, so simultaneous
+ * connections never exceed the limit, but may all be refused its last slot.
+ */
+static bool
+claim_user_slot(void)
+{
+	const uint64_t user_key = proof_user_key(control_own_slot());
+	const int	nslots = (int) control_sizes()->nslots;
+	uint32_t	nused = 0;
+	uint32_t	nown = 0;
+
+	if (user_key == 0 || stranger.is_for_metrics)
+		return true;
+	atomic_store(&control_self()->counted_user, user_key);
+
+	/*
+	 * A used slot has an odd generation.  Reading a slot itself costs a page
+	 * fault, which a server with few connections can spare.
+	 */
+	for (int slot = 0; slot < nslots; slot++)
+		nused += control_generation(slot) % 2 == 1;
+	if (nused <= user_limit())
+		return true;
+	for (int slot = 0; slot < nslots; slot++)
+		nown += control_generation(slot) % 2 == 1 &&
+			atomic_load(&control_slot(slot)->counted_user) == user_key;
+	if (nown <= user_limit())
+		return true;
+	atomic_store(&control_self()->counted_user, 0);
+	return false;
+}
+
+static uint32_t
+user_limit(void)
+{
+	uint32_t	all = control_sizes()->max_connections;
+
+	if (guc_max_connections_per_user > 0)
+		return (uint32_t) guc_max_connections_per_user;
+	return all - all / OTHER_USERS_PART;
+}
+
+/*
+ * IdentityOps.logged_in.  In a reserved slot, or beyond the user's limit, the
+ * next request decides, because only a request shows the user's roles.
+ */
 static void
 on_login(void)
 {
-	if (!stranger.is_reserved)
+	if (!stranger.is_reserved && stranger.refusal == ERR_NONE && claim_user_slot())
 		become_known();
 }
 
@@ -199,8 +258,6 @@ become_known(void)
 	outbox_set_room(OUTBOX_MAX_BYTES);
 	atomic_store(&control_self()->claims_identity, true);
 	want_permit(false);
-	if (stranger.is_reserved)
-		(void) eventfd_write(stranger.bell_fd, 1);
 	close(stranger.bell_fd);
 }
 

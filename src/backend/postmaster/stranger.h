@@ -15,7 +15,7 @@ extern void stranger_begin(const BackendStart *start, bool has_user);
 extern void stranger_end(void);
 /* do the limits on memory still apply? */
 extern bool stranger_is_limited(void);
-/* the client has a reserved place and may not stay: end the session */
+/* a limit on connections has refused the client: end the session */
 extern bool stranger_is_turned_away(void);
 
 /* measure the memory, after input or output; the next two give the result */

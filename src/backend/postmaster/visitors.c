@@ -73,18 +73,6 @@ visitors_add(Visitors *visitors, int fd, const HbaOrigin *origin)
 	return visitor;
 }
 
-Visitor *
-visitors_add_served(Visitors *visitors, const HbaOrigin *origin)
-{
-	Visitor    *visitor = visitors_add(visitors, -1, origin);
-
-	while (visitor->phase < VISITOR_SERVED)
-		visitors_advance(visitors, visitor);
-	TAILQ_REMOVE(&visitors->list, visitor, link);
-	TAILQ_INSERT_HEAD(&visitors->list, visitor, link);
-	return visitor;
-}
-
 void
 visitors_advance(Visitors *visitors, Visitor *visitor)
 {

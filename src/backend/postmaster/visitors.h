@@ -59,8 +59,6 @@ typedef struct Visitors
 extern void visitors_init(uint32_t max);
 /* a silent one, which owns fd */
 extern Visitor *visitors_add(Visitors *visitors, int fd, const HbaOrigin *origin);
-/* Add a connection that has a backend already, as the oldest visitor. */
-extern Visitor *visitors_add_served(Visitors *visitors, const HbaOrigin *origin);
 /* to the next phase; at VISITOR_HANDSHAKE the caller takes fd over */
 extern void visitors_advance(Visitors *visitors, Visitor *visitor);
 extern void visitors_remove(Visitors *visitors, Visitor *visitor);

@@ -28,8 +28,6 @@
 
 /* tokens that one connection can use at a time without asking again */
 #define PROOF_TOKENS 32
-/* for proof_get(): the user of the last login, which proves no right */
-#define PROOF_LAST_LOGIN (PROOF_TOKENS + 1)
 /* roles and limits of an identity together */
 #define PROOF_MAX_RIGHTS_BYTES 2048
 
@@ -92,20 +90,9 @@ extern uint32_t proof_take_revoked(void);
 
 /* Authenticator: it has accepted a password or a token of this client. */
 extern void proof_note_accepted(int slot, uint64_t generation, Bytes user);
-extern void proof_set_last_login(int slot, uint64_t generation,
-								 const Identity *identity);
 
 /* Has the slot's client ever shown a good password, token or certificate? */
 extern bool proof_has_any(int slot);
-
-/* Authenticator: no user of this generation's client exists; 0 clears the mark. */
-extern void proof_set_lapsed(int slot, uint64_t generation);
-/* proof_has_any(), and the slot has no such mark */
-extern bool proof_has_user(int slot);
-
-/* The postmaster asks the authenticator to bring the marks up to date. */
-extern void proof_request_review(void);
-extern bool proof_take_review_request(void);
 
 /*
  * A hash of the name that the slot's client has proved last; 0: none.  It serves

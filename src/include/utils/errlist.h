@@ -44,6 +44,7 @@ ERR(ERR_BYTE_LIMIT, 8, 429, "53400", "claviger: the role's limit on bytes under 
 ERR(ERR_LEASE_LIMIT, 8, 429, "53400", "claviger: the user has too many leases")
 ERR(ERR_TOO_MANY_LEASES, 8, 429, "53400", "claviger: too many leases")
 ERR(ERR_TOO_MANY_CONNECTIONS, 8, 429, "53300", "claviger: too many connections")
+ERR(ERR_USER_CONNECTION_LIMIT, 8, 429, "53300", "claviger: too many connections for this user")
 ERR(ERR_TOO_MANY_LOGINS, 8, 429, "53400", "claviger: too many logins are waiting to be checked")
 ERR(ERR_ANSWER_TOO_LARGE, 8, 429, "54000", "claviger: the answer is larger than 255 MB; ask for it in parts, or with RangeStream")
 ERR(ERR_SNAPSHOT_TOO_OLD, 8, 429, "72000", "claviger: the request held its snapshot for too long")

@@ -91,6 +91,7 @@ guc_is_alterable(const char *name)
 		"election_timeout", "grpc_keepalive_interval", "grpc_keepalive_timeout",
 		"heartbeat_interval", "huge_pages", "lease_checkpoint_interval", "log_format",
 		"log_level", "log_min_duration", "max_concurrent_streams", "max_connections",
+		"max_connections_per_user",
 		"max_learners", "max_leases_per_user", "max_request_bytes", "max_txn_ops",
 		"persist_queue_bytes", "quota_backend_bytes", "raft_log_segment_bytes",
 		"shared_memory_size", "snapshot_catchup_entries", "snapshot_max_age",

@@ -91,10 +91,15 @@ typedef struct ProcSlot
 
 	/* atomic: the owner writes, and postmaster/door.c reads with suspicion */
 	_Atomic bool claims_identity;
-	_Atomic bool wants_place;	/* an ordinary one for its reserved one */
 	_Atomic bool wants_permit;
 	/* atomic: the postmaster's answer; it never reads this back */
 	_Atomic bool has_permit;
+
+	/*
+	 * atomic: the owner writes, other backends count; the proof_user_key() under
+	 * which the connection counts for max_connections_per_user, or 0
+	 */
+	_Atomic uint64_t counted_user;
 
 	/* atomic: the owner writes; control_reap_slot() counts them as lost */
 	_Atomic uint32_t unsent_events; /* for the audit */
