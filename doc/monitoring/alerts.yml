@@ -128,7 +128,8 @@ groups:
           runbook: monitoring.md#clavigerquotahigh
 
       - alert: ClavigerQuotaReached
-        expr: claviger:quota_used:ratio > 0.95
+        # refusals keep the ratio just below 0.95
+        expr: claviger:quota_used:ratio > 0.94
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -43,7 +43,7 @@ CASES = [
     ('QuotaHigh', *QUOTA, 'claviger_auth_enabled 1', 'claviger_quota_claimed_bytes 810|790'),
     ('QuotaHigh', QUOTA[0], 'claviger_auth_enabled 0', 'claviger_quota_claimed_bytes 990',
      'etcd_mvcc_db_total_size_in_bytes 810|500'),
-    ('QuotaReached', *QUOTA, 'claviger_auth_enabled 1', 'claviger_quota_claimed_bytes 951|940'),
+    ('QuotaReached', *QUOTA, 'claviger_auth_enabled 1', 'claviger_quota_claimed_bytes 941|930'),
     ('QuotaFillsSoon', *QUOTA, 'claviger_auth_enabled 1', 'claviger_quota_claimed_bytes 500+2|500+1'),
     ('WritesRefused', 'claviger_no_space_refusals_total 0x87 1|5x87 0'),
     ('NoSpaceAlarm', ALARM % ('NOSPACE', '1|0'), ALARM % ('CORRUPT', 1)),

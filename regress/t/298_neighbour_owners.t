@@ -176,15 +176,15 @@ def test_quota(member):
     bob, eve, root = (User(member, name) for name in ('bob', 'eve', 'root'))
     TAP.equal((at_once(510, eve.grant).count(None), bob.grant()), (QUOTA // 8192, None),
               'by default one user cannot take all leases')
-    TAP.equal(eve.put(b'k', 1400000), None, 'below the reserve a user has no portion')
+    TAP.equal(eve.put(b'k', 1400000), None, 'below 95 % of the quota a user may write any amount')
     for size in (1400000, 200000, 20000, 2000):
-        answers = at_once(16, lambda: eve.put(b'k', size))
+        answers = [None]
         while None in answers:
             answers = [eve.put(b'k', size)]
     TAP.equal((set(answers), eve.call('KV/Put', key=b'k', ignore_value=True)), ({NO_SPACE}, NO_SPACE),
               'a user who writes without end is refused')
-    TAP.ok(0.94 < member.status().dbSize / QUOTA < 0.963, 'near 95 % of the quota', member.status().dbSize)
-    TAP.equal([bob.put(b'b', 5000), bob.grant(), root.put(b'r', 100000)], [None] * 3, 'the others go on')
+    TAP.ok(0.94 < member.status().dbSize / QUOTA < 0.95, 'at 95 % of the quota', member.status().dbSize)
+    TAP.equal([bob.put(b'b', 5000), root.put(b'r', 100000), bob.grant()], [NO_SPACE, None, NO_SPACE], 'so are other users, but not root')
     TAP.equal((len(member.call('Maintenance/Alarm').alarms), 'writes of user "eve"' in member.log_text()), (0, True),
               'there is no alarm, but a warning')
     compact(member)

@@ -32,7 +32,7 @@ TAP.equal([rule['annotations']['runbook'] for rule in monitoring.ALERTS.values()
           ['monitoring.md#' + name.lower() for name in re.findall(r'^### (\w+)', monitoring.MANUAL, re.M)],
           'each alert points to its section of the manual')
 
-TAP.ok(member.status().dbSize < 0.6 * monitoring.QUOTA and value('quota_claimed_bytes') > 0.95 * monitoring.QUOTA,
+TAP.ok(member.status().dbSize < 0.6 * monitoring.QUOTA and value('quota_claimed_bytes') > 0.94 * monitoring.QUOTA,
        'the claimed size explains a refusal that dbSize does not')
 TAP.equal((value('no_space_refusals_total'), value('limit_refusals_total')), (2, 0), 'refusals are counted')
 TAP.ok(value('store_used_bytes') < value('store_data_limit_bytes'), 'the limit of the memory')

@@ -1808,31 +1808,6 @@ test_estimate_of_tombstones(void **state)
 				sizeof(long_key) / 32);
 }
 
-/* Members remove compacted versions at different times, but must decide alike. */
-static void
-test_ceiling_ignores_removal(void **state)
-{
-	uint64_t	size = 2 * LEASE_LIVE_BYTES + 3 * (sizeof(KvVersion) + 1) + 3;
-
-	put("a", "old");
-	put("a", "new");
-	put_long_keys();
-	delete_from("k");
-	put("b", "its tombstone stays");
-	delete_from("b");
-	assert_true(meter_store_exceeds(store_draft(), 0, size));
-	assert_int_equal(mvcc_compact_begin(store_draft(),
-										store_draft()->kv_revision), ERR_NONE);
-	do
-	{
-		assert_false(meter_store_exceeds(store_draft(), 0, size));
-		assert_true(meter_store_exceeds(store_draft(), 1, size));
-		store_draft()->retained_since = 0;
-		store_publish();
-	} while (!mvcc_compact_step(store_draft(), 1, NULL));
-	assert_int_equal(meter_store_claimed(store_draft()), size);
-}
-
 /* Values that are not there yet count as if they were. */
 static void
 test_estimate_before_a_put(void **state)
@@ -2234,8 +2209,6 @@ main(void)
 		cmocka_unit_test_setup_teardown(test_estimate_of_comparisons, setup,
 										teardown),
 		cmocka_unit_test_setup_teardown(test_estimate_of_tombstones, setup,
-										teardown),
-		cmocka_unit_test_setup_teardown(test_ceiling_ignores_removal, setup,
 										teardown),
 		cmocka_unit_test_setup_teardown(test_estimate_before_a_put, setup,
 										teardown),

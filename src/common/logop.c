@@ -135,7 +135,6 @@ logop_encode(const LogOp *op, Buf *out)
 	buf_put_u16(out, (uint16_t) op->kind);
 	identity_encode(&op->identity, out);
 	put_operation(out, op);
-	logop_encode_ceiling(op, out);
 	Assert(op->base_index == 0 || logop_changes_auth(op->kind));
 	if (op->base_index > 0)
 		buf_put_varint(out, op->base_index);
@@ -160,22 +159,6 @@ logop_changes_auth(LogOpKind kind)
 {
 	return (kind >= LOGOP_AUTH_ENABLE && kind <= LOGOP_ROLE_REVOKE_PERMISSION) ||
 		kind == LOGOP_ROLE_LIMIT;
-}
-
-bool
-logop_takes_ceiling(const LogOp *op)
-{
-	return op->identity.user.len > 0 &&
-		(op->kind == LOGOP_PUT || op->kind == LOGOP_TXN ||
-		 (op->kind == LOGOP_LEASE_GRANT && op->lease.max_owned > 0));
-}
-
-void
-logop_encode_ceiling(const LogOp *op, Buf *out)
-{
-	Assert(op->ceiling == 0 || logop_takes_ceiling(op));
-	if (op->ceiling > 0)
-		buf_put_varint(out, op->ceiling);
 }
 
 void
@@ -646,16 +629,15 @@ get_operation(Decoder *d, LogOp *op)
 	return false;
 }
 
-/* The optional last fields: a base index and its time, or a ceiling. */
+/* The optional last fields: a base index and its time. */
 static bool
 get_trailer(Decoder *d, LogOp *op)
 {
 	if (cursor_left(&d->cur) == 0)
 		return true;
-	if (logop_changes_auth(op->kind))
-		return get_uint(d, &op->base_index) && op->base_index > 0 &&
-			(cursor_left(&d->cur) == 0 || (get_uint(d, &op->base_us) && op->base_us > 0));
-	return logop_takes_ceiling(op) && get_uint(d, &op->ceiling) && op->ceiling > 0;
+	return logop_changes_auth(op->kind) &&
+		get_uint(d, &op->base_index) && op->base_index > 0 &&
+		(cursor_left(&d->cur) == 0 || (get_uint(d, &op->base_us) && op->base_us > 0));
 }
 
 static bool

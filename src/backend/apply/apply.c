@@ -16,8 +16,7 @@
  * no decision here depends on them.
  *
  * The quota is not checked: a member over its quota must do what the others do.
- * The backend refuses a request before it proposes an entry.  Only the ceiling
- * that an entry carries is enforced here (owners.c).
+ * A member refuses a request before it proposes an entry.
  *
  * Thread: apply.
  */

@@ -3,8 +3,8 @@
  *	  The limits of users on leases, and of roles on bytes.
  *
  * Apply enforces them, not the backend, so that concurrent requests cannot
- * exceed them together.  The limit on leases and the ceiling of the store come
- * with the entry; the limits on prefixes are part of the roles.
+ * exceed them together.  The limit on leases comes with the entry; the limits
+ * on prefixes are part of the roles.
  * See doc/design/owners.md.
  *
  * Thread: apply.
@@ -17,19 +17,16 @@
 #include "mvcc/meter.h"
 #include "owners.h"
 
-static bool exceeds_ceiling(StoreVersion *draft, const LogOp *op);
 static bool exceeds_limit(const StoreVersion *draft, const RoleEntry *role,
 						  const LogOp *op);
 static void want_meters(StoreVersion *draft, const RoleEntry *role);
 
 ErrCode
-owners_check_bytes(StoreVersion *draft, const LogOp *op)
+owners_check_bytes(const StoreVersion *draft, const LogOp *op)
 {
 	RoleNameCursor roles;
 	Bytes		name;
 
-	if (op->ceiling > 0 && exceeds_ceiling(draft, op))
-		return ERR_NO_SPACE;
 	if (likely(draft->meters.nitems == 0) ||
 		!auth_is_limited(draft, &op->identity, &roles))
 		return ERR_NONE;
@@ -88,17 +85,6 @@ owners_list_leases(const StoreVersion *draft, Bytes user, MemContext *mcx,
 	}
 	Assert(n == owner->nleases);
 	return n;
-}
-
-/* The first comparison spares most puts the search for their user. */
-static bool
-exceeds_ceiling(StoreVersion *draft, const LogOp *op)
-{
-	uint64_t	claim = meter_claim(draft, op).bytes;
-
-	return unlikely(meter_store_claimed(draft) + claim > op->ceiling) &&
-		auth_is_limited(draft, &op->identity, NULL) &&
-		meter_store_exceeds(draft, claim, op->ceiling);
 }
 
 static bool

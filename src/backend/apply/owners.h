@@ -9,11 +9,8 @@
 #include "storage/cow/store.h"
 #include "utils/errcodes.h"
 
-/*
- * ERR_NO_SPACE if op exceeds its ceiling.
- * ERR_BYTE_LIMIT if the puts of op exceed a limit of one of its user's roles.
- */
-extern ErrCode owners_check_bytes(StoreVersion *draft, const LogOp *op);
+/* ERR_BYTE_LIMIT if the puts of op exceed a limit of one of its user's roles. */
+extern ErrCode owners_check_bytes(const StoreVersion *draft, const LogOp *op);
 
 /* Keep a meter for each limited prefix.  Call it when limits have changed. */
 extern void owners_choose_meters(StoreVersion *draft);

@@ -19,9 +19,6 @@
  */
 #define VERSION_BYTES 64
 
-static_assert(sizeof(KvVersion) == 56 && LEASE_LIVE_BYTES == 256,
-			  "meter_store_exceeds() must decide alike in all releases");
-
 typedef struct Meter
 {
 	CowItem		item;			/* the prefix */
@@ -36,7 +33,6 @@ typedef struct Costing
 	const StoreVersion *v;
 	Bytes		prefix;
 	bool		counts_tombstones;
-	bool		has_kept_value; /* result: a put has ignore_value */
 } Costing;
 
 static uint64_t op_cost(Costing *costing, const LogOp *op);
@@ -44,7 +40,6 @@ static uint64_t txn_cost(Costing *costing, const TxnOp *txn);
 static uint64_t branch_cost(Costing *costing, const KvOp *ops, uint32_t n);
 static uint64_t put_cost(Costing *costing, const PutOp *put);
 static uint64_t count_prefix(const StoreVersion *v, Bytes prefix);
-static uint64_t count_retained(const StoreVersion *v);
 static uint64_t version_bytes(const KvVersion *kv);
 static size_t common_length(Bytes a, Bytes b);
 
@@ -63,34 +58,12 @@ meter_cost(const StoreVersion *v, const LogOp *op, Bytes prefix)
 }
 
 /* An overwrite needs no further tombstone, but finding that out costs a search. */
-MeterClaim
+uint64_t
 meter_claim(const StoreVersion *v, const LogOp *op)
 {
-	Costing		costing = {.v = v,.counts_tombstones = true};
-	uint64_t	bytes = op->kind == LOGOP_LEASE_GRANT ? LEASE_LIVE_BYTES :
-		op_cost(&costing, op);
-
-	return (MeterClaim) {.bytes = bytes,.may_grow = costing.has_kept_value};
-}
-
-/*
- * Members remove compacted versions at their own pace, so live_bytes is only an
- * upper bound of the common size.  retained_bytes leaves those versions out.
- * It is counted at most once for each compaction, and only near the ceiling.
- */
-bool
-meter_store_exceeds(StoreVersion *draft, uint64_t claim, uint64_t ceiling)
-{
-	if (likely(meter_store_claimed(draft) + claim <= ceiling))
-		return false;
-	if (draft->retained_since != draft->compacted_revision)
-	{
-		draft->retained_bytes = count_retained(draft);
-		draft->retained_since = draft->compacted_revision;
-	}
-	Assert(draft->retained_bytes <= draft->live_bytes);
-	return draft->retained_bytes + draft->tombstones_due +
-		(uint64_t) draft->leases.nitems * LEASE_LIVE_BYTES + claim > ceiling;
+	if (op->kind == LOGOP_LEASE_GRANT)
+		return LEASE_LIVE_BYTES;
+	return op_cost(&(Costing) {.v = v,.counts_tombstones = true}, op);
 }
 
 void
@@ -216,7 +189,6 @@ put_cost(Costing *costing, const PutOp *put)
 
 	if (common_length(costing->prefix, put->key) < costing->prefix.len)
 		return 0;
-	costing->has_kept_value |= put->ignore_value;
 	old = put->ignore_value ? mvcc_get(costing->v, put->key, 0) : NULL;
 	return (costing->counts_tombstones ? 2 * bare : bare) +
 		(old != NULL ? old->value_len : put->value.len);
@@ -238,28 +210,6 @@ count_prefix(const StoreVersion *v, Bytes prefix)
 			bytes += version_bytes(kv);
 		if (kv != NULL && !kvversion_is_tombstone(kv))
 			bytes += version_bytes(kv);
-	}
-	return bytes;
-}
-
-/*
- * The versions that every copy of the state has (snapshot/walk.c).  Tombstones of
- * the compacted revision are among them: they stay until the next compaction.
- */
-static uint64_t
-count_retained(const StoreVersion *v)
-{
-	uint64_t	bytes = 0;
-
-	COWTREE_FOREACH(item, &v->keys)
-	{
-		const KvVersion *kv = kvversion_from_item(item);
-
-		for (; kv != NULL && kv->mod_revision > v->compacted_revision; kv = kvversion_prev(kv))
-			bytes += kvversion_size(kv);
-		if (kv != NULL &&
-			(!kvversion_is_tombstone(kv) || kv->mod_revision == v->compacted_revision))
-			bytes += kvversion_size(kv);
 	}
 	return bytes;
 }

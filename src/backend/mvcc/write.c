@@ -272,7 +272,6 @@ version_link(StoreVersion *draft, KvVersion *kv)
 
 	atomic_init(&kv->prev, before);
 	draft->live_bytes += kvversion_size(kv);
-	draft->retained_bytes += kvversion_size(kv);
 	if (!kv->item.is_tombstone)
 		draft->tombstones_due += sizeof(*kv) + kv->item.key_len;
 	if (lives(before))

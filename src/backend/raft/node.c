@@ -56,20 +56,12 @@ static RaftEntry **entry_at(const RaftNode *node, uint64_t index);
 RaftEntry *
 raft_entry_create(Bytes data)
 {
-	return raft_entry_create_joined(data, BYTES_EMPTY);
-}
-
-RaftEntry *
-raft_entry_create_joined(Bytes data, Bytes suffix)
-{
-	RaftEntry  *entry = xmalloc(sizeof(*entry) + data.len + suffix.len);
+	RaftEntry  *entry = xmalloc(sizeof(*entry) + data.len);
 
 	memset(entry, 0, sizeof(*entry));
 	if (data.len > 0)
 		memcpy(entry->bytes, data.data, data.len);
-	if (suffix.len > 0)
-		memcpy(entry->bytes + data.len, suffix.data, suffix.len);
-	entry->log.data = bytes_make(entry->bytes, data.len + suffix.len);
+	entry->log.data = bytes_make(entry->bytes, data.len);
 	return entry;
 }
 

@@ -284,9 +284,8 @@ begin_wait(Request *req)
  * raises the alarm, and is answered when the alarm is on.  Other users are only
  * refused: they could not clear the alarm.
  *
- * Users can exceed the quota while compacted versions await their removal.  That
- * ends by itself, so it raises no alarm.  The removal may have ended since the
- * refusal, so the quota is checked again.
+ * The refusal may come from an alarm that was cleared since, so the quota is
+ * checked again.
  */
 static ReqResult
 refuse_no_space(Request *req, const LogOp *refused)
@@ -296,11 +295,9 @@ refuse_no_space(Request *req, const LogOp *refused)
 		.identity = req->auth.identity,
 		.alarm.member_id = atomic_load(&store_raft_status()->member_id),
 	};
-	int64_t		removed = atomic_load(&store_raft_status()->removed_revision);
 	const StoreVersion *v = store_pin();
 	AccessList	admin = {.ops = &(AccessOp) {.need = NEED_ADMIN},.n = 1};
 	bool		raises = !alarm_is_on(v, ALARM_NO_SPACE) &&
-		(!v->auth_enabled || removed >= v->compacted_revision) &&
 		limits_check_quota(v, refused) == ERR_NO_SPACE &&
 		authorize(v, &req->auth.identity, &admin) == ERR_NONE;
 

@@ -120,7 +120,6 @@ describe_entry(Line *line, const DecodedEntry *entry, bool with_values)
 	{
 		show_operation(line, &entry->op, with_values);
 		show_identity(line, &entry->op.identity);
-		line_optional(line, "ceiling", (int64_t) entry->op.ceiling);
 		line_optional(line, "base_index", (int64_t) entry->op.base_index);
 	}
 	if (raft_entry_is_forwarded(entry->log, &origin, &ticket))

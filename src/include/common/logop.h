@@ -109,8 +109,6 @@ typedef struct LogOp
 {
 	LogOpKind	kind;
 	Identity	identity;
-	uint64_t	ceiling;		/* bytes up to which a user without the role root
-								 * may fill the store by this entry; 0: any */
 	uint64_t	base_index;		/* logop_changes_auth(): a log index that was
 								 * applied while the client still waited
 								 * (raft/node_fence.c); 0: unknown */
@@ -204,10 +202,6 @@ extern LogOpSubmitter logop_submitter(LogOpKind kind);
 
 /* Is it an administrator's change of a user, a role or of auth itself? */
 extern bool logop_changes_auth(LogOpKind kind);
-
-/* The ceiling is the last field, so it can be appended to an entry without one. */
-extern bool logop_takes_ceiling(const LogOp *op);
-extern void logop_encode_ceiling(const LogOp *op, Buf *out);
 
 /*
  * An identity as in an entry, for what is sent to the raft worker but not

@@ -27,14 +27,8 @@ extern uint64_t meter_read(const StoreVersion *v, Bytes prefix);
  */
 extern uint64_t meter_cost(const StoreVersion *v, const LogOp *op, Bytes prefix);
 
-/* The room in the quota that an operation needs. */
-typedef struct MeterClaim
-{
-	uint64_t	bytes;			/* with a later tombstone for each put */
-	bool		may_grow;		/* bytes depends on the values in the store */
-} MeterClaim;
-
-extern MeterClaim meter_claim(const StoreVersion *v, const LogOp *op);
+/* The room in the quota that an operation needs, with a tombstone for each put. */
+extern uint64_t meter_claim(const StoreVersion *v, const LogOp *op);
 
 /* The size of this member's store if all keys were deleted now. */
 static inline uint64_t
@@ -44,9 +38,6 @@ meter_store_claimed(const StoreVersion *v)
 }
 
 /* ---- Thread: apply ---- */
-
-/* Would a further claim exceed the ceiling?  All members answer alike. */
-extern bool meter_store_exceeds(StoreVersion *draft, uint64_t claim, uint64_t ceiling);
 
 /*
  * To choose the prefixes, call meter_want() for each, then

@@ -72,7 +72,6 @@ typedef struct RaftEntry
 
 /* a copy of data as an entry without index; free() releases it */
 extern RaftEntry *raft_entry_create(Bytes data);
-extern RaftEntry *raft_entry_create_joined(Bytes data, Bytes suffix);
 /*
  * The command as it was submitted.  Empty for a proposal that was dropped on its
  * way, and for the other types of entries.

@@ -37,9 +37,9 @@
 #include "common/logop.h"
 #include "lease/lease.h"
 #include "lease/renewal.h"
+#include "mvcc/meter.h"
 #include "mvcc/mvcc.h"
 #include "peer/peer.h"
-#include "reserve.h"
 #include "storage/bdb/persist.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
@@ -53,6 +53,9 @@
 /* proposed and not yet applied; above, the rings have to wait */
 #define MAX_PENDING_ENTRIES 10000
 #define MAX_PENDING_BYTES ((uint64_t) 64 * 1024 * 1024)
+/* only the role root may fill the last 5 % of the quota */
+#define ROOT_QUOTA_PART 20
+#define QUOTA_WARNING_MS 60000
 /* an operation with more steps is expensive */
 #define CHEAP_STEPS 256
 /*
@@ -114,6 +117,7 @@ static ErrCode move_leader(const Submission *s, const RaftWaiter *who);
 static ErrCode check_logop(const RaftWaiter *who);
 static bool may_submit(const RaftWaiter *who, const LogOp *op);
 static ErrCode check_sender(const RaftWaiter *who, const Identity *identity);
+static ErrCode check_user_quota(void);
 static bool quota_is_near(void);
 static ErrCode authorize_sender(const RaftWaiter *who, const Identity *identity,
 								const StoreVersion *v, const AccessList *needs);
@@ -500,7 +504,7 @@ check_logop(const RaftWaiter *who)
 {
 	ErrCode		error;
 
-	if (!me.op_is_sound || me.op.ceiling != 0 || !may_submit(who, &me.op))
+	if (!me.op_is_sound || !may_submit(who, &me.op))
 		return ERR_INTERNAL;
 	if (me.op.kind == LOGOP_QUOTA_REACHED && !quota_is_near())
 		return ERR_INTERNAL;
@@ -511,7 +515,48 @@ check_logop(const RaftWaiter *who)
 	error = check_sender(who, &me.op.identity);
 	if (error != ERR_NONE)
 		return error;
-	return reserve_admit(&me.op);
+	return check_user_quota();
+}
+
+/*
+ * Refuse a user without the role root at 95 % of the quota, so that no such user
+ * brings the alarm NOSPACE upon all.  Deletes are never refused, so each key
+ * counts with its later tombstone.
+ *
+ * Entries that are not yet applied do not count.  The check is made here and not
+ * in the backend, because admission.c bounds those entries from here on.
+ */
+static ErrCode
+check_user_quota(void)
+{
+	static int64_t next_warning_ms;
+	const Identity *identity = &me.op.identity;
+	uint64_t	quota = (uint64_t) guc_effective_quota();
+	const StoreVersion *v;
+	uint64_t	claim;
+	bool		is_refused;
+
+	if (identity->user.len == 0)
+		return ERR_NONE;
+	v = store_pin();
+	claim = meter_claim(v, &me.op);
+	/* only a backend that was taken over raises the alarm for such a user */
+	is_refused = (me.op.kind == LOGOP_QUOTA_REACHED ||
+				  (claim > 0 && meter_store_claimed(v) + claim >
+				   quota - quota / ROOT_QUOTA_PART)) &&
+		auth_is_limited(v, identity, NULL);
+	store_unpin();
+	if (!is_refused)
+		return ERR_NONE;
+	if (clock_coarse_ms() >= next_warning_ms)
+	{
+		next_warning_ms = clock_coarse_ms() + QUOTA_WARNING_MS;
+		elog_write(LOG_LEVEL_WARNING, NULL,
+				   "Compact and delete keys, or raise quota_backend_bytes.",
+				   "the quota is nearly reached: refusing writes of user \"%.*s\"",
+				   (int) identity->user.len, identity->user.data);
+	}
+	return ERR_NO_SPACE;
 }
 
 /* Does logoplist.h allow this process to submit this kind of operation? */
@@ -622,21 +667,17 @@ open_peer_port(const RaftWaiter *who)
 }
 
 /*
- * Appends the ceiling that reserve_admit() has chosen.  A checkpoint is encoded
- * again, because leases_admit() may have cut it, and so is a change of users or
- * roles, which has lost its base_us.
+ * A checkpoint is encoded again, because leases_admit() may have cut it, and so
+ * is a change of users or roles, which has lost its base_us.
  */
 static RaftEntry *
 make_entry(const Submission *s)
 {
 	Buf			encoded;
 
-	buf_init(&encoded, me.scratch);
 	if (me.op.kind != LOGOP_LEASE_CHECKPOINT && !logop_changes_auth(me.op.kind))
-	{
-		logop_encode_ceiling(&me.op, &encoded);
-		return raft_entry_create_joined(s->payload, buf_bytes(&encoded));
-	}
+		return raft_entry_create(s->payload);
+	buf_init(&encoded, me.scratch);
 	logop_encode(&me.op, &encoded);
 	return raft_entry_create(buf_bytes(&encoded));
 }

@@ -93,10 +93,6 @@ typedef struct StoreVersion
 	uint64_t	live_bytes;		/* keys, values and headers that are reachable */
 	uint64_t	tombstones_due; /* bytes that a delete of all keys would add */
 	uint64_t	longest_key;	/* since the start of this member */
-
-	/* see meter_store_exceeds() */
-	uint64_t	retained_bytes;
-	int64_t		retained_since; /* the compacted revision of that count */
 } StoreVersion;
 
 /*

@@ -11,7 +11,7 @@ COUNTER(COUNTER_BACKEND_CRASHES, "claviger_backend_crashes_total", "Backends tha
 COUNTER(COUNTER_HANDSHAKES_FAILED, "claviger_tls_handshakes_failed_total", "TLS handshakes that failed or timed out.")
 COUNTER(COUNTER_REQUESTS, "claviger_requests_total", "Requests begun.")
 COUNTER(COUNTER_REQUESTS_FAILED, "claviger_requests_failed_total", "Requests answered with an error.")
-COUNTER(COUNTER_NO_SPACE, "claviger_no_space_refusals_total", "Writes refused by the quota, its reserve, or for lack of memory.")
+COUNTER(COUNTER_NO_SPACE, "claviger_no_space_refusals_total", "Writes refused by the quota, or for lack of memory.")
 COUNTER(COUNTER_OVER_LIMIT, "claviger_limit_refusals_total", "Writes refused by the limit of a role on bytes, or by a limit on leases.")
 COUNTER(COUNTER_DENIED, "claviger_permission_denied_total", "Requests refused by authorization.")
 COUNTER(COUNTER_AUDIT_LOST, "claviger_audit_lost_total", "Events that the modules for the audit have not kept.")
