@@ -131,7 +131,7 @@ def test_long_queue():
     logins = [Login('user%d' % i, 'right') for i in range(FLOOD)]
     wait_until(lambda: len(DIRECTORY.asked) >= 8, 60)
     TAP.ok(Login('ann', 'guess').error() == FAILED and len(DIRECTORY.asked) > min(DIRECTORY.asked.index('ann') + 4, FLOOD),
-           'a known user is checked early, but not refused early', DIRECTORY.asked)
+           'another user is checked early, but not refused early', DIRECTORY.asked)
     errors = [login.error() for login in logins]
     DIRECTORY.seconds = 0
     TAP.equal(errors, [None] * FLOOD, 'logins wait for longer than module_timeout while the module answers')

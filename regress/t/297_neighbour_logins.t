@@ -76,17 +76,13 @@ def check_overtakes(what, flood, name, honest):
 def test_order():
     check_overtakes('another user', connections(), 'alice', Connection())
     check_overtakes('another address', connections(), 'root', Connection('127.0.0.2'))
-    guessers = connections()
-    for connection in guessers:
-        connection.ask('root', 'guess').answer()
-    check_overtakes('connections from its address that have guessed at root', guessers, 'root', Connection())
 
 
-def test_refusal_hides_order():
+def test_refusal_waits():
     flood = connections()
     probe = behind_flood(flood, ('nobody', 'guess'), Connection(), ('alice', 'guess'))
     TAP.ok('authentication failed' in probe.answer()['message'] and len(answered(flood)) > 4,
-           'a known user is hashed early, but not refused early', len(answered(flood)))
+           'another user is hashed early, but not refused early', len(answered(flood)))
     for connection in flood:
         connection.answer()
 
@@ -107,7 +103,7 @@ def test_gone():
 
 faults.set_up_auth(SERVER)
 test_order()
-test_refusal_hides_order()
+test_refusal_waits()
 test_gone()
 TAP.equal(SERVER.stop(), 0, 'the server stops cleanly')
 TAP.done()

@@ -77,43 +77,6 @@ test_address_and_user(void **state)
 	assert_in_range(turn_of(make(1, "ann")), 1, 4);
 }
 
-static void
-test_reserved_shares(void **state)
-{
-	loginqueue_note(make(3, "carol"), true);
-	loginqueue_note(make(3, "carol"), false);
-	flood(1000, FLOOD, ANY_NAME);
-	assert_in_range(turn_of(make(4, "carol")), 1, 4);
-	flood(1000, FLOOD, ANY_NAME);
-	assert_in_range(turn_of(make(3, "dave")), 1, 4);
-	flood(1000, FLOOD, ANY_NAME);
-	assert_in_range(turn_of(make(4, "root")), 1, 4);
-	flood(1000, FLOOD, "carol");
-	flood(3, 1, ANY_NAME);
-	assert_in_range(turn_of(make(3, "carol")), 1, 6);
-}
-
-static void
-test_failed_connections(void **state)
-{
-	LoginTicket *honest = make(7, "root");
-	int			turns = 1;
-
-	for (int i = 0; i < FLOOD; i++)
-	{
-		LoginTicket *guess = make(7, "root");
-
-		loginqueue_note(guess, false);
-		loginqueue_add(queue, guess);
-		if (i == FLOOD / 2)
-			loginqueue_add(queue, honest);
-	}
-	while (loginqueue_take(queue) != honest)
-		turns++;
-	assert_in_range(turns, 1, 4);
-	(void) turn_of(honest);
-}
-
 /* Where nothing differs, a login still passes an earlier burst. */
 static void
 test_equal_logins(void **state)
@@ -143,8 +106,6 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_address_and_user),
-		cmocka_unit_test(test_reserved_shares),
-		cmocka_unit_test(test_failed_connections),
 		cmocka_unit_test(test_equal_logins),
 		cmocka_unit_test(test_latest_turn),
 	};

@@ -5,15 +5,10 @@
  * Every second turn goes to the oldest ticket.  The other turns go down a tree
  * of groups, in which the children of each group take turns:
  *
- *	all -> standing -> address -> connection has failed? -> user -> ticket
+ *	all -> address -> user -> ticket
  *
- * The standing says what has logged in successfully before: the address, the
- * user, or the user from this address.  So each standing has a reserved share,
- * and a flood is one group among others at the first level where it differs
- * from an honest login.
- *
- * The order depends on earlier logins, so it could reveal users.  The caller
- * hides it by refusing no login before its latest possible turn.
+ * So a flood is one group among others at the first level where it differs from
+ * an honest login.  The order does not depend on whether a user exists.
  */
 #include "server.h"
 
@@ -21,21 +16,11 @@
 #include <openssl/sha.h>
 
 /* lib and utils */
-#include "lib/array.h"
 #include "utils/elog.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "auth/authstate.h"
 #include "auth/loginqueue.h"
-
-typedef enum Standing
-{
-	STANDING_NONE,
-	STANDING_USER,
-	STANDING_ADDRESS,
-	STANDING_PAIR
-} Standing;
 
 typedef struct LoginGroup
 {
@@ -54,31 +39,12 @@ struct LoginQueue
 	uint64_t	nturns;
 };
 
-/* hashes of a ticket's origin and name */
-typedef struct TicketKeys
-{
-	uint64_t	address;
-	uint64_t	user;
-	uint64_t	pair;
-} TicketKeys;
-
-#define KNOWN_PLACES 65536
 /* a host chooses the rest of its IPv6 address freely */
 #define IPV6_NETWORK_BYTES 8
 
-/* keys of successful logins; a new key replaces the one in its place */
-static uint64_t known_pairs[KNOWN_PLACES];
-
-/* by slot: the generation of a connection on which a login has failed, or 0 */
-static uint64_t *failed;
-static uint32_t nfailed;
-static uint32_t cap_failed;
-
 static LoginGroup *enter_group(LoginGroup *parent, uint64_t key);
 static LoginTicket *rotate(LoginQueue *queue);
-static Standing standing_of(const LoginTicket *ticket, const TicketKeys *keys);
-static uint64_t *failed_generation(int slot);
-static TicketKeys keys_of(const LoginTicket *ticket);
+static uint64_t address_key(const HbaOrigin *origin);
 static uint64_t hash_of(const void *data, size_t len);
 
 LoginQueue *
@@ -101,12 +67,9 @@ loginqueue_destroy(LoginQueue *queue)
 void
 loginqueue_add(LoginQueue *queue, LoginTicket *ticket)
 {
-	TicketKeys	keys = keys_of(ticket);
 	uint64_t	path[] = {
-		standing_of(ticket, &keys),
-		keys.address,
-		*failed_generation(ticket->slot) == ticket->generation,
-		keys.user,
+		address_key(ticket->origin),
+		hash_of(ticket->user.data, ticket->user.len),
 		(uintptr_t) ticket,
 	};
 
@@ -184,26 +147,6 @@ loginqueue_count(const LoginQueue *queue)
 	return queue->all.ntickets;
 }
 
-/*
- * A failure counts against its connection only.  If it counted against user or
- * address, an attacker could take their standing away.
- */
-void
-loginqueue_note(const LoginTicket *ticket, bool has_succeeded)
-{
-	TicketKeys	keys;
-
-	if (!has_succeeded)
-	{
-		*failed_generation(ticket->slot) = ticket->generation;
-		return;
-	}
-	keys = keys_of(ticket);
-	known_pairs[keys.address % KNOWN_PLACES] = keys.address;
-	known_pairs[keys.user % KNOWN_PLACES] = keys.user;
-	known_pairs[keys.pair % KNOWN_PLACES] = keys.pair;
-}
-
 /* Count a ticket in the child with this key.  A new child has the last turn. */
 static LoginGroup *
 enter_group(LoginGroup *parent, uint64_t key)
@@ -241,44 +184,14 @@ rotate(LoginQueue *queue)
 	return group->ticket;
 }
 
-/* Root and the Unix socket are known from the start, for a restart in a flood. */
-static Standing
-standing_of(const LoginTicket *ticket, const TicketKeys *keys)
+/* All clients of Unix sockets count as one address. */
+static uint64_t
+address_key(const HbaOrigin *origin)
 {
-	bool		is_root = bytes_equal_cstr(ticket->user, AUTH_ROOT_USER);
-
-	if (known_pairs[keys->pair % KNOWN_PLACES] == keys->pair)
-		return STANDING_PAIR;
-	if (ticket->origin->is_local || known_pairs[keys->address % KNOWN_PLACES] == keys->address)
-		return is_root ? STANDING_PAIR : STANDING_ADDRESS;
-	if (is_root || known_pairs[keys->user % KNOWN_PLACES] == keys->user)
-		return STANDING_USER;
-	return STANDING_NONE;
-}
-
-static uint64_t *
-failed_generation(int slot)
-{
-	Assert(slot >= 0);
-	array_reserve(NULL, failed, cap_failed, (uint32_t) slot + 1);
-	while (nfailed <= (uint32_t) slot)
-		failed[nfailed++] = 0;
-	return &failed[slot];
-}
-
-static TicketKeys
-keys_of(const LoginTicket *ticket)
-{
-	const HbaOrigin *origin = ticket->origin;
 	size_t		len = hba_address_is_ipv4(origin->address) ?
 		sizeof(origin->address) : IPV6_NETWORK_BYTES;
-	uint64_t	both[] = {
-		/* inverted, so that no name has the key of an address */
-		~hash_of(origin->address, origin->is_local ? 0 : len),
-		hash_of(ticket->user.data, ticket->user.len),
-	};
 
-	return (TicketKeys) {both[0], both[1], hash_of(both, sizeof(both))};
+	return hash_of(origin->address, origin->is_local ? 0 : len);
 }
 
 /* A strong hash, so that an attacker finds no name with the key of another. */

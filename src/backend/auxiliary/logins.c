@@ -26,10 +26,10 @@
  * slowest hash would be done (hashtime.c).  Without that, its time would tell
  * which users exist.
  *
- * Passwords wait for a hashing thread in auth/loginqueue.c, which prefers known
- * users.  So a refusal also waits until the login's latest possible turn.  That
- * time follows from the number of unanswered logins at its arrival alone.  It
- * also slows down a flood that waits for its answers.
+ * Passwords wait for a hashing thread in auth/loginqueue.c.  A refusal also waits
+ * until the login's latest possible turn, which follows from the number of
+ * unanswered logins at its arrival.  This slows down a flood, because a
+ * connection's next login waits for the answer.
  *
  * Each login that was taken from a mailbox passes decide() once, also if its
  * client has gone.  Right and wrong passwords take the same steps from there
@@ -679,8 +679,6 @@ finish_hash(PasswordWork *work)
 {
 	const HashJob *job = &work->job;
 
-	if (work->kind == INQUIRY_LOGIN && job->error == ERR_NONE)
-		loginqueue_note(&work->ticket, job->matches || work->is_trusted);
 	if (job->new_phc[0] != '\0')
 		renew_hash(work);
 	if (job->error != ERR_NONE)

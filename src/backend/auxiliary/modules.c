@@ -480,10 +480,7 @@ on_answer(ModuleUse *use, Proc *proc, const ModuleReport *answer)
 		use->decided_ms = now_ms;
 	if (question->client.origin != NULL &&
 		(answer->result == CLAV_OK || answer->result == CLAV_REFUSED))
-	{
-		loginqueue_note(&question->client, answer->result == CLAV_OK);
 		use->mean_answer_ms += ((double) (now_ms - question->since_ms) - use->mean_answer_ms) / 8;
-	}
 	finish(question, answer);
 }
 

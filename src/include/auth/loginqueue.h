@@ -44,7 +44,4 @@ extern LoginTicket *loginqueue_displace(LoginQueue *queue);
 
 extern int64_t loginqueue_count(const LoginQueue *queue);
 
-/* Remember how a login has ended, for the order of later ones in all queues. */
-extern void loginqueue_note(const LoginTicket *ticket, bool has_succeeded);
-
 #endif							/* AUTH_LOGINQUEUE_H */
