@@ -14,7 +14,7 @@
 
 #include <stdbool.h>
 
-#include "common/logop.h"
+#include "common/identity.h"
 #include "storage/cow/store.h"
 #include "utils/errcodes.h"
 #include "utils/mmgr.h"

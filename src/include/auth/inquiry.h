@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/logop.h"
+#include "common/identity.h"
 #include "lib/buf.h"
 #include "utils/errcodes.h"
 

@@ -23,7 +23,7 @@
 #include "auth/authorize.h"
 #include "auth/authstate.h"
 #include "auth/hba.h"
-#include "common/logop.h"
+#include "common/identity.h"
 #include "storage/ipc/control.h"
 
 /* tokens that one connection can use at a time without asking again */

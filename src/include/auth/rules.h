@@ -15,7 +15,7 @@
 #include <stdbool.h>
 
 #include "auth/hba.h"
-#include "common/logop.h"
+#include "common/identity.h"
 #include "lib/buf.h"
 #include "storage/cow/store.h"
 

@@ -16,6 +16,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/identity.h"
 #include "common/kvop.h"
 #include "lib/buf.h"
 #include "utils/mmgr.h"
@@ -34,37 +35,6 @@ typedef enum LogOpSubmitter
 	BY_AUXILIARY,				/* auxiliary processes, as IDENTITY_INTERNAL */
 	BY_BACKEND					/* also backends, for their clients */
 } LogOpSubmitter;
-
-/* these numbers are in the log: never renumber */
-typedef enum IdentityKind
-{
-	IDENTITY_NONE = 0,			/* anonymous, or auth was off */
-	IDENTITY_TOKEN = 1,
-	IDENTITY_CN = 2,
-	IDENTITY_INTERNAL = 3,		/* the server itself; never from a client */
-	IDENTITY_GRANT = 4			/* a module has proved the user and given the roles;
-								 * void while a stored user has the name */
-} IdentityKind;
-
-/* The user that sends a request. cred_rev: see auth/authstate.h. */
-typedef struct Identity
-{
-	IdentityKind kind;
-	Bytes		user;
-	uint64_t	cred_rev;
-	Bytes		roles;			/* GRANT: names of stored roles, as role_names_add()
-								 * writes them */
-	Bytes		limits;			/* what modules have added to the rights: common/limits.h;
-								 * empty: nothing */
-	uint64_t	login_index;	/* of its simple token (auth/login.h), or 0 */
-} Identity;
-
-/*
- * Add a name to such a list.  Names are sorted and different, and have 1 to
- * 1024 bytes.
- */
-extern void role_names_add(Buf *roles, Bytes name);
-extern bool role_names_are_sound(Bytes roles);
 
 /* etcd's authpb.Permission.Type numbers; stored */
 typedef enum PermType
@@ -202,19 +172,6 @@ extern LogOpSubmitter logop_submitter(LogOpKind kind);
 
 /* Is it an administrator's change of a user, a role or of auth itself? */
 extern bool logop_changes_auth(LogOpKind kind);
-
-/*
- * An identity as in an entry, for what is sent to the raft worker but not
- * logged.
- */
-extern void identity_encode(const Identity *identity, Buf *out);
-/*
- * Move *text behind the identity, which borrows from it.  Returns false if it is
- * malformed.
- */
-extern bool identity_decode(Bytes *text, Identity *identity);
-/* With texts of its own, allocated in mcx. */
-extern Identity identity_copy(MemContext *mcx, const Identity *identity);
 
 /*
  * Decode an entry.  Bytes borrow from data, arrays are allocated in

@@ -1,0 +1,58 @@
+/*
+ * identity.h
+ *	  The user on whose behalf a request runs.
+ *
+ * Authentication produces an Identity, and authorization consumes it.  Each log
+ * entry contains one, so common/logop.c has the encoding.
+ */
+#ifndef COMMON_IDENTITY_H
+#define COMMON_IDENTITY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lib/buf.h"
+#include "utils/mmgr.h"
+
+/* these numbers are in the log: never renumber */
+typedef enum IdentityKind
+{
+	IDENTITY_NONE = 0,			/* anonymous, or auth was off */
+	IDENTITY_TOKEN = 1,			/* a stored user, by a token */
+	IDENTITY_CN = 2,			/* the user of the connection */
+	IDENTITY_INTERNAL = 3,		/* the server itself; never from a client */
+	IDENTITY_GRANT = 4			/* a module has given the name and the roles;
+								 * invalid while a stored user has the name */
+} IdentityKind;
+
+typedef struct Identity
+{
+	IdentityKind kind;
+	Bytes		user;
+	uint64_t	cred_rev;		/* TOKEN: see auth/authstate.h */
+	Bytes		roles;			/* GRANT: written by role_names_add() */
+	Bytes		limits;			/* the policy of modules (common/limits.h);
+								 * empty: none */
+	uint64_t	login_index;	/* of its simple token (auth/login.h), or 0 */
+} Identity;
+
+/* The encoding of log entries, which messages between processes use too. */
+extern void identity_encode(const Identity *identity, Buf *out);
+
+/*
+ * Move *text behind the identity, which borrows from the text.  Returns false
+ * if the text is malformed.
+ */
+extern bool identity_decode(Bytes *text, Identity *identity);
+
+/* The copy has texts of its own, allocated in mcx. */
+extern Identity identity_copy(MemContext *mcx, const Identity *identity);
+
+/*
+ * Add a name to a list of roles.  Names are sorted and different, and have 1 to
+ * 1024 bytes.
+ */
+extern void role_names_add(Buf *roles, Bytes name);
+extern bool role_names_are_sound(Bytes roles);
+
+#endif							/* COMMON_IDENTITY_H */
