@@ -3,9 +3,8 @@
  *	  Who may do what: users, roles, memberships, permissions, effective_permissions,
  *	  role_limits.
  *
- * Nobody finds a password hash here, nor a token.  Tokens have no table: the
- * cache that knows them is hidden from the processes that serve clients
- * (token_seal()).
+ * These tables show no password hash and no token.  tables_access.c has the
+ * table "tokens", which lists simple tokens by their hashes.
  */
 #include "server.h"
 
