@@ -15,12 +15,12 @@
 
 #include "auth/authstate.h"
 #include "auth/freshness.h"
-#include "auth/grant.h"
 #include "auth/hashcipher.h"
 #include "auth/password.h"
 #include "auth/login.h"
 #include "auth/permhistory.h"
 #include "auth/proof.h"
+#include "auth/sessiontoken.h"
 #include "auth/rules.h"
 #include "auth/denials.h"
 #include "auth/usage.h"
@@ -928,7 +928,7 @@ mailbox_wipe(MailboxLane lane)
 }
 
 uint32_t
-grant_place(Bytes token, Buf *lost)
+sessiontoken_assign(const Credentials *credentials, SessionTokenEndFn end)
 {
 	return 0;
 }
@@ -974,20 +974,20 @@ authorize_report(const StoreVersion *v, const Identity *identity,
 	return ERR_NONE;
 }
 
-Bytes
-credentials_to_check(const Credentials *credentials, MemContext *mcx)
+bool
+credentials_need_check(const Credentials *credentials)
 {
-	return credentials->token;
+	return credentials->token.len > 0;
 }
 
 bool
-credentials_are(const Credentials *credentials, Bytes text)
+credentials_equal(const Credentials *a, const Credentials *b)
 {
-	return bytes_equal(credentials->token, text);
+	return bytes_equal(a->token, b->token);
 }
 
 void
-grant_revoke(uint32_t place, Buf *token)
+sessiontoken_revoke(uint32_t slot, SessionTokenEndFn end)
 {
 }
 
@@ -1004,7 +1004,7 @@ rules_need(HbaMethod method)
 }
 
 bool
-grant_keep(Bytes token, const Verdict *verdict)
+sessiontoken_keep(const Credentials *credentials, const Verdict *verdict)
 {
 	world.knows_opaque = verdict->error == ERR_NONE;
 	return false;

@@ -11,8 +11,8 @@
 #include <time.h>
 
 /* this layer and below */
-#include "auth/grant.h"
 #include "auth/identity.h"
+#include "auth/sessiontoken.h"
 
 /* what the tests share */
 #include "unit_auth.h"
@@ -30,7 +30,15 @@ clock_gettime(clockid_t clock, struct timespec *now)
 #define LOGIN_INDEX 31
 
 static MemContext *mcx;
-static Buf	lost;				/* of grant_place() */
+static int	nended;				/* calls of on_end() */
+
+#define TOKEN(text) (&(Credentials) {.has_token = true,.token = (text)})
+
+static void
+on_end(const Credentials *credentials)
+{
+	nended++;
+}
 
 static int
 setup(void **state)
@@ -57,13 +65,13 @@ grant(const char *token, const char *user)
 {
 	const UserEntry *entry = auth_user(store_draft(), bytes_from_cstr(user));
 	Verdict		verdict = {
-		.identity = {.kind = IDENTITY_TOKEN,.user = bytes_from_cstr(user),.cred_rev = entry->cred_rev},
-		.login_index = LOGIN_INDEX,
+		.identity = {.kind = IDENTITY_TOKEN,.user = bytes_from_cstr(user),.cred_rev = entry->cred_rev,
+		.login_index = LOGIN_INDEX},
 		.good_ms = 60000,
 	};
 
-	(void) grant_place(bytes_from_cstr(token), &lost);
-	grant_keep(bytes_from_cstr(token), &verdict);
+	(void) sessiontoken_assign(TOKEN(bytes_from_cstr(token)), on_end);
+	sessiontoken_keep(TOKEN(bytes_from_cstr(token)), &verdict);
 	return bytes_from_cstr(token);
 }
 
@@ -171,7 +179,7 @@ test_unknown_tokens(void **state)
 	assert_is(&identity, IDENTITY_NONE, "");
 	assert_error(resolve(true, good, B("bob"), &identity), ERR_NONE);
 	/* the authenticator has changed its mind */
-	grant_keep(good, &(Verdict) {.error = ERR_INVALID_AUTH_TOKEN});
+	sessiontoken_keep(TOKEN(good), &(Verdict) {.error = ERR_INVALID_AUTH_TOKEN});
 	assert_error(resolve(true, good, B("bob"), &identity), ERR_NOT_CHECKED);
 }
 
@@ -206,34 +214,54 @@ static void
 test_time_of_a_token(void **state)
 {
 	Verdict		verdict = {
-		.identity = {.kind = IDENTITY_TOKEN,.user = B("alice"),.cred_rev = 1},.login_index = 1,.good_ms = 400};
-	Grant		found;
+		.identity = {.kind = IDENTITY_TOKEN,.user = B("alice"),.cred_rev = 1,.login_index = 1},.good_ms = 400};
+	bool		is_due;
 	int			ndue = 0;
 
-	assert_in_range(grant_place(B("t"), &lost), 0, 31);
-	assert_false(grant_find(B("t"), &found));
-	grant_keep(B("t"), &verdict);
-	assert_true(grant_find(B("t"), &found));
-	assert_false(found.is_due);
+	assert_in_range(sessiontoken_assign(TOKEN(B("t")), on_end), 0, 31);
+	assert_false(sessiontoken_find(TOKEN(B("t")), &is_due));
+	sessiontoken_keep(TOKEN(B("t")), &verdict);
+	assert_true(sessiontoken_find(TOKEN(B("t")), &is_due));
+	assert_false(is_due);
 	for (int i = 0; i < 10; i++)
 	{
 		test_now_ms += 20;
-		assert_true(grant_find(B("t"), &found));
-		ndue += found.is_due;
+		assert_true(sessiontoken_find(TOKEN(B("t")), &is_due));
+		ndue += is_due;
 	}
 	assert_int_equal(ndue, 1);
 	test_now_ms += 300;
-	assert_false(grant_find(B("t"), &found));
+	assert_false(sessiontoken_find(TOKEN(B("t")), &is_due));
 	/* a JWT is due after half of its time */
-	verdict.login_index = 0;
+	verdict.identity.login_index = 0;
 	verdict.good_ms = 2000;
-	grant_keep(B("t"), &verdict);
+	sessiontoken_keep(TOKEN(B("t")), &verdict);
 	test_now_ms += 500;
-	assert_true(grant_find(B("t"), &found));
-	assert_false(found.is_due);
+	assert_true(sessiontoken_find(TOKEN(B("t")), &is_due));
+	assert_false(is_due);
 	test_now_ms += 600;
-	assert_true(grant_find(B("t"), &found));
-	assert_true(found.is_due);
+	assert_true(sessiontoken_find(TOKEN(B("t")), &is_due));
+	assert_true(is_due);
+}
+
+/* No token is the user of the connection, however it is spelt. */
+static void
+test_connection_user_is_no_token(void **state)
+{
+	const Credentials bob = {.common_name = B("bob")};
+	Verdict		verdict = {
+		.identity = {.kind = IDENTITY_CN,.user = B("bob")},.good_ms = 60000};
+	bool		is_due;
+	uint32_t	slot = sessiontoken_assign(&bob, on_end);
+
+	sessiontoken_keep(&bob, &verdict);
+	assert_non_null(sessiontoken_find(&bob, &is_due));
+	assert_null(sessiontoken_find(TOKEN(B("bob")), &is_due));
+	assert_null(sessiontoken_find(TOKEN(B("\0bob")), &is_due));
+	nended = 0;
+	sessiontoken_revoke(slot, on_end);
+	assert_int_equal(nended, 1);
+	assert_null(sessiontoken_find(&bob, &is_due));
 }
 
 /* a module has proved the user, who need not be stored */
@@ -247,8 +275,8 @@ test_grant_with_roles(void **state)
 	};
 	Identity	identity;
 
-	(void) grant_place(token, &lost);
-	grant_keep(token, &verdict);
+	(void) sessiontoken_assign(TOKEN(token), on_end);
+	sessiontoken_keep(TOKEN(token), &verdict);
 	assert_error(resolve(true, token, B("bob"), &identity), ERR_NONE);
 	assert_is(&identity, IDENTITY_GRANT, "eve");
 	assert_true(bytes_equal(identity.roles, verdict.identity.roles));
@@ -334,6 +362,7 @@ main(void)
 		TEST(test_unknown_tokens),
 		TEST(test_many_tokens),
 		TEST(test_time_of_a_token),
+		TEST(test_connection_user_is_no_token),
 		TEST(test_grant_with_roles),
 		TEST(test_logins_before_are_void),
 		TEST(test_token_of_other_credentials),

@@ -41,7 +41,7 @@ test_inquiry(void **state)
 	{
 		text.data[0] = (uint8_t) kind;
 		assert_int_equal(inquiry_decode(buf_bytes(&text), &got),
-						 kind >= INQUIRY_LOGIN && kind <= INQUIRY_TOKEN_IF_KNOWN);
+						 kind >= INQUIRY_LOGIN && kind <= INQUIRY_CONNECTION_USER);
 	}
 	/* a place that does not exist */
 	text.data[0] = INQUIRY_TOKEN;
@@ -55,7 +55,7 @@ test_verdict(void **state)
 {
 	Verdict		verdict = {
 		ERR_TIMEOUT, BYTES_LITERAL("text"), 1,
-		{IDENTITY_GRANT, BYTES_LITERAL("alice"), 2, BYTES_LITERAL("\1\0\0\0r"), BYTES_EMPTY, 0}, 3, 4, true, 0};
+		{IDENTITY_GRANT, BYTES_LITERAL("alice"), 2, BYTES_LITERAL("\1\0\0\0r"), BYTES_EMPTY, 3}, 4, true, 0};
 	Verdict		got;
 	Buf			text;
 
@@ -69,7 +69,7 @@ test_verdict(void **state)
 	assert_int_equal(got.identity.cred_rev, 2);
 	assert_true(bytes_equal(got.identity.user, verdict.identity.user));
 	assert_true(bytes_equal(got.identity.roles, verdict.identity.roles));
-	assert_int_equal(got.login_index, 3);
+	assert_int_equal(got.identity.login_index, 3);
 	assert_int_equal(got.good_ms, 4);
 	assert_true(got.is_revocable);
 	for (size_t len = 0; len < text.len; len++)

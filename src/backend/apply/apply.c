@@ -283,13 +283,8 @@ entry_execute(ApplyState *apply, Entry *entry)
 static ErrCode
 entry_authorize(ApplyState *apply, const Entry *entry)
 {
-	uint64_t	login_index = entry->op.identity.login_index;
 	AccessList	list;
 
-	/* the proposer may have missed that auth was disabled and enabled again */
-	if (login_index != 0 && login_index <= apply->draft->logins.void_index &&
-		apply->draft->auth_enabled)
-		return ERR_INVALID_AUTH_TOKEN;
 	access_init(&list, apply->scratch);
 	access_add_logop(&list, &entry->op);
 	return authorize(apply->draft, &entry->op.identity, &list);

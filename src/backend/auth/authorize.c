@@ -14,9 +14,7 @@
  *	for each need in turn; the first error is the result:
  *		open to every client: allowed
  *		no identity: user name is empty
- *		the token was revoked: invalid token
- *		the token's user was deleted or has new credentials: invalid token
- *		a module has given the roles, but a stored user has the name: invalid token
+ *		token_is_valid() says no: invalid token
  *		no user has the certificate's name: permission denied, except for
  *			NEED_ANY_NAME
  *		a module denies the keys to this identity: permission denied
@@ -37,7 +35,7 @@
 /* this layer and below */
 #include "auth/authorize.h"
 #include "auth/authstate.h"
-#include "auth/login.h"
+#include "auth/tokenvalid.h"
 #include "common/limits.h"
 #include "lease/lease.h"
 
@@ -164,7 +162,7 @@ caller_find(Caller *caller, const Identity *identity)
 		(limits_open(identity->limits, &items) & LIMITS_REPLACE_ROLES) != 0;
 	caller->error = ERR_USER_EMPTY;
 	caller->has_name = false;
-	if (login_is_revoked(caller->v, identity->login_index))
+	if (!token_is_valid(caller->v, identity, &user))
 	{
 		caller->error = ERR_INVALID_AUTH_TOKEN;
 		return;
@@ -172,17 +170,13 @@ caller_find(Caller *caller, const Identity *identity)
 	switch (identity->kind)
 	{
 		case IDENTITY_TOKEN:
-			user = auth_user(caller->v, identity->user);
-			caller->error = ERR_INVALID_AUTH_TOKEN;
-			if (user != NULL && user->cred_rev == identity->cred_rev)
-				caller_set_user(caller, user);
+			caller_set_user(caller, user);
 			break;
 		case IDENTITY_CN:
 			/*
 			 * a certificate proves the name, so the credential revision does
 			 * not matter
 			 */
-			user = auth_user(caller->v, identity->user);
 			caller->has_name = identity->user.len > 0;
 			if (caller->has_name)
 				caller->error = ERR_PERMISSION_DENIED;
@@ -191,10 +185,6 @@ caller_find(Caller *caller, const Identity *identity)
 			break;
 		case IDENTITY_GRANT:
 			if (identity->user.len == 0)
-				break;
-			/* a user of this name may have been added since the login */
-			caller->error = ERR_INVALID_AUTH_TOKEN;
-			if (auth_user(caller->v, identity->user) != NULL)
 				break;
 			caller->error = ERR_NONE;
 			caller->name = identity->user;

@@ -7,18 +7,18 @@
  */
 #include "server.h"
 
+/* libraries */
+#include <openssl/crypto.h>
+
 /* lib and utils */
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "auth/authstate.h"
-#include "auth/grant.h"
 #include "auth/identity.h"
+#include "auth/sessiontoken.h"
+#include "auth/tokenvalid.h"
 #include "common/modulewire.h"
 #include "storage/ipc/control.h"
-
-static bool resolve_token(const StoreVersion *v, Bytes token, MemContext *mcx,
-						  Identity *identity, ErrCode *error, bool *is_due);
 
 /*
  * A token counts before the user of the connection, even if the token is
@@ -29,81 +29,51 @@ identity_resolve(const StoreVersion *v, const Credentials *credentials,
 				 MemContext *mcx, Identity *identity, ErrCode *error,
 				 bool *is_due)
 {
-	Bytes		token;
+	const Identity *accepted;
+	bool		is_check_due;
 
 	*identity = (Identity) {.kind = IDENTITY_NONE};
 	*error = ERR_NONE;
 	*is_due = false;
 	if (!v->auth_enabled)
 		return true;
-	token = credentials_to_check(credentials, mcx);
-	if (credentials->has_token || token.len > 0)
-		return resolve_token(v, token, mcx, identity, error, is_due);
-	if (credentials->common_name.len > 0)
-		*identity = (Identity) {
-			.kind = IDENTITY_CN,
-			.user = mcx_bytes_dup(mcx, credentials->common_name)};
+	if (!credentials_need_check(credentials))
+	{
+		/* an empty token */
+		if (credentials->has_token)
+			*error = ERR_INVALID_AUTH_TOKEN;
+		else if (credentials->common_name.len > 0)
+			*identity = (Identity) {
+				.kind = IDENTITY_CN,
+				.user = mcx_bytes_dup(mcx, credentials->common_name)};
+		return true;
+	}
+	*error = ERR_INVALID_AUTH_TOKEN;
+	accepted = sessiontoken_find(credentials, &is_check_due);
+	if (accepted == NULL)
+		return false;
+	if (!token_is_valid(v, accepted, NULL))
+		return true;
+	*error = ERR_NONE;
+	*is_due = is_check_due;
+	/* the request outlives the entry of the table */
+	*identity = identity_copy(mcx, accepted);
 	return true;
-}
-
-/* A token comes from a header, and cannot have a zero byte. */
-Bytes
-credentials_to_check(const Credentials *credentials, MemContext *mcx)
-{
-	Bytes		user = credentials->common_name;
-	uint8_t    *text;
-
-	if (credentials->has_token)
-		return credentials->token;
-	if (user.len == 0 || !control_hooks_have(MODULE_LIMIT))
-		return BYTES_EMPTY;
-	text = mcx_alloc(mcx, user.len + 1);
-	text[0] = '\0';
-	memcpy(text + 1, user.data, user.len);
-	return bytes_make(text, user.len + 1);
 }
 
 bool
-credentials_are(const Credentials *credentials, Bytes text)
+credentials_need_check(const Credentials *credentials)
 {
-	if (credentials->has_token)
-		return bytes_equal(credentials->token, text);
-	return text.len > 1 && text.data[0] == '\0' &&
-		bytes_equal(credentials->common_name, bytes_make(text.data + 1, text.len - 1));
+	return credentials_text(credentials).len > 0 &&
+		(credentials->has_token || control_hooks_have(MODULE_LIMIT));
 }
 
-/*
- * Find the identity of a token that this connection has used before, and check
- * that it still holds on v.  Returns false if the authenticator must be asked.
- */
-static bool
-resolve_token(const StoreVersion *v, Bytes token, MemContext *mcx,
-			  Identity *identity, ErrCode *error, bool *is_due)
+bool
+credentials_equal(const Credentials *a, const Credentials *b)
 {
-	Grant		grant;
-	const UserEntry *user;
-	bool		is_stale;
+	Bytes		a_text = credentials_text(a);
+	Bytes		b_text = credentials_text(b);
 
-	*error = ERR_INVALID_AUTH_TOKEN;
-	if (token.len == 0)
-		return true;
-	if (!grant_find(token, &grant))
-		return false;
-	/* all logins of that time are void */
-	is_stale = grant.login_index != 0 &&
-		grant.login_index <= v->logins.void_index;
-	/* the user was deleted, or has a new password */
-	if (grant.identity.kind == IDENTITY_TOKEN)
-	{
-		user = auth_user(v, grant.identity.user);
-		is_stale |= user == NULL || user->cred_rev != grant.identity.cred_rev;
-	}
-	if (is_stale)
-		return true;
-	*error = ERR_NONE;
-	*is_due = grant.is_due;
-	/* copy it, because the request outlives the grant */
-	*identity = identity_copy(mcx, &grant.identity);
-	identity->login_index = grant.login_index;
-	return true;
+	return a->has_token == b->has_token && a_text.len == b_text.len &&
+		CRYPTO_memcmp(a_text.data, b_text.data, a_text.len) == 0;
 }

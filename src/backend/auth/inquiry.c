@@ -3,7 +3,7 @@
  *	  Inquiries and verdicts as bytes.
  *
  *	inquiry  kind u8, place u8, user, secret           texts with their length
- *	verdict  error u32, text, revision, login_index, good_ms (u64 each),
+ *	verdict  error u32, text, revision, good_ms (u64 each),
  *	         is_revocable u8, identity
  */
 #include "server.h"
@@ -20,7 +20,7 @@
 void
 inquiry_encode(const Inquiry *inquiry, Buf *out)
 {
-	Assert(inquiry->kind >= INQUIRY_LOGIN && inquiry->kind <= INQUIRY_TOKEN_IF_KNOWN);
+	Assert(inquiry->kind >= INQUIRY_LOGIN && inquiry->kind <= INQUIRY_CONNECTION_USER);
 	buf_put_u8(out, (uint8_t) inquiry->kind);
 	buf_put_u8(out, (uint8_t) inquiry->place);
 	buf_put_bytes(out, inquiry->user);
@@ -35,7 +35,7 @@ inquiry_decode(Bytes text, Inquiry *inquiry)
 	uint8_t		place;
 
 	if (!cursor_get_u8(&cur, &kind) ||
-		kind < INQUIRY_LOGIN || kind > INQUIRY_TOKEN_IF_KNOWN ||
+		kind < INQUIRY_LOGIN || kind > INQUIRY_CONNECTION_USER ||
 		!cursor_get_u8(&cur, &place) || place >= PROOF_TOKENS ||
 		!cursor_get_bytes(&cur, &inquiry->user) ||
 		!cursor_get_bytes(&cur, &inquiry->secret) || cursor_left(&cur) != 0)
@@ -71,7 +71,6 @@ verdict_encode(const Verdict *verdict, Buf *out)
 	buf_put_u32(out, (uint32_t) verdict->error);
 	buf_put_bytes(out, verdict->text);
 	buf_put_u64(out, (uint64_t) verdict->revision);
-	buf_put_u64(out, verdict->login_index);
 	buf_put_u64(out, (uint64_t) verdict->good_ms);
 	buf_put_u8(out, verdict->is_revocable);
 	identity_encode(&verdict->identity, out);
@@ -93,7 +92,6 @@ verdict_decode(Bytes text, Verdict *verdict)
 	if (!cursor_get_u32(&cur, &error) || error >= ERR_COUNT ||
 		!cursor_get_bytes(&cur, &verdict->text) ||
 		!cursor_get_u64(&cur, &revision) ||
-		!cursor_get_u64(&cur, &verdict->login_index) ||
 		!cursor_get_u64(&cur, &good_ms) || !cursor_get_u8(&cur, &is_revocable) ||
 		!cursor_get_raw(&cur, cursor_left(&cur), &rest) ||
 		!identity_decode(&rest, &verdict->identity) || rest.len != 0)

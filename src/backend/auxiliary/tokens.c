@@ -16,8 +16,8 @@
  * name are asked in their order, until one does not answer "not mine".  The rule counts only if
  * it is also the first one for the user whom the module names.
  *
- * Then the modules of the setting `modules` may limit what the user can do.  For them, a text that begins with a zero
- * byte stands for the user of a connection without a token (auth/identity.h).
+ * Then the modules of the setting `modules` may limit what the user can do.  They
+ * also get the user of a connection without a token (INQUIRY_CONNECTION_USER).
  *
  * Snapshot.  Backends cannot read the password hashes of users (auth/hashcipher.h).  For a
  * client that may take a snapshot, the authenticator decrypts them.
@@ -37,10 +37,12 @@
 #include "auth/authorize.h"
 #include "auth/authstate.h"
 #include "auth/hashcipher.h"
+#include "auth/identity.h"
 #include "auth/proof.h"
 #include "auth/rules.h"
 #include "auth/token.h"
 #include "auth/tokenlist.h"
+#include "auth/tokenvalid.h"
 #include "authenticator.h"
 #include "auxiliary/auxiliary.h"
 #include "common/limits.h"
@@ -60,7 +62,7 @@ typedef struct TokenWork
 	Asker		asker;
 	HbaOrigin	origin;
 	MemContext *mcx;
-	Bytes		token;
+	Credentials credentials;	/* its text is in mcx */
 	uint64_t	begun_serial;	/* rules_serial() at its begin */
 	uint64_t	begun_rechecks; /* livegrants_rechecks() at its begin */
 	Verdict		verdict;		/* its texts are in mcx */
@@ -79,16 +81,16 @@ typedef struct TokenWork
 
 static void end_revoked(const StoreVersion *v);
 static void take_tokens(void);
-static void judge(const Asker *asker, Bytes token, bool may_lag);
+static void judge(const Asker *asker, const Credentials *credentials, bool may_lag);
 static void list_tokens(const Asker *asker, const Inquiry *inquiry);
 static void put_tokens(const StoreVersion *v, uint64_t place, Buf *list);
-static void check_connection(const Asker *asker, Bytes text, Verdict *verdict);
+static void check_connection(const Asker *asker, Bytes user, Verdict *verdict);
 static void answer_hashes(const Asker *asker, Bytes list);
 static bool check_token(Bytes token, const StoreVersion *v, Verdict *verdict);
 static void use_login(const LoginInfo *login, const StoreVersion *v, Verdict *verdict);
 static bool check_jwt(Bytes token, const StoreVersion *v, Verdict *verdict);
-static void conclude(const Asker *asker, Bytes token, Verdict *verdict);
-static TokenWork *begin_work(const Asker *asker, Bytes token);
+static void conclude(const Asker *asker, const Credentials *credentials, Verdict *verdict);
+static TokenWork *begin_work(const Asker *asker, const Credentials *credentials);
 static void ask_next_issuer(TokenWork *work);
 static void on_issuer(void *arg, const ModuleReport *grant);
 static void accept_grant(TokenWork *work, const ModuleReport *grant);
@@ -152,14 +154,19 @@ take_tokens(void)
 			.id = question.id,
 		};
 		Inquiry		inquiry = {.place = 0};
+		Credentials credentials;
 
 		if (!inquiry_decode(question.text, &inquiry))
 			inquiry = (Inquiry) {.place = 0};
 		asker.place = inquiry.place;
+		credentials = credentials_make(inquiry.kind != INQUIRY_CONNECTION_USER,
+									   inquiry.secret);
 		if (inquiry.kind == INQUIRY_STORED_HASHES)
 			answer_hashes(&asker, inquiry.secret);
-		else if (inquiry.kind == INQUIRY_TOKEN || inquiry.kind == INQUIRY_TOKEN_IF_KNOWN)
-			judge(&asker, inquiry.secret, inquiry.kind != INQUIRY_TOKEN);
+		else if (inquiry.kind == INQUIRY_TOKEN || inquiry.kind == INQUIRY_CONNECTION_USER)
+			judge(&asker, &credentials, false);
+		else if (inquiry.kind == INQUIRY_TOKEN_IF_KNOWN)
+			judge(&asker, &credentials, true);
 		else if (inquiry.kind == INQUIRY_LIST_TOKENS)
 			list_tokens(&asker, &inquiry);
 		else
@@ -172,21 +179,23 @@ take_tokens(void)
  * catch up.  It may be valid, so no module must see it either.
  */
 static void
-judge(const Asker *asker, Bytes token, bool may_lag)
+judge(const Asker *asker, const Credentials *credentials, bool may_lag)
 {
 	const StoreVersion *v = store_pin();
 	bool		has_leader = atomic_load(&store_raft_status()->leader_id) != 0;
 	bool		is_early = false;
 	Verdict		verdict;
 
-	if (token.len > 0 && token.data[0] == '\0')
-		check_connection(asker, token, &verdict);
+	if (credentials->has_token)
+		is_early = !check_token(credentials->token, v, &verdict);
 	else
-		is_early = !check_token(token, v, &verdict);
+		check_connection(asker, credentials->common_name, &verdict);
+	if (verdict.error == ERR_NONE && !token_is_valid(v, &verdict.identity, NULL))
+		verdict = (Verdict) {.error = ERR_INVALID_AUTH_TOKEN};
 	if (may_lag ? is_early || verdict.error != ERR_NONE : is_early && !has_leader)
 		answer_error(asker, ERR_NOT_CHECKED);
 	else
-		conclude(asker, token, &verdict);
+		conclude(asker, credentials, &verdict);
 	store_unpin();
 }
 
@@ -245,14 +254,14 @@ put_tokens(const StoreVersion *v, uint64_t place, Buf *list)
 
 /* Is this the user whom the connection has proved? */
 static void
-check_connection(const Asker *asker, Bytes text, Verdict *verdict)
+check_connection(const Asker *asker, Bytes user, Verdict *verdict)
 {
 	static ProofCopy copy;		/* the verdict borrows from it */
 	Identity	identity;
 
 	*verdict = (Verdict) {.error = ERR_INVALID_AUTH_TOKEN};
 	if (proof_get(asker->slot, PROOF_TOKENS, &copy, &identity) &&
-		bytes_equal(identity.user, bytes_make(text.data + 1, text.len - 1)))
+		bytes_equal(identity.user, user))
 		*verdict = (Verdict) {.identity = identity,.good_ms = GOOD_MS};
 }
 
@@ -261,14 +270,15 @@ check_connection(const Asker *asker, Bytes text, Verdict *verdict)
  * them, and rules and modules about the user of one that is.
  */
 static void
-conclude(const Asker *asker, Bytes token, Verdict *verdict)
+conclude(const Asker *asker, const Credentials *credentials, Verdict *verdict)
 {
 	const HbaOrigin origin = proof_origin(asker->slot);
 	TokenWork  *work;
 
-	if (verdict->error == ERR_INVALID_AUTH_TOKEN && rules_need(HBA_MODULE))
+	if (verdict->error == ERR_INVALID_AUTH_TOKEN && credentials->has_token &&
+		rules_need(HBA_MODULE))
 	{
-		ask_next_issuer(begin_work(asker, token));
+		ask_next_issuer(begin_work(asker, credentials));
 		return;
 	}
 	if (verdict->error == ERR_NONE && verdict->identity.kind != IDENTITY_CN)
@@ -285,7 +295,7 @@ conclude(const Asker *asker, Bytes token, Verdict *verdict)
 		answer_token(asker, verdict);
 		return;
 	}
-	work = begin_work(asker, token);
+	work = begin_work(asker, credentials);
 	work->verdict = *verdict;
 	work->verdict.identity = identity_copy(work->mcx, &verdict->identity);
 	ask_next_limit(work);
@@ -343,11 +353,11 @@ use_login(const LoginInfo *login, const StoreVersion *v, Verdict *verdict)
 	idletime_note_use(v, login);
 	*verdict = (Verdict) {
 		.identity = login->owner,
-		.login_index = login->index,
 		.good_ms = idletime_left_ms(v, login),
 		.is_revocable = login->expires_s != 0,
 		.expires_s = login->expires_s,
 	};
+	verdict->identity.login_index = login->index;
 }
 
 static bool
@@ -383,7 +393,7 @@ check_jwt(Bytes token, const StoreVersion *v, Verdict *verdict)
 /* ---- modules ---- */
 
 static TokenWork *
-begin_work(const Asker *asker, Bytes token)
+begin_work(const Asker *asker, const Credentials *credentials)
 {
 	TokenWork  *work = xcalloc(1, sizeof(*work));
 
@@ -392,7 +402,8 @@ begin_work(const Asker *asker, Bytes token)
 	work->begun_serial = rules_serial();
 	work->begun_rechecks = livegrants_rechecks();
 	work->mcx = mcx_create(NULL, "token");
-	work->token = mcx_bytes_dup(work->mcx, token);
+	work->credentials = credentials_make(credentials->has_token,
+										 mcx_bytes_dup(work->mcx, credentials_text(credentials)));
 	buf_init(&work->limits, work->mcx);
 	return work;
 }
@@ -400,7 +411,8 @@ begin_work(const Asker *asker, Bytes token)
 void
 tokens_recheck(const LiveGrant *grant, LiveGrantEntry *entry)
 {
-	TokenWork  *work = begin_work(&grant->asker, grant->token);
+	const Credentials credentials = credentials_make(true, grant->token);
+	TokenWork  *work = begin_work(&grant->asker, &credentials);
 	char		address[ADDRESS_TEXT_BYTES];
 
 	work->recheck = entry;
@@ -448,7 +460,7 @@ ask_next_issuer(TokenWork *work)
 	work->issuer = modules_use(work->rule->module, work->rule->settings);
 	modules_ask_for(&client, work->issuer, &(ModuleQuestion) {
 		.call = MODULE_AUTHENTICATE,
-		.token = work->token,
+		.token = work->credentials.token,
 		.address = address_text(&work->origin, address),
 	}, on_issuer, work);
 }
@@ -622,7 +634,7 @@ finish(TokenWork *work)
 	 * others.
 	 */
 	else if (work->begun_serial != rules_serial())
-		judge(&work->asker, work->token, false);
+		judge(&work->asker, &work->credentials, false);
 	else
 	{
 		answer_token(&work->asker, &work->verdict);
@@ -632,14 +644,14 @@ finish(TokenWork *work)
 				.asker = work->asker,
 				.use = work->issuer,
 				.is_rechecked = true,
-				.token = work->token,
+				.token = work->credentials.token,
 				.identity = work->verdict.identity,
 				.expires_s = work->verdict.expires_s,
 				.recheck_s = work->recheck_s,
 				.begun_rechecks = work->begun_rechecks,
 			});
 	}
-	secret_wipe((void *) work->token.data, work->token.len);
+	secret_wipe((void *) work->credentials.token.data, work->credentials.token.len);
 	mcx_destroy(work->mcx);
 	free(work);
 }
@@ -666,7 +678,7 @@ answer_token(const Asker *asker, const Verdict *verdict)
 		livegrants_forget(asker->slot, asker->place);
 	if (limited.error == ERR_NONE)
 	{
-		proof_set_login(asker->slot, asker->place, verdict->login_index);
+		proof_set_login(asker->slot, asker->place, verdict->identity.login_index);
 		proof_set_token(asker->slot, asker->generation, asker->place,
 						&limited.identity);
 	}

@@ -64,7 +64,7 @@ confirm_proposer(Request *req)
 	if (!req->auth.was_off || !confirm_may_lag() || credentials->has_token ||
 		credentials->common_name.len == 0 ||
 		credentials->common_name.len > AUTH_MAX_NAME_BYTES ||
-		credentials_to_check(credentials, request_scratch(req)).len > 0)
+		credentials_need_check(credentials))
 		return req->auth.identity;
 	return (Identity) {.kind = IDENTITY_CN,.user = credentials->common_name};
 }
@@ -76,7 +76,7 @@ is_doubtful(Request *req, const StoreVersion *v, const AccessList *access)
 	/* the entry would lack its user, if auth has been enabled elsewhere */
 	if (access->op != NULL)
 		return req->auth.was_off &&
-			credentials_to_check(&req->protocol.credentials, request_scratch(req)).len > 0;
+			credentials_need_check(&req->protocol.credentials);
 	if (!reads_keys(access) || guc_auth_max_staleness == STALENESS_UNLIMITED)
 		return false;
 	return guc_auth_max_staleness == 0 ||

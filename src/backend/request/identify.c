@@ -21,10 +21,10 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "auth/grant.h"
 #include "auth/login.h"
 #include "auth/permhistory.h"
 #include "auth/proof.h"
+#include "auth/sessiontoken.h"
 #include "auth/usage.h"
 #include "audit.h"
 #include "confirm.h"
@@ -44,7 +44,8 @@ static const IdentityOps *identity_ops;
 
 static void note_usage(const Request *req, const AccessList *access);
 static void ignore_verdict(Request *req, const Inquiry *inquiry, const Verdict *verdict);
-static uint32_t choose_place(Bytes token);
+static Inquiry make_check(const Credentials *credentials);
+static void check_in_background(const Credentials *credentials);
 static bool look_up(Request *req, const StoreVersion *v);
 static void on_token(Request *req, const Inquiry *inquiry,
 					 const Verdict *verdict);
@@ -60,7 +61,7 @@ ReqResult
 request_identify(Request *req, ReqEventFn then)
 {
 	const Credentials *credentials = &req->protocol.credentials;
-	Inquiry		inquiry = {.kind = INQUIRY_TOKEN};
+	Inquiry		inquiry;
 	bool		is_known;
 
 	Assert(then != NULL && req->state != REQ_ANSWERED);
@@ -80,15 +81,14 @@ request_identify(Request *req, ReqEventFn then)
 	store_unpin();
 	if (is_known)
 		return then(req);
-	inquiry.secret = credentials_to_check(credentials, req->mcx);
-	if (inquiry.secret.len > MAX_TOKEN_BYTES)
+	if (credentials_text(credentials).len > MAX_TOKEN_BYTES)
 	{
 		elog_info("a token is refused: it has more than %d bytes", MAX_TOKEN_BYTES);
 		req->auth.identity_error = ERR_INVALID_AUTH_TOKEN;
 		return then(req);
 	}
-	inquiry.place = choose_place(inquiry.secret);
-	if (req->auth_barrier.state == CONFIRM_TENTATIVE)
+	inquiry = make_check(credentials);
+	if (credentials->has_token && req->auth_barrier.state == CONFIRM_TENTATIVE)
 		inquiry.kind = INQUIRY_TOKEN_IF_KNOWN;
 	req->wait.on_completion = NULL;
 	req->auth.on_identified = then;
@@ -108,34 +108,19 @@ request_act_as(Request *req, const Identity *identity)
 void
 credentials_renew(const Credentials *credentials)
 {
-	MemContext *mcx = mcx_create(NULL, "renewal");
-	Inquiry		inquiry = {.kind = INQUIRY_TOKEN};
-
-	if (credentials->has_token)
-	{
-		inquiry.secret = credentials_to_check(credentials, mcx);
-		inquiry.place = choose_place(inquiry.secret);
-		(void) consult(NULL, &inquiry, on_token);
-	}
-	mcx_destroy(mcx);
+	if (credentials->has_token && credentials_need_check(credentials))
+		check_in_background(credentials);
 }
 
 void
 identify_on_revocations(void)
 {
-	uint32_t	places = proof_take_revoked();
+	uint32_t	slots = proof_take_revoked();
 
-	for (uint32_t place = 0; places != 0; place++, places >>= 1)
+	for (uint32_t slot = 0; slots != 0; slot++, slots >>= 1)
 	{
-		Buf			token;
-
-		if ((places & 1) == 0)
-			continue;
-		buf_init(&token, NULL);
-		grant_revoke(place, &token);
-		stream_end_token(buf_bytes(&token));
-		secret_wipe(token.data, token.len);
-		buf_free(&token);
+		if ((slots & 1) != 0)
+			sessiontoken_revoke(slot, stream_end_token);
 	}
 }
 
@@ -177,6 +162,7 @@ request_recheck(Request *req, const StoreVersion *v, const KeyRange *range, uint
 	ErrCode		error = ERR_NONE;
 
 	Assert(request_is_permitted(req));
+	/* authorize() refuses it too, but this error makes a client log in again */
 	if (login_is_revoked(v, req->auth.identity.login_index))
 		return ERR_TOKEN_REVOKED;
 	/*
@@ -259,20 +245,23 @@ ignore_verdict(Request *req, const Inquiry *inquiry, const Verdict *verdict)
 {
 }
 
-/* See grant_place(). */
-static uint32_t
-choose_place(Bytes token)
+/* The request to the authenticator, which borrows from the credentials. */
+static Inquiry
+make_check(const Credentials *credentials)
 {
-	Buf			lost;
-	uint32_t	place;
+	return (Inquiry) {
+		.kind = credentials->has_token ? INQUIRY_TOKEN : INQUIRY_CONNECTION_USER,
+		.secret = credentials_text(credentials),
+		.place = sessiontoken_assign(credentials, stream_end_token),
+	};
+}
 
-	buf_init(&lost, NULL);
-	place = grant_place(token, &lost);
-	if (lost.len > 0)
-		stream_end_token(buf_bytes(&lost));
-	secret_wipe(lost.data, lost.len);
-	buf_free(&lost);
-	return place;
+static void
+check_in_background(const Credentials *credentials)
+{
+	const Inquiry inquiry = make_check(credentials);
+
+	(void) consult(NULL, &inquiry, on_token);
 }
 
 /*
@@ -299,9 +288,6 @@ look_up(Request *req, const StoreVersion *v)
 {
 	MemContext *mcx = name_context(req);
 	Identity	identity;
-	Inquiry		inquiry = {
-		.kind = INQUIRY_TOKEN,
-	};
 	ErrCode		error;
 	bool		is_due;
 	bool		is_known = identity_resolve(v, &req->protocol.credentials, mcx, &identity,
@@ -316,11 +302,7 @@ look_up(Request *req, const StoreVersion *v)
 		mcx_destroy(mcx);
 	/* renew the token in the background, because its use prolongs its life */
 	if (is_due)
-	{
-		inquiry.secret = credentials_to_check(&req->protocol.credentials, mcx);
-		inquiry.place = choose_place(inquiry.secret);
-		(void) consult(NULL, &inquiry, on_token);
-	}
+		check_in_background(&req->protocol.credentials);
 	return is_known;
 }
 
@@ -331,14 +313,17 @@ look_up(Request *req, const StoreVersion *v)
 static void
 on_token(Request *req, const Inquiry *inquiry, const Verdict *verdict)
 {
+	const Credentials credentials =
+		credentials_make(inquiry->kind != INQUIRY_CONNECTION_USER,
+						 inquiry->secret);
 	bool		is_over;
 
-	Assert(inquiry->kind == INQUIRY_TOKEN || inquiry->kind == INQUIRY_TOKEN_IF_KNOWN);
 	/*
 	 * ERR_NOT_CHECKED: the authenticator has died or this member lags; it says
 	 * nothing about the token
 	 */
-	is_over = verdict->error != ERR_NOT_CHECKED && grant_keep(inquiry->secret, verdict);
+	is_over = verdict->error != ERR_NOT_CHECKED &&
+		sessiontoken_keep(&credentials, verdict);
 	if (req != NULL)
 	{
 		req->auth.identity_error = verdict->error;
@@ -352,7 +337,7 @@ on_token(Request *req, const Inquiry *inquiry, const Verdict *verdict)
 	}
 	/* last, because this may be one of them */
 	if (is_over)
-		stream_end_token(inquiry->secret);
+		stream_end_token(&credentials);
 }
 
 /*

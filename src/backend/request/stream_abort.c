@@ -80,16 +80,16 @@ requests_count_revocations(void)
 	return nrevocations;
 }
 
-/* Fail all lasting requests that use this token, because it was revoked. */
+/* Fail all lasting requests with these credentials, which were revoked. */
 void
-stream_end_token(Bytes token)
+stream_end_token(const Credentials *credentials)
 {
 	Request    *req = LIST_FIRST(&lasting);
 
 	nrevocations++;
 	while (req != NULL)
 	{
-		if (!credentials_are(&req->protocol.credentials, token))
+		if (!credentials_equal(&req->protocol.credentials, credentials))
 		{
 			req = LIST_NEXT(req, stream.lasting_link);
 			continue;

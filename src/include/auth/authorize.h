@@ -75,7 +75,7 @@ extern void access_add_logop(AccessList *list, const LogOp *op);
  * version?  Returns ERR_NONE, or the error of the first check that fails.  The
  * caller has pinned v (or is apply).
  *
- * If a token's credential revision is not that of its user any more, the
+ * If token_is_valid() refuses the identity, the
  * result is ERR_INVALID_AUTH_TOKEN.  IDENTITY_INTERNAL may do everything but
  * NEED_REFUSED.  An empty list is refused; use NEED_NOBODY for what is open to
  * every client.

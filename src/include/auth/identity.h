@@ -40,12 +40,28 @@ extern bool identity_resolve(const StoreVersion *v,
 							 Identity *identity, ErrCode *error, bool *is_due);
 
 /*
- * The text that the authenticator checks: the token, or, if a module may limit
- * users, the user of a connection without a token, as a text that begins with a
- * zero byte.  Empty: nothing is to be asked.  May be allocated in mcx.
+ * Must the authenticator accept these credentials first?  That is so for a
+ * token, and for the user of the connection if a module may limit users.
  */
-extern Bytes credentials_to_check(const Credentials *credentials, MemContext *mcx);
-/* Do the credentials give this text? */
-extern bool credentials_are(const Credentials *credentials, Bytes text);
+extern bool credentials_need_check(const Credentials *credentials);
+
+/* The part that decides: the token if there is one, else the name. */
+static inline Bytes
+credentials_text(const Credentials *credentials)
+{
+	return credentials->has_token ? credentials->token :
+		credentials->common_name;
+}
+
+/* The reverse.  The result borrows from text. */
+static inline Credentials
+credentials_make(bool has_token, Bytes text)
+{
+	return has_token ? (Credentials) {.has_token = true,.token = text} :
+		(Credentials) {.common_name = text};
+}
+
+/* Compares the parts that decide, in constant time. */
+extern bool credentials_equal(const Credentials *a, const Credentials *b);
 
 #endif							/* AUTH_IDENTITY_H */

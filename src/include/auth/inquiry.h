@@ -33,7 +33,9 @@ typedef enum InquiryKind
 
 	INQUIRY_LIST_TOKENS = 11,	/* to the authenticator, for administrators: see auth/tokenlist.h;
 								 * secret: only say whether there is a token with this hash */
-	INQUIRY_TOKEN_IF_KNOWN = 12 /* as TOKEN, but ERR_NOT_CHECKED unless it is a valid one of the server */
+	INQUIRY_TOKEN_IF_KNOWN = 12,	/* as TOKEN, but ERR_NOT_CHECKED unless it is a valid one of the server */
+	INQUIRY_CONNECTION_USER = 13	/* as TOKEN, for a client without a token;
+									 * secret: the connection's user */
 } InquiryKind;
 
 /* user and secret together: a token of 32 kB, and a name beside it */
@@ -69,7 +71,6 @@ typedef struct Verdict
 								 * strings, each with its length (buf_put_bytes()); LIST_TOKENS: a list */
 	int64_t		revision;		/* LOGIN: key revision for the answer's header */
 	Identity	identity;		/* TOKEN: what it proves; LOGIN: only the user */
-	uint64_t	login_index;	/* TOKEN: log index of the login; 0: a JWT */
 	int64_t		good_ms;		/* TOKEN: how long the backend may use this verdict */
 	bool		is_revocable;	/* TOKEN: running watches end with it; see auth/proof.h */
 	/* this stays in the authenticator */

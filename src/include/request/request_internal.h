@@ -57,7 +57,7 @@ extern void stream_check_leader(int64_t now_ms);
  */
 extern void stream_keep(Request *req);
 extern void stream_forget(Request *req);
-extern void stream_end_token(Bytes token);
+extern void stream_end_token(const Credentials *credentials);
 
 /*
  * Has request_authorize() permitted the request, and has it not been answered
