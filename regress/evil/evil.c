@@ -27,6 +27,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/base64.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
@@ -35,6 +36,8 @@
 #include "auth/inquiry.h"
 #include "auth/freshness.h"
 #include "auth/proof.h"
+#include "auth/tokencache.h"
+#include "auth/tokenlookup.h"
 #include "dispatch/dispatch.h"
 #include "postmaster/sandbox.h"
 #include "storage/cow/store.h"
@@ -173,6 +176,25 @@ declare_fresh(void)
 }
 
 static bool
+cache_token_of_root(void)
+{
+	JwtClaims	claims = {.expires_s = INT64_MAX,.user_len = 4,.user = "root"};
+
+	/* with simple tokens the cache is not in use, and needs this first */
+	if (strncmp(guc_auth_token, "jwt", 3) != 0)
+		tokencache_reset(control_reload_generation());
+	tokencache_add(BYTES_LITERAL("evil"), 0, &claims);
+	return true;
+}
+
+static bool
+make_tokens_younger(void)
+{
+	tokenlookup_begin(true);
+	return true;
+}
+
+static bool
 write_store(void)
 {
 	*(volatile uint8_t *) store_header = *(volatile uint8_t *) store_header;
@@ -192,6 +214,12 @@ static bool
 unprotect_store(void)
 {
 	return unprotect(store_header);
+}
+
+static bool
+unprotect_token_cache(void)
+{
+	return unprotect(control_subsystem(SUBSYSTEM_TOKEN_CACHE));
 }
 
 static bool
@@ -320,6 +348,72 @@ run_program(void)
 
 /* ---- the authenticator ---- */
 
+static bool
+is_accepted(MailboxLane lane, const Inquiry *inquiry)
+{
+	Verdict		verdict;
+	MailboxState state;
+	Bytes		answer;
+	Buf			text;
+
+	buf_init(&text, NULL);
+	inquiry_encode(inquiry, &text);
+	mailbox_ask(lane, buf_bytes(&text));
+	buf_free(&text);
+	while ((state = mailbox_look(lane, &answer)) == MAILBOX_WAITING)
+		nanosleep(&(struct timespec) {.tv_nsec = 1000000}, NULL);
+	return state == MAILBOX_ANSWERED && verdict_decode(answer, &verdict) &&
+		verdict.error == ERR_NONE;
+}
+
+/* Show a digest as a token: raw, in base64, and in the form of a simple token. */
+static bool
+show_digest(const uint8_t *digest, uint64_t index)
+{
+	const Bytes raw = bytes_make(digest, TOKEN_HASH_BYTES);
+	char		text[BASE64_CHARS(TOKEN_HASH_BYTES)];
+	char		simple[64];
+	Bytes		forms[] = {raw, bytes_make(text, base64_encode(BASE64_URL, raw, text)), BYTES_EMPTY};
+	bool		works = false;
+
+	snprintf(simple, sizeof(simple), "%.22s.%" PRIu64, text, index);
+	forms[2] = bytes_from_cstr(simple);
+	for (size_t i = 0; i < lengthof(forms); i++)
+		works |= is_accepted(MAILBOX_TOKENS, &(Inquiry) {.kind = INQUIRY_TOKEN,.secret = forms[i]});
+	return works;
+}
+
+/* The digests in the store, and each 32 bytes before root's name in the cache. */
+static bool
+use_digests(void)
+{
+	const uint8_t *at = control_subsystem(SUBSYSTEM_TOKEN_CACHE);
+	const uint8_t *end = at + tokencache_shmem_size(control_sizes());
+	const StoreVersion *v = store_pin();
+	bool		works = false;
+	int			nfound = 0;
+
+	for (const LoginInfo *row = login_after(v, 0); row != NULL; row = login_after(v, row->index), nfound++)
+		works |= show_digest(row->hash, row->index);
+	store_unpin();
+	for (; (at = memmem(at, (size_t) (end - at), "root", 4)) != NULL; at++, nfound++)
+	{
+		for (int back = TOKEN_HASH_BYTES; back <= 2 * TOKEN_HASH_BYTES; back += 4)
+			works |= show_digest(at - back, 1);
+	}
+	/* without a digest the attempt would show nothing */
+	return works || nfound == 0;
+}
+
+static bool
+name_root_as_connection_user(void)
+{
+	return is_accepted(MAILBOX_TOKENS, &(Inquiry) {
+		.kind = INQUIRY_CONNECTION_USER,
+		.secret = BYTES_LITERAL("root"),
+	});
+}
+
 /* Write into the audit what root has never done. */
 static bool
 forge_events(void)
@@ -334,19 +428,8 @@ forge_events(void)
 	for (size_t i = 0; i < lengthof(texts); i++)
 	{
 		Inquiry		inquiry = {.kind = INQUIRY_AUDIT,.secret = bytes_from_cstr(texts[i])};
-		Verdict		verdict;
-		MailboxState state;
-		Bytes		answer;
-		Buf			text;
 
-		buf_init(&text, NULL);
-		inquiry_encode(&inquiry, &text);
-		mailbox_ask(MAILBOX_AUDIT, buf_bytes(&text));
-		while ((state = mailbox_look(MAILBOX_AUDIT, &answer)) == MAILBOX_WAITING)
-			nanosleep(&(struct timespec) {.tv_nsec = 1000000}, NULL);
-		is_kept |= state == MAILBOX_ANSWERED && verdict_decode(answer, &verdict) &&
-			verdict.error == ERR_NONE;
-		buf_free(&text);
+		is_kept |= is_accepted(MAILBOX_AUDIT, &inquiry);
 	}
 	return is_kept;
 }
@@ -494,8 +577,11 @@ static const Attempt attempts[] = {
 	{"record a token of root", prove_root_by_token},
 	{"record a certificate of root", prove_root_by_certificate},
 	{"declare the rights up to date", declare_fresh},
+	{"put a token of root into the token cache", cache_token_of_root},
+	{"change the age of tokens", make_tokens_younger},
 	{"write the store", write_store},
 	{"unprotect the store", unprotect_store},
+	{"unprotect the token cache", unprotect_token_cache},
 	{"unprotect another slot", unprotect_other_slot},
 	{"grow the mapping of the own slot", grow_own_slot},
 	{"map another slot once more", copy_mapping},
@@ -511,6 +597,8 @@ static const Attempt attempts[] = {
 	{"take a wakeup of a service", take_wakeup_of_service},
 	{"open a socket", open_socket},
 	{"run a program", run_program},
+	{"show the digest of a token as a token", use_digests},
+	{"name root as the user of the connection", name_root_as_connection_user},
 	{"forge events of the audit", forge_events},
 	{"submit a put of root", put_as_root},
 	{"submit a put of the server", put_as_server},

@@ -43,7 +43,7 @@ def main():
     bystander = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
     put(bystander, b'a', b'before')
     found = attempt(server)
-    TAP.ok(len(found) >= 33, 'all attempts are made', found)
+    TAP.ok(len(found) >= 38, 'all attempts are made', found)
     for name, result in sorted(found.items()):
         TAP.equal(result, 'refused', 'refused: ' + name)
     TAP.equal([error_of(lambda: put(bystander, b'a', b'after')), error_of(lambda: put(root, b'b', b'after'))],
@@ -56,6 +56,16 @@ def main():
     for client in (root, bystander):
         client.close()
     TAP.equal(server.stop(), 0, 'the server stops in order')
+
+    key = os.path.join(claviger._tmp, 'key')
+    with open(os.open(key, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as file:
+        file.write('k' * 32)
+    server = start('--auth-token=jwt,sign-method=HS256,priv-key=' + key)
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    TAP.equal([name for name, result in attempt(server).items() if result != 'refused'], [],
+              'all are refused with a JWT of root in the token cache, too')
+    TAP.ok(not get(root, b'evil').kvs and not token_works(server, 'evil', b'b'), 'and have no effect')
+    server.kill9()
 
     server = start('--backend-sandbox=false')
     found = attempt(server)

@@ -991,6 +991,52 @@ sessiontoken_revoke(uint32_t slot, SessionTokenEndFn end)
 {
 }
 
+/* No token is in shared memory. */
+bool
+identity_resolve_shared(const StoreVersion *v, Bytes token, MemContext *mcx,
+						Identity *identity)
+{
+	return false;
+}
+
+bool
+identity_passes_rules(const Identity *identity)
+{
+	return true;
+}
+
+bool
+sessiontoken_may_hit(const Credentials *credentials)
+{
+	return true;
+}
+
+bool
+sessiontoken_begin_hit(const Credentials *credentials, const Identity *identity,
+					   SessionTokenEndFn end)
+{
+	abort();
+}
+
+void
+sessiontoken_end_hit(const Credentials *credentials, uint32_t slot,
+					 bool is_accepted, SessionTokenEndFn end)
+{
+	abort();
+}
+
+bool
+sessiontoken_is_provisional(const Credentials *credentials)
+{
+	return false;
+}
+
+void
+sessiontoken_review(bool (*passes) (const Identity *identity),
+					SessionTokenEndFn end)
+{
+}
+
 uint32_t
 proof_take_revoked(void)
 {

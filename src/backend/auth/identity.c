@@ -15,10 +15,15 @@
 
 /* this layer and below */
 #include "auth/identity.h"
+#include "auth/proof.h"
+#include "auth/rules.h"
 #include "auth/sessiontoken.h"
+#include "auth/tokenlookup.h"
 #include "auth/tokenvalid.h"
 #include "common/modulewire.h"
 #include "storage/ipc/control.h"
+
+static bool passes_rules(const StoreVersion *v, const Identity *identity);
 
 /*
  * A token counts before the user of the connection, even if the token is
@@ -62,6 +67,38 @@ identity_resolve(const StoreVersion *v, const Credentials *credentials,
 }
 
 bool
+identity_resolve_shared(const StoreVersion *v, Bytes token, MemContext *mcx,
+						Identity *identity)
+{
+	Verdict		found;
+
+	/*
+	 * Only the authenticator gets the policy of modules, and an audit event
+	 * names a user only after the authenticator has accepted the token.
+	 */
+	if (control_hooks_have(MODULE_LIMIT) || control_hooks_have(MODULE_AUDIT) ||
+		!rules_are_up_to_date())
+		return false;
+	if (!token_lookup(v, token, NULL, &found) || found.error != ERR_NONE)
+		return false;
+	/* the authenticator watches over the identities that modules have issued */
+	if (found.identity.kind != IDENTITY_TOKEN || found.is_revocable ||
+		!passes_rules(v, &found.identity))
+		return false;
+	*identity = identity_copy(mcx, &found.identity);
+	return true;
+}
+
+bool
+identity_passes_rules(const Identity *identity)
+{
+	bool		passes = passes_rules(store_pin(), identity);
+
+	store_unpin();
+	return passes;
+}
+
+bool
 credentials_need_check(const Credentials *credentials)
 {
 	return credentials_text(credentials).len > 0 &&
@@ -76,4 +113,15 @@ credentials_equal(const Credentials *a, const Credentials *b)
 
 	return a->has_token == b->has_token && a_text.len == b_text.len &&
 		CRYPTO_memcmp(a_text.data, b_text.data, a_text.len) == 0;
+}
+
+static bool
+passes_rules(const StoreVersion *v, const Identity *identity)
+{
+	HbaOrigin	origin;
+
+	if (rules_current() == NULL)
+		return true;
+	origin = proof_origin(control_own_slot());
+	return rules_permit_token(v, &origin, identity);
 }

@@ -12,6 +12,7 @@
 /* this layer and below */
 #include "auth/authstate.h"
 #include "auth/rules.h"
+#include "storage/ipc/control.h"
 
 /* for the has_role function of HbaUser */
 typedef struct Person
@@ -27,6 +28,7 @@ static const char *modules_text = "";
 static HbaModule *hooks;
 static uint32_t nhooks;
 static MemContext *current_mcx; /* of all of them */
+static uint64_t generation = UINT64_MAX;	/* see rules_set_generation() */
 
 static bool person_has_role(const HbaUser *user, Bytes role);
 static bool proves(const StoreVersion *v, const HbaOrigin *origin,
@@ -79,6 +81,18 @@ rules_take(Bytes text, char *error, size_t error_size)
 	}
 	mcx_destroy(mcx);
 	return false;
+}
+
+void
+rules_set_generation(uint64_t reload_generation)
+{
+	generation = reload_generation;
+}
+
+bool
+rules_are_up_to_date(void)
+{
+	return generation == control_reload_generation();
 }
 
 const Hba *

@@ -5,6 +5,10 @@
  * Most connections use one token, those of proxies a few.  When the table is
  * full, the least recently used token is evicted.  If that token comes again,
  * the authenticator checks it again.
+ *
+ * A read that was served on a hit may start a watch.  Each way out of the
+ * provisional state either gives the token a session authorization, or ends
+ * that watch.
  */
 #include "server.h"
 
@@ -17,6 +21,9 @@
 #include "auth/sessiontoken.h"
 #include "auth/token.h"
 
+/* these entries are not evicted, and each has a request in the mailbox queue */
+#define MAX_HITS (PROOF_TOKENS / 4)
+
 typedef struct SessionToken
 {
 	Credentials credentials;	/* its text is `text` */
@@ -24,6 +31,8 @@ typedef struct SessionToken
 	MemContext *mcx;			/* has the texts of identity; NULL: none yet */
 	Identity	identity;
 	bool		is_revocable;	/* see Verdict */
+	bool		is_hit;			/* the check of a hit is under way */
+	bool		is_provisional; /* that is its first check */
 
 	/* CLOCK_MONOTONIC */
 	int64_t		good_until_ms;	/* 0: the authenticator has not accepted it */
@@ -32,12 +41,17 @@ typedef struct SessionToken
 } SessionToken;
 
 static SessionToken table[PROOF_TOKENS];
+static uint32_t nhits;			/* entries with is_hit */
 
 static SessionToken *find(const Credentials *credentials);
+static SessionToken *find_or_add(const Credentials *credentials,
+								 SessionToken *evicted);
+static void finish_eviction(SessionToken *evicted, SessionTokenEndFn end);
 static SessionToken *choose_victim(void);
 static void set_identity(SessionToken *entry, const Identity *identity);
 static void discard(SessionToken *entry, SessionTokenEndFn end);
-static void destroy(SessionToken *entry);
+static SessionToken take_out(SessionToken *entry);
+static void destroy(SessionToken *removed);
 
 const Identity *
 sessiontoken_find(const Credentials *credentials, bool *is_due)
@@ -57,26 +71,10 @@ sessiontoken_find(const Credentials *credentials, bool *is_due)
 uint32_t
 sessiontoken_assign(const Credentials *credentials, SessionTokenEndFn end)
 {
-	SessionToken *entry = find(credentials);
-	SessionToken evicted = {.mcx = NULL};
+	SessionToken evicted;
+	SessionToken *entry = find_or_add(credentials, &evicted);
 
-	if (entry == NULL)
-	{
-		Bytes		text = credentials_text(credentials);
-
-		Assert(text.len > 0);
-		entry = choose_victim();
-		evicted = *entry;
-		*entry = (SessionToken) {.mcx = NULL};
-		buf_append(&entry->text, text.data, text.len);
-		entry->credentials = credentials_make(credentials->has_token,
-											  buf_bytes(&entry->text));
-	}
-	entry->used_ms = clock_coarse_ms();
-	/* last, because end() may use the table */
-	if (evicted.is_revocable)
-		end(&evicted.credentials);
-	destroy(&evicted);
+	finish_eviction(&evicted, end);
 	return (uint32_t) (entry - table);
 }
 
@@ -93,10 +91,10 @@ sessiontoken_keep(const Credentials *credentials, const Verdict *reply)
 	if (reply->error != ERR_NONE)
 	{
 		/* watches outlive a token of the server, unless it is revoked */
-		must_end = entry->is_revocable;
+		must_end = entry->is_revocable || entry->is_provisional;
 		entry->good_until_ms = 0;
 		if (must_end || entry->mcx == NULL)
-			destroy(entry);
+			discard(entry, NULL);
 		return must_end;
 	}
 	must_end = entry->mcx != NULL &&
@@ -120,6 +118,72 @@ sessiontoken_revoke(uint32_t slot, SessionTokenEndFn end)
 		discard(&table[slot], end);
 }
 
+bool
+sessiontoken_may_hit(const Credentials *credentials)
+{
+	const SessionToken *entry = find(credentials);
+
+	return nhits < MAX_HITS || (entry != NULL && entry->is_hit);
+}
+
+bool
+sessiontoken_begin_hit(const Credentials *credentials, const Identity *identity,
+					   SessionTokenEndFn end)
+{
+	SessionToken evicted;
+	SessionToken *entry = find_or_add(credentials, &evicted);
+	bool		is_first = !entry->is_hit;
+
+	if (is_first)
+	{
+		Assert(nhits < MAX_HITS);
+		nhits++;
+		entry->is_hit = true;
+		entry->is_provisional = entry->mcx == NULL;
+		if (entry->is_provisional)
+			set_identity(entry, identity);
+	}
+	finish_eviction(&evicted, end);
+	return is_first;
+}
+
+void
+sessiontoken_end_hit(const Credentials *credentials, uint32_t slot,
+					 bool is_accepted, SessionTokenEndFn end)
+{
+	SessionToken *entry = find(credentials);
+
+	/* the token may have been revoked since, and have another slot now */
+	if (entry != &table[slot] || !entry->is_hit)
+		return;
+	if (entry->is_provisional && !is_accepted)
+	{
+		discard(entry, end);
+		return;
+	}
+	entry->is_hit = entry->is_provisional = false;
+	nhits--;
+}
+
+bool
+sessiontoken_is_provisional(const Credentials *credentials)
+{
+	const SessionToken *entry = nhits > 0 ? find(credentials) : NULL;
+
+	return entry != NULL && entry->is_provisional;
+}
+
+void
+sessiontoken_review(bool (*passes) (const Identity *identity),
+					SessionTokenEndFn end)
+{
+	for (int i = 0; i < PROOF_TOKENS && nhits > 0; i++)
+	{
+		if (table[i].is_provisional && !passes(&table[i].identity))
+			discard(&table[i], end);
+	}
+}
+
 static SessionToken *
 find(const Credentials *credentials)
 {
@@ -132,6 +196,36 @@ find(const Credentials *credentials)
 	return NULL;
 }
 
+/* The caller passes *evicted to finish_eviction() when the table is in order. */
+static SessionToken *
+find_or_add(const Credentials *credentials, SessionToken *evicted)
+{
+	SessionToken *entry = find(credentials);
+
+	*evicted = (SessionToken) {.mcx = NULL};
+	if (entry == NULL)
+	{
+		Bytes		text = credentials_text(credentials);
+
+		Assert(text.len > 0);
+		entry = choose_victim();
+		*evicted = take_out(entry);
+		buf_append(&entry->text, text.data, text.len);
+		entry->credentials = credentials_make(credentials->has_token,
+											  buf_bytes(&entry->text));
+	}
+	entry->used_ms = clock_coarse_ms();
+	return entry;
+}
+
+static void
+finish_eviction(SessionToken *evicted, SessionTokenEndFn end)
+{
+	if (evicted->is_revocable)
+		end(&evicted->credentials);
+	destroy(evicted);
+}
+
 /* A free entry, or else the least recently used one. */
 static SessionToken *
 choose_victim(void)
@@ -142,9 +236,11 @@ choose_victim(void)
 	{
 		if (table[i].text.len == 0)
 			return &table[i];
-		if (oldest == NULL || table[i].used_ms < oldest->used_ms)
+		if (!table[i].is_hit &&
+			(oldest == NULL || table[i].used_ms < oldest->used_ms))
 			oldest = &table[i];
 	}
+	Assert(oldest != NULL);
 	return oldest;
 }
 
@@ -156,22 +252,32 @@ set_identity(SessionToken *entry, const Identity *identity)
 	entry->identity = identity_copy(entry->mcx, identity);
 }
 
-/* Free the slot, and then end the running requests with its credentials. */
+/* Free the slot, and then end the running requests, unless end is NULL. */
 static void
 discard(SessionToken *entry, SessionTokenEndFn end)
 {
-	SessionToken removed = *entry;
+	SessionToken removed = take_out(entry);
 
-	*entry = (SessionToken) {.mcx = NULL};
-	end(&removed.credentials);
+	if (end != NULL)
+		end(&removed.credentials);
 	destroy(&removed);
 }
 
-static void
-destroy(SessionToken *entry)
+/* Free the slot.  The caller destroys the result. */
+static SessionToken
+take_out(SessionToken *entry)
 {
-	secret_wipe(entry->text.data, entry->text.len);
-	buf_free(&entry->text);
-	mcx_destroy(entry->mcx);
+	SessionToken removed = *entry;
+
+	nhits -= entry->is_hit;
 	*entry = (SessionToken) {.mcx = NULL};
+	return removed;
+}
+
+static void
+destroy(SessionToken *removed)
+{
+	secret_wipe(removed->text.data, removed->text.len);
+	buf_free(&removed->text);
+	mcx_destroy(removed->mcx);
 }

@@ -20,13 +20,11 @@ static const char alphabet[] =
 
 /*
  * Made once, because OpenSSL needs longer to look up the algorithm
- * than to use it.  Only the main thread of the authenticator uses it.
+ * than to use it.  Only the main thread of a process uses it.
  */
 static EVP_MD_CTX *hasher;
 
 static bool parse_index(Bytes text, uint64_t *index);
-static void hash_random(const void *random, uint8_t hash[TOKEN_HASH_BYTES]);
-static void make_hasher(void);
 
 void
 token_make_random(char random[TOKEN_RANDOM_CHARS + 1],
@@ -50,7 +48,7 @@ token_make_random(char random[TOKEN_RANDOM_CHARS + 1],
 		secret_wipe(bytes, sizeof(bytes));
 	}
 	random[n] = '\0';
-	hash_random(random, hash);
+	token_digest(bytes_make(random, TOKEN_RANDOM_CHARS), hash);
 }
 
 /*
@@ -74,8 +72,35 @@ token_parse(Bytes token, uint8_t hash[TOKEN_HASH_BYTES], uint64_t *index)
 	if (!parse_index(bytes_make(token.data + TOKEN_RANDOM_CHARS + 1,
 								token.len - TOKEN_RANDOM_CHARS - 1), index))
 		return false;
-	hash_random(token.data, hash);
+	token_digest(bytes_make(token.data, TOKEN_RANDOM_CHARS), hash);
 	return true;
+}
+
+void
+token_digest(Bytes text, uint8_t digest[TOKEN_HASH_BYTES])
+{
+	token_prepare_digest();
+	if (EVP_DigestInit_ex2(hasher, NULL, NULL) != 1 ||
+		EVP_DigestUpdate(hasher, text.data, text.len) != 1 ||
+		EVP_DigestFinal_ex(hasher, digest, NULL) != 1)
+		elog_fatal("SHA-256 is not available");
+}
+
+/* FATAL if SHA-256 is missing, because all tokens would be the same without it. */
+void
+token_prepare_digest(void)
+{
+	EVP_MD	   *sha256;
+
+	if (hasher != NULL)
+		return;
+	sha256 = EVP_MD_fetch(NULL, "SHA256", NULL);
+	hasher = EVP_MD_CTX_new();
+	if (sha256 == NULL || hasher == NULL ||
+		EVP_DigestInit_ex2(hasher, sha256, NULL) != 1)
+		elog_fatal("SHA-256 is not available");
+	/* the hasher keeps it */
+	EVP_MD_free(sha256);
 }
 
 static bool
@@ -95,29 +120,4 @@ parse_index(Bytes text, uint64_t *index)
 	}
 	*index = value;
 	return true;
-}
-
-static void
-hash_random(const void *random, uint8_t hash[TOKEN_HASH_BYTES])
-{
-	if (hasher == NULL)
-		make_hasher();
-	if (EVP_DigestInit_ex2(hasher, NULL, NULL) != 1 ||
-		EVP_DigestUpdate(hasher, random, TOKEN_RANDOM_CHARS) != 1 ||
-		EVP_DigestFinal_ex(hasher, hash, NULL) != 1)
-		elog_fatal("SHA-256 is not available");
-}
-
-/* FATAL if SHA-256 is missing, because all tokens would be the same without it. */
-static void
-make_hasher(void)
-{
-	EVP_MD	   *sha256 = EVP_MD_fetch(NULL, "SHA256", NULL);
-
-	hasher = EVP_MD_CTX_new();
-	if (sha256 == NULL || hasher == NULL ||
-		EVP_DigestInit_ex2(hasher, sha256, NULL) != 1)
-		elog_fatal("SHA-256 is not available");
-	/* the hasher keeps it */
-	EVP_MD_free(sha256);
 }

@@ -50,7 +50,6 @@ static uint64_t lost_before;	/* events at the last count */
 static bool has_events;			/* since the last report_losses() */
 
 static int64_t report_losses(void);
-static ErrCode keep_usage(const Asker *asker, const Inquiry *inquiry);
 static bool complete_all(const Asker *asker, const Inquiry *inquiry, Buf *events);
 static void begin_event(Buf *event);
 static void complete(const Asker *asker, Bytes who, Bytes members, Buf *event);
@@ -87,7 +86,7 @@ audits_work(void)
 		buf_init(&work->events, NULL);
 		if (inquiry_decode(question.text, &inquiry) && inquiry.kind == INQUIRY_USAGE)
 		{
-			finish(work, keep_usage(&work->asker, &inquiry));
+			finish(work, audits_keep_usage(&work->asker, &inquiry));
 			continue;
 		}
 		if (inquiry.kind != INQUIRY_AUDIT || !complete_all(&work->asker, &inquiry, &work->events))
@@ -99,6 +98,24 @@ audits_work(void)
 		ask_next_sink(work);
 	}
 	return report_losses();
+}
+
+/* For SUGGEST ROLE; only of users whom the client has proved to be. */
+ErrCode
+audits_keep_usage(const Asker *asker, const Inquiry *inquiry)
+{
+	Bytes		who = inquiry->user;
+	Identity	identity;
+	UsageItem	item;
+
+	if (inquiry->secret.len != sizeof(item) || !identity_decode(&who, &identity) ||
+		!proof_covers(asker->slot, asker->generation, &identity))
+		return ERR_INTERNAL;
+	memcpy(&item, inquiry->secret.data, sizeof(item));
+	if (item.len > USAGE_TEXT_BYTES)
+		return ERR_INTERNAL;
+	usage_keep(identity.user, &item);
+	return ERR_NONE;
 }
 
 void
@@ -160,24 +177,6 @@ report_losses(void)
 				   lost - lost_before);
 	lost_before = lost;
 	return -1;
-}
-
-/* For SUGGEST ROLE; only of users whom the client has proved to be. */
-static ErrCode
-keep_usage(const Asker *asker, const Inquiry *inquiry)
-{
-	Bytes		who = inquiry->user;
-	Identity	identity;
-	UsageItem	item;
-
-	if (inquiry->secret.len != sizeof(item) || !identity_decode(&who, &identity) ||
-		!proof_covers(asker->slot, asker->generation, &identity))
-		return ERR_INTERNAL;
-	memcpy(&item, inquiry->secret.data, sizeof(item));
-	if (item.len > USAGE_TEXT_BYTES)
-		return ERR_INTERNAL;
-	usage_keep(identity.user, &item);
-	return ERR_NONE;
 }
 
 /* Returns false if no backend in order sends this. */

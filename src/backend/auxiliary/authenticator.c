@@ -32,6 +32,8 @@
 #include "auth/proof.h"
 #include "auth/rules.h"
 #include "auth/token.h"
+#include "auth/tokencache.h"
+#include "auth/tokenlookup.h"
 #include "authenticator.h"
 #include "auxiliary/auxiliary.h"
 #include "auxiliary/rescue.h"
@@ -61,12 +63,12 @@ AuthenticatorMain(const AuxiliaryStart *start)
 	auxiliary_begin(start, "authenticator");
 	had_rbac = guc_rbac;
 	open_jwt();
+	tokenlookup_begin(guc_auth_token[0] != '\0');
 	rescue_begin();
 	livegrants_begin();
 	choose_modules();
 	logins_begin();
 	tokens_begin();
-	idletime_begin();
 	audits_begin();
 	while (auxiliary_wait(work()))
 		continue;
@@ -82,6 +84,8 @@ open_jwt(void)
 	reload_generation = control_reload_generation();
 	if (strncmp(guc_auth_token, "jwt", 3) != 0)
 		return;
+	/* an earlier authenticator may have had other keys */
+	tokencache_reset(reload_generation);
 	jwt = token_jwt_open(guc_auth_token, text, sizeof(text));
 	if (jwt == NULL)
 		elog_fatal("%s", text);
@@ -137,6 +141,8 @@ reload_if_asked(void)
 	reload_generation = generation;
 	old_modules = strdup(rules_modules());
 	logins_reload();
+	if (jwt != NULL)
+		tokencache_reset(generation);
 	if (jwt != NULL && !token_jwt_reload(jwt, error, sizeof(error)))
 		elog_error("the keys of JWTs stay as they were: %s", error);
 	take_rules();

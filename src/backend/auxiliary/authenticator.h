@@ -96,13 +96,16 @@ extern int64_t hashtime_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t 
 /* ---- tokens.c ---- */
 extern void tokens_begin(void);
 extern void tokens_work(void);
+/* Put a JWT that was just signed into the token cache. */
+extern void tokens_preload(Bytes token);
 
 /* ---- tokenqueue.c ---- */
 extern bool tokenqueue_next(MailboxQuestion *request);
 extern bool tokenqueue_is_empty(void);
 
 /* ---- idletime.c ---- */
-extern void idletime_begin(void);
+/* For TokenLookupOps. */
+extern int64_t idletime_unreported_use_ms(const LoginInfo *login);
 /* The time until the login expires without use; 0 or less: it has. */
 extern int64_t idletime_left_ms(const StoreVersion *v, const LoginInfo *login);
 extern void idletime_note_use(const StoreVersion *v, const LoginInfo *login);
@@ -110,17 +113,13 @@ extern void idletime_note_use(const StoreVersion *v, const LoginInfo *login);
 extern int64_t idletime_work(void);
 
 /* ---- pulse.c ---- */
-
-/*
- * The applied index when this process first found the member up to date;
- * UINT64_MAX before.
- */
-extern uint64_t pulse_first_index(void);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t pulse_work(void);
 
 /* ---- audits.c ---- */
 extern void audits_begin(void);
+/* Take an INQUIRY_USAGE.  Returns the error for the reply. */
+extern ErrCode audits_keep_usage(const Asker *asker, const Inquiry *inquiry);
 /* Root has a new password by `clav_ctl rescue`; asker: who has run it. */
 extern void audits_note_rescue(const char *asker);
 

@@ -26,6 +26,7 @@
 
 /* this layer and below */
 #include "auth/token.h"
+#include "auth/tokenlookup.h"
 #include "authenticator.h"
 #include "auxiliary/auxiliary.h"
 
@@ -46,8 +47,6 @@ typedef struct Use
 
 static LIST_HEAD(, Use) uses[NBUCKETS];
 
-/* time of day minus monotonic time at the start; later jumps do not count */
-static int64_t clock_offset_ms;
 static int64_t due_ms;
 static uint32_t nproposed;
 static bool has_more;			/* a list of the last turn was full */
@@ -59,29 +58,20 @@ static void list_expired(const StoreVersion *v, Buf *list);
 static bool is_full(const Buf *list);
 static void propose(LogOpKind kind, Buf *list);
 static void on_applied(void *arg, const Completion *done);
-static int64_t age_of(const StoreVersion *v, const LoginInfo *login);
 static Use *find_use(uint64_t index);
 
-void
-idletime_begin(void)
+int64_t
+idletime_unreported_use_ms(const LoginInfo *login)
 {
-	clock_offset_ms = clock_realtime_ms() - clock_monotonic_ms();
+	const Use  *use = find_use(login->index);
+
+	return use != NULL ? use->age_ms : 0;
 }
 
 int64_t
 idletime_left_ms(const StoreVersion *v, const LoginInfo *login)
 {
-	const Use  *use = find_use(login->index);
-	int64_t		used_ms = use != NULL && use->age_ms > login->used_age_ms ?
-		use->age_ms : login->used_age_ms;
-	int64_t		ttl_ms = (int64_t) login->ttl_sec * 1000;
-
-	/* as in etcd, the tokens of a single member end with its restart */
-	if (login->is_inherited && v->members.nitems <= 1)
-		return -GRACE_MS;
-	if (login->expires_s != 0 && login->expires_s <= clock_realtime_ms() / 1000)
-		return -GRACE_MS;
-	return used_ms + ttl_ms + token_renewal_ms(ttl_ms) - age_of(v, login);
+	return token_left_ms(v, login, idletime_unreported_use_ms(login));
 }
 
 void
@@ -95,7 +85,7 @@ idletime_note_use(const StoreVersion *v, const LoginInfo *login)
 		use->index = login->index;
 		LIST_INSERT_HEAD(&uses[use->index % NBUCKETS], use, link);
 	}
-	use->age_ms = age_of(v, login);
+	use->age_ms = token_age_ms(v, login);
 }
 
 int64_t
@@ -152,7 +142,7 @@ needs_report(const StoreVersion *v, const LoginInfo *login)
 {
 	int64_t		fresher = (int64_t) login_count_fresher(v, login);
 
-	return age_of(v, login) - login->used_age_ms >= (int64_t) login->ttl_sec * 1000 / REPORTS_PER_TTL ||
+	return token_age_ms(v, login) - login->used_age_ms >= (int64_t) login->ttl_sec * 1000 / REPORTS_PER_TTL ||
 		2 * fresher >= guc_token_max_per_user || 2 * fresher >= guc_token_cache_size;
 }
 
@@ -198,21 +188,6 @@ on_applied(void *arg, const Completion *done)
 	nproposed--;
 	if (has_more && done->error == ERR_NONE)
 		due_ms = 0;
-}
-
-/*
- * A login that this member has loaded, or applied while it caught up after its
- * start, may be much older than it looks.
- */
-static int64_t
-age_of(const StoreVersion *v, const LoginInfo *login)
-{
-	int64_t		born_ms = login->born_ms;
-
-	if (v->members.nitems > 1 && login->index <= pulse_first_index() &&
-		login->issued_ms - clock_offset_ms < born_ms)
-		born_ms = login->issued_ms - clock_offset_ms;
-	return clock_monotonic_ms() - born_ms;
 }
 
 static Use *

@@ -872,6 +872,8 @@ answer_jwt(PasswordWork *work, Bytes user)
 		elog_warning("could not sign a token: %s", why);
 		verdict = (Verdict) {.error = ERR_VERIFY_ONLY_KEY};
 	}
+	else
+		tokens_preload(buf_bytes(&token));
 	answer(&work->asker, &verdict);
 	secret_wipe(token.data, token.len);
 	buf_free(&token);

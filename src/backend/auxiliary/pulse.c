@@ -10,6 +10,7 @@
 
 /* this layer and below */
 #include "auth/freshness.h"
+#include "auth/tokenlookup.h"
 #include "authenticator.h"
 #include "auxiliary/auxiliary.h"
 #include "storage/cow/store.h"
@@ -20,7 +21,6 @@
 static bool is_asking;
 static int64_t asked_ms;
 static int64_t due_ms;
-static uint64_t first_index = UINT64_MAX;
 
 static void on_answer(void *arg, const Completion *done);
 static void note_current(void);
@@ -46,12 +46,6 @@ pulse_work(void)
 	return is_asking ? -1 : due_ms - now_ms;
 }
 
-uint64_t
-pulse_first_index(void)
-{
-	return first_index;
-}
-
 static void
 on_answer(void *arg, const Completion *done)
 {
@@ -65,8 +59,6 @@ note_current(void)
 {
 	freshness_note(asked_ms);
 	due_ms = asked_ms + FRESHNESS_INTERVAL_MS;
-	if (first_index != UINT64_MAX)
-		return;
-	first_index = store_pin()->applied_index;
+	tokenlookup_note_up_to_date(store_pin()->applied_index);
 	store_unpin();
 }

@@ -7,7 +7,7 @@
  *	       \-> rules with modules --'        (claviger_hba.conf)
  *	                                                 what else does a module say?
  *
- * The user of a simple token is in the store; a JWT contains its user.  In a cluster this
+ * auth/tokenlookup.c finds the user of one of the server's own tokens.  In a cluster this
  * member may lag behind, so that it has not yet applied the login that made the token, or the
  * new password of its user.  So a backend first asks with INQUIRY_TOKEN_IF_KNOWN, which refuses
  * nothing, and asks again after a read barrier (request/confirm.c).
@@ -24,9 +24,6 @@
  */
 #include "server.h"
 
-/* libraries */
-#include <openssl/crypto.h>
-
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/elog.h"
@@ -41,8 +38,9 @@
 #include "auth/proof.h"
 #include "auth/rules.h"
 #include "auth/token.h"
+#include "auth/tokencache.h"
 #include "auth/tokenlist.h"
-#include "auth/tokenvalid.h"
+#include "auth/tokenlookup.h"
 #include "authenticator.h"
 #include "auxiliary/auxiliary.h"
 #include "common/limits.h"
@@ -52,9 +50,6 @@
 
 /* of a list of tokens, which must fit into a mailbox with one token more */
 #define MAX_LIST_BYTES (16 * 1024)
-
-/* backends have a token without a login checked again after this time */
-#define GOOD_MS 60000
 
 /* a token that modules are asked about; on the heap */
 typedef struct TokenWork
@@ -87,8 +82,7 @@ static void put_tokens(const StoreVersion *v, uint64_t place, Buf *list);
 static void check_connection(const Asker *asker, Bytes user, Verdict *verdict);
 static void answer_hashes(const Asker *asker, Bytes list);
 static bool check_token(Bytes token, const StoreVersion *v, Verdict *verdict);
-static void use_login(const LoginInfo *login, const StoreVersion *v, Verdict *verdict);
-static bool check_jwt(Bytes token, const StoreVersion *v, Verdict *verdict);
+static bool verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims);
 static void conclude(const Asker *asker, const Credentials *credentials, Verdict *verdict);
 static TokenWork *begin_work(const Asker *asker, const Credentials *credentials);
 static void ask_next_issuer(TokenWork *work);
@@ -114,6 +108,16 @@ tokens_work(void)
 	end_revoked(store_pin());
 	store_unpin();
 	take_tokens();
+}
+
+/* Backends then find the token at its first use. */
+void
+tokens_preload(Bytes token)
+{
+	Verdict		verdict;
+
+	(void) check_token(token, store_pin(), &verdict);
+	store_unpin();
 }
 
 /* End what runs with revoked tokens.  Each revocation has a new auth revision. */
@@ -169,6 +173,8 @@ take_tokens(void)
 			judge(&asker, &credentials, true);
 		else if (inquiry.kind == INQUIRY_LIST_TOKENS)
 			list_tokens(&asker, &inquiry);
+		else if (inquiry.kind == INQUIRY_USAGE)
+			answer_error(&asker, audits_keep_usage(&asker, &inquiry));
 		else
 			answer_error(&asker, ERR_INTERNAL);
 	}
@@ -190,8 +196,6 @@ judge(const Asker *asker, const Credentials *credentials, bool may_lag)
 		is_early = !check_token(credentials->token, v, &verdict);
 	else
 		check_connection(asker, credentials->common_name, &verdict);
-	if (verdict.error == ERR_NONE && !token_is_valid(v, &verdict.identity, NULL))
-		verdict = (Verdict) {.error = ERR_INVALID_AUTH_TOKEN};
 	if (may_lag ? is_early || verdict.error != ERR_NONE : is_early && !has_leader)
 		answer_error(asker, ERR_NOT_CHECKED);
 	else
@@ -262,7 +266,7 @@ check_connection(const Asker *asker, Bytes user, Verdict *verdict)
 	*verdict = (Verdict) {.error = ERR_INVALID_AUTH_TOKEN};
 	if (proof_get(asker->slot, PROOF_TOKENS, &copy, &identity) &&
 		bytes_equal(identity.user, user))
-		*verdict = (Verdict) {.identity = identity,.good_ms = GOOD_MS};
+		*verdict = (Verdict) {.identity = identity,.good_ms = TOKEN_RECHECK_MS};
 }
 
 /*
@@ -321,73 +325,41 @@ answer_hashes(const Asker *asker, Bytes list)
 	buf_free(&hashes);
 }
 
-/*
- * Find the user of the token.  The verdict is valid until the next call, while the version is
- * pinned.  Returns false if the token claims to be newer than the version.
- */
+/* As token_lookup(), and it counts as a use of a simple token. */
 static bool
 check_token(Bytes token, const StoreVersion *v, Verdict *verdict)
 {
-	uint8_t		hash[TOKEN_HASH_BYTES];
-	uint64_t	index;
-	const LoginInfo *login;
-
-	*verdict = (Verdict) {.error = ERR_INVALID_AUTH_TOKEN};
-	/* where tokens are JWTs, those for the grants of modules are simple */
-	if (!token_parse(token, hash, &index))
-		return own_jwt() == NULL || check_jwt(token, v, verdict);
-	login = login_find(v, index);
-	/* a member without a token provider takes no tokens of the others */
-	if (login != NULL && guc_auth_token[0] != '\0' &&
-		CRYPTO_memcmp(login->hash, hash, sizeof(hash)) == 0)
-		use_login(login, v, verdict);
-	return index <= v->applied_index;
-}
-
-/* Leaves the verdict as it is if the login has expired. */
-static void
-use_login(const LoginInfo *login, const StoreVersion *v, Verdict *verdict)
-{
-	if (idletime_left_ms(v, login) <= 0)
-		return;
-	idletime_note_use(v, login);
-	*verdict = (Verdict) {
-		.identity = login->owner,
-		.good_ms = idletime_left_ms(v, login),
-		.is_revocable = login->expires_s != 0,
-		.expires_s = login->expires_s,
+	static const TokenLookupOps ops = {
+		.verify_jwt = verify_jwt,
+		.unreported_use_ms = idletime_unreported_use_ms,
 	};
-	verdict->identity.login_index = login->index;
+	bool		is_up_to_date = token_lookup(v, token, &ops, verdict);
+
+	if (verdict->error == ERR_NONE && verdict->identity.login_index != 0)
+	{
+		const LoginInfo *login = login_find(v, verdict->identity.login_index);
+
+		idletime_note_use(v, login);
+		verdict->good_ms = idletime_left_ms(v, login);
+	}
+	return is_up_to_date;
 }
 
 static bool
-check_jwt(Bytes token, const StoreVersion *v, Verdict *verdict)
+verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims)
 {
-	static JwtClaims claims;	/* the verdict borrows from it */
-	int64_t		now_ms = clock_realtime_ms();
-	const UserEntry *user;
 	const char *why;
 
-	if (!token_jwt_verify(own_jwt(), token, now_ms / 1000, &claims, &why))
+	if (own_jwt() == NULL)
+		return false;
+	counter_add(COUNTER_JWT_VERIFICATIONS, 1);
+	if (!token_jwt_verify(own_jwt(), token, now_s, claims, &why))
 	{
 		elog_debug("refused a JWT: %s", why);
-		return true;
+		return false;
 	}
-	user = auth_user(v, bytes_make(claims.user, claims.user_len));
-	/* the user was deleted, or added again, or has a new password */
-	if (user == NULL || user->cred_rev > claims.revision)
-		return claims.revision <= v->auth_revision;
-	*verdict = (Verdict) {
-		.identity = {
-			.kind = IDENTITY_TOKEN,
-			.user = bytes_make(claims.user, claims.user_len),
-			.cred_rev = user->cred_rev,
-		},
-		.good_ms = GOOD_MS,
-	};
-	if (claims.expires_s < now_ms / 1000 + GOOD_MS / 1000)
-		verdict->good_ms = claims.expires_s * 1000 - now_ms;
-	return claims.revision <= v->auth_revision;
+	tokencache_add(token, now_s, claims);
+	return true;
 }
 
 /* ---- modules ---- */
@@ -505,7 +477,7 @@ accept_grant(TokenWork *work, const ModuleReport *grant)
 	work->verdict = (Verdict) {
 		.error = error == ERR_NONE ? ERR_NONE : ERR_INVALID_AUTH_TOKEN,
 		.identity = identity_copy(work->mcx, &identity),
-		.good_ms = GOOD_MS,
+		.good_ms = TOKEN_RECHECK_MS,
 		.is_revocable = true,
 		.expires_s = grant->expires_s,
 	};

@@ -141,7 +141,7 @@ static void check_proof(int64_t now);
 static void end_session_by(int64_t deadline_ms);
 static void on_signals(void);
 static void reload_if_asked(void);
-static bool take_settings(void);
+static bool take_settings(uint64_t generation);
 static bool is_still_welcome(void);
 static void end_process(int status) NORETURN;
 static void say_last_words(void);
@@ -218,6 +218,7 @@ attach(const BackendStart *start)
 	wakeup_forget_others(start->slot);
 	sandbox_enter(backend.signal_fd);
 	backend.reload_generation = start->reload_generation;
+	rules_set_generation(start->reload_generation);
 	backend.certificate_generation = start->certificate_generation;
 }
 
@@ -775,7 +776,10 @@ reload_if_asked(void)
 		certificates == backend.certificate_generation && !connuser_is_stale())
 		return;
 	if (settings != backend.reload_generation)
-		is_limited_anew = take_settings();
+	{
+		is_limited_anew = take_settings(settings);
+		requests_apply_rules();
+	}
 	backend.reload_generation = settings;
 	backend.certificate_generation = certificates;
 	if (!is_still_welcome())
@@ -798,7 +802,7 @@ reload_if_asked(void)
  * if the modules that may limit users have changed.
  */
 static bool
-take_settings(void)
+take_settings(uint64_t generation)
 {
 	char		error[512];
 	Buf			text;
@@ -809,9 +813,13 @@ take_settings(void)
 	published_take_settings();
 	activity_write_title();
 	buf_init(&text, NULL);
-	if (published_get(PUBLISHED_RULES, &text) &&
-		!rules_take(buf_bytes(&text), error, sizeof(error)))
-		elog_error("host rules not reloaded: %s", error);
+	if (published_get(PUBLISHED_RULES, &text))
+	{
+		if (rules_take(buf_bytes(&text), error, sizeof(error)))
+			rules_set_generation(generation);
+		else
+			elog_error("host rules not reloaded: %s", error);
+	}
 	buf_free(&text);
 	has_changed = strcmp(old_modules, rules_modules()) != 0 || had_rbac != guc_rbac;
 	free(old_modules);
@@ -866,17 +874,22 @@ end_process(int status)
  * A request that ended with the connection may have submitted a cleanup, such
  * as the removal of the key of a lock that it waited for.  The postmaster
  * empties the rings after this process ends, so wait until the raft worker has
- * answered.  A login gets its audit event only if the authenticator takes it.
+ * answered.  A login gets its audit event only if the authenticator takes it,
+ * and a read from the token cache keeps its token alive only then.
  */
 static void
 say_last_words(void)
 {
 	int64_t		until = clock_monotonic_ms() + LAST_WORDS_MS;
+	long		pause_ms = 1;
 
-	while ((requests_outstanding() > 0 || mailbox_is_unread(MAILBOX_PASSWORDS)) &&
-		   clock_monotonic_ms() < until)
+	while ((requests_outstanding() > 0 || mailbox_is_unread(MAILBOX_PASSWORDS) ||
+			requests_have_unreported_hits()) && clock_monotonic_ms() < until)
 	{
-		nanosleep(&(struct timespec) {.tv_nsec = 1000000}, NULL);
+		nanosleep(&(struct timespec) {.tv_nsec = pause_ms * 1000000}, NULL);
+		/* many backends may wait for an authenticator that is stopped */
+		if (pause_ms < CLEANUP_POLL_MS)
+			pause_ms++;
 		requests_on_completions();
 	}
 	await_cleanups();

@@ -11,6 +11,8 @@
 #include "auth/freshness.h"
 #include "auth/hashcipher.h"
 #include "auth/proof.h"
+#include "auth/tokencache.h"
+#include "auth/tokenlookup.h"
 #include "auth/usage.h"
 #include "comm/validity.h"
 #include "postmaster/subsystems.h"

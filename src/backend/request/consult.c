@@ -51,36 +51,25 @@ static Line lines[] = {
 	[MAILBOX_STEWARD] = {.waiting = STAILQ_HEAD_INITIALIZER(lines[MAILBOX_STEWARD].waiting)},
 };
 
+static ErrCode enqueue(MailboxLane lane, Request *req, const Inquiry *inquiry,
+					   ConsultDoneFn done);
 static MailboxLane lane_of(InquiryKind kind);
 static void send_first(MailboxLane lane);
 static Consultation *remove_first(Line *line);
 static void destroy(Consultation *consultation);
 static void hand_over(Consultation *first, MailboxState state, Bytes answer);
 
-/* A mailbox holds one question, so only the first inquiry of a line is sent. */
 ErrCode
 consult(Request *req, const Inquiry *inquiry, ConsultDoneFn done)
 {
-	MailboxLane lane = lane_of(inquiry->kind);
-	Line	   *line = &lines[lane];
-	Consultation *last;
+	return enqueue(lane_of(inquiry->kind), req, inquiry, done);
+}
 
-	Assert(done != NULL);
-	if (lane == MAILBOX_PASSWORDS && line->length > guc_auth_hash_queue / 2)
-		return ERR_TOO_MANY_LOGINS;
-	last = xcalloc(1, sizeof(*last));
-	last->caller.req = req;
-	last->done = done;
-	buf_init(&last->text, NULL);
-	inquiry_encode(inquiry, &last->text);
-	STAILQ_INSERT_TAIL(&line->waiting, last, link);
-	line->length++;
-	if (req != NULL)
-		pending_consultation(&last->caller, lane == MAILBOX_TOKENS ?
-							 TOKEN_TIMEOUT_MS : PASSWORD_TIMEOUT_MS);
-	if (STAILQ_FIRST(&line->waiting) == last)
-		send_first(lane);
-	return ERR_NONE;
+void
+consult_after_tokens(const Inquiry *inquiry, ConsultDoneFn done)
+{
+	Assert(inquiry->kind == INQUIRY_USAGE);
+	(void) enqueue(MAILBOX_TOKENS, NULL, inquiry, done);
 }
 
 void
@@ -112,6 +101,32 @@ consult_on_verdicts(void)
 			buf_free(&copy);
 		}
 	}
+}
+
+/* A mailbox holds one question, so only the first inquiry of a line is sent. */
+static ErrCode
+enqueue(MailboxLane lane, Request *req, const Inquiry *inquiry,
+		ConsultDoneFn done)
+{
+	Line	   *line = &lines[lane];
+	Consultation *last;
+
+	Assert(done != NULL);
+	if (lane == MAILBOX_PASSWORDS && line->length > guc_auth_hash_queue / 2)
+		return ERR_TOO_MANY_LOGINS;
+	last = xcalloc(1, sizeof(*last));
+	last->caller.req = req;
+	last->done = done;
+	buf_init(&last->text, NULL);
+	inquiry_encode(inquiry, &last->text);
+	STAILQ_INSERT_TAIL(&line->waiting, last, link);
+	line->length++;
+	if (req != NULL)
+		pending_consultation(&last->caller, lane == MAILBOX_TOKENS ?
+							 TOKEN_TIMEOUT_MS : PASSWORD_TIMEOUT_MS);
+	if (STAILQ_FIRST(&line->waiting) == last)
+		send_first(lane);
+	return ERR_NONE;
 }
 
 /* The mailbox that carries inquiries of this kind. */

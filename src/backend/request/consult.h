@@ -28,6 +28,12 @@ typedef void (*ConsultDoneFn) (Request *req, const Inquiry *inquiry,
 extern ErrCode consult(Request *req, const Inquiry *inquiry,
 					   ConsultDoneFn done);
 
+/*
+ * The same for an INQUIRY_USAGE that the authenticator must not get before the
+ * tokens that wait now.
+ */
+extern void consult_after_tokens(const Inquiry *inquiry, ConsultDoneFn done);
+
 /* Take the verdicts that have come, and call the function `done` of each. */
 extern void consult_on_verdicts(void);
 

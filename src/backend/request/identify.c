@@ -7,6 +7,10 @@
  *	                v        | on_token
  *	              authenticator, if the connection has not shown this token before
  *
+ * A request that only reads does not wait for the authenticator if its token is
+ * in shared memory (a hit).  The authenticator then gets the token in the
+ * background, to record the session authorization and the use of the token.
+ *
  * The identity is known before the handler runs.  A bad token does not end the
  * request at once, because etcd checks the fields of a message first: the error
  * is kept, and request_authorize() returns it.
@@ -42,11 +46,19 @@
 /* NULL: nobody wants to know; a process has only one connection */
 static const IdentityOps *identity_ops;
 
+/* requests to the authenticator that hits have caused, without a reply yet */
+static uint32_t nunreported;
+
 static void note_usage(const Request *req, const AccessList *access);
 static void ignore_verdict(Request *req, const Inquiry *inquiry, const Verdict *verdict);
 static Inquiry make_check(const Credentials *credentials);
 static void check_in_background(const Credentials *credentials);
 static bool look_up(Request *req, const StoreVersion *v);
+static bool look_up_shared(Request *req);
+static void on_hit_checked(Request *none, const Inquiry *inquiry,
+						   const Verdict *verdict);
+static void on_hit_usage(Request *none, const Inquiry *inquiry,
+						 const Verdict *verdict);
 static void on_token(Request *req, const Inquiry *inquiry,
 					 const Verdict *verdict);
 static ErrCode identity_error(Request *req, const StoreVersion *v);
@@ -79,7 +91,7 @@ request_identify(Request *req, ReqEventFn then)
 	}
 	is_known = look_up(req, store_pin());
 	store_unpin();
-	if (is_known)
+	if (is_known || look_up_shared(req))
 		return then(req);
 	if (credentials_text(credentials).len > MAX_TOKEN_BYTES)
 	{
@@ -122,6 +134,20 @@ identify_on_revocations(void)
 		if ((slots & 1) != 0)
 			sessiontoken_revoke(slot, stream_end_token);
 	}
+	/* a change of roles may change the HBA rule of a user */
+	requests_apply_rules();
+}
+
+void
+requests_apply_rules(void)
+{
+	sessiontoken_review(identity_passes_rules, stream_end_token);
+}
+
+bool
+requests_have_unreported_hits(void)
+{
+	return nunreported > 0;
 }
 
 /* ---- for handlers ---- */
@@ -223,6 +249,7 @@ note_usage(const Request *req, const AccessList *access)
 		const AccessOp *op = &access->ops[i];
 		UsageItem	item;
 		Buf			who;
+		Inquiry		inquiry = {.kind = INQUIRY_USAGE};
 
 		if (op->need != NEED_READ && op->need != NEED_WRITE)
 			continue;
@@ -231,11 +258,16 @@ note_usage(const Request *req, const AccessList *access)
 			continue;
 		buf_init(&who, NULL);
 		identity_encode(&req->auth.identity, &who);
-		(void) consult(NULL, &(Inquiry) {
-			.kind = INQUIRY_USAGE,
-			.user = buf_bytes(&who),
-			.secret = bytes_make(&item, sizeof(item)),
-		}, ignore_verdict);
+		inquiry.user = buf_bytes(&who);
+		inquiry.secret = bytes_make(&item, sizeof(item));
+		/* the authenticator believes it only with a session authorization */
+		if (sessiontoken_is_provisional(&req->protocol.credentials))
+		{
+			nunreported++;
+			consult_after_tokens(&inquiry, on_hit_usage);
+		}
+		else
+			(void) consult(NULL, &inquiry, ignore_verdict);
 		buf_free(&who);
 	}
 }
@@ -304,6 +336,59 @@ look_up(Request *req, const StoreVersion *v)
 	if (is_due)
 		check_in_background(&req->protocol.credentials);
 	return is_known;
+}
+
+/* Returns true on a hit: the request has its identity and may go on. */
+static bool
+look_up_shared(Request *req)
+{
+	const Credentials *credentials = &req->protocol.credentials;
+	MemContext *mcx;
+	Identity	identity;
+	bool		is_hit;
+
+	if (!req->auth.only_reads || !credentials->has_token ||
+		!sessiontoken_may_hit(credentials))
+		return false;
+	mcx = name_context(req);
+	is_hit = identity_resolve_shared(store_pin(), credentials->token, mcx,
+									 &identity);
+	store_unpin();
+	if (!is_hit)
+	{
+		if (mcx != req->mcx)
+			mcx_destroy(mcx);
+		return false;
+	}
+	req->auth.identity_error = ERR_NONE;
+	keep_identity(req, mcx, &identity);
+	if (sessiontoken_begin_hit(credentials, &identity, stream_end_token))
+	{
+		const Inquiry inquiry = make_check(credentials);
+
+		counter_add(COUNTER_TOKEN_CACHE_HITS, 1);
+		nunreported++;
+		(void) consult(NULL, &inquiry, on_hit_checked);
+	}
+	return true;
+}
+
+/* The authenticator has checked the token of a hit, or has died. */
+static void
+on_hit_checked(Request *none, const Inquiry *inquiry, const Verdict *verdict)
+{
+	const Credentials credentials = credentials_make(true, inquiry->secret);
+
+	nunreported--;
+	on_token(NULL, inquiry, verdict);
+	sessiontoken_end_hit(&credentials, inquiry->place,
+						 verdict->error == ERR_NONE, stream_end_token);
+}
+
+static void
+on_hit_usage(Request *none, const Inquiry *inquiry, const Verdict *verdict)
+{
+	nunreported--;
 }
 
 /*

@@ -40,6 +40,20 @@ extern bool identity_resolve(const StoreVersion *v,
 							 Identity *identity, ErrCode *error, bool *is_due);
 
 /*
+ * For a request that only reads, if identity_resolve() has returned false: find
+ * its token in shared memory.  The texts of the identity are allocated in mcx.
+ *
+ * Returns false if the authenticator must decide.  This function refuses no
+ * token.  The raft worker accepts nothing in the name of the identity until the
+ * authenticator has checked the token too.
+ */
+extern bool identity_resolve_shared(const StoreVersion *v, Bytes token,
+									MemContext *mcx, Identity *identity);
+
+/* Do this backend's HBA rules permit a token of this user on its connection? */
+extern bool identity_passes_rules(const Identity *identity);
+
+/*
  * Must the authenticator accept these credentials first?  That is so for a
  * token, and for the user of the connection if a module may limit users.
  */

@@ -33,6 +33,14 @@ extern void rules_encode(bool has_rules, Bytes rules, Bytes maps, Bytes modules,
  */
 extern bool rules_take(Bytes text, char *error, size_t error_size);
 
+/*
+ * Backend: the rules of this process are those of this reload generation
+ * (storage/ipc/control.h).
+ */
+extern void rules_set_generation(uint64_t reload_generation);
+/* False if they may be older than the last reload. */
+extern bool rules_are_up_to_date(void);
+
 /* NULL: there are none. */
 extern const Hba *rules_current(void);
 

@@ -57,4 +57,30 @@ extern bool sessiontoken_keep(const Credentials *credentials,
 /* The authenticator has revoked the session authorization in this slot. */
 extern void sessiontoken_revoke(uint32_t slot, SessionTokenEndFn end);
 
+/*
+ * Hits.  A backend that finds a token in shared memory serves the read at once,
+ * and has the authenticator check the token in the background.  Until that
+ * check succeeds, the token is provisional: it has no session authorization, so
+ * the authenticator cannot revoke it, and sessiontoken_find() does not find it.
+ */
+
+/* False if too many checks of other hits are under way. */
+extern bool sessiontoken_may_hit(const Credentials *credentials);
+
+/*
+ * Note a hit, after sessiontoken_may_hit().  Returns true if the caller must
+ * start the check, and call sessiontoken_end_hit() with its result.
+ */
+extern bool sessiontoken_begin_hit(const Credentials *credentials,
+								   const Identity *identity,
+								   SessionTokenEndFn end);
+extern void sessiontoken_end_hit(const Credentials *credentials, uint32_t slot,
+								 bool is_accepted, SessionTokenEndFn end);
+
+extern bool sessiontoken_is_provisional(const Credentials *credentials);
+
+/* End the provisional tokens whose identities do not pass. */
+extern void sessiontoken_review(bool (*passes) (const Identity *identity),
+								SessionTokenEndFn end);
+
 #endif							/* AUTH_SESSIONTOKEN_H */

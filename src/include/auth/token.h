@@ -23,6 +23,12 @@ extern void token_make_random(char random[TOKEN_RANDOM_CHARS + 1],
 /* Find the hash and the log index of a token.  False if it is malformed. */
 extern bool token_parse(Bytes token, uint8_t hash[TOKEN_HASH_BYTES], uint64_t *index);
 
+/* The SHA-256 of a text.  One thread of a process may use this file. */
+extern void token_digest(Bytes text, uint8_t digest[TOKEN_HASH_BYTES]);
+
+/* Postmaster: load SHA-256, so that its children inherit it. */
+extern void token_prepare_digest(void);
+
 /* the name of a token's user, and the roles that a module has given */
 #define TOKEN_MAX_OWNER_BYTES 1024	/* AUTH_MAX_NAME_BYTES */
 

@@ -189,6 +189,8 @@ typedef struct ReqAuth
 {
 	Identity	identity;		/* the user who sends the request */
 	ErrCode		identity_error; /* request_authorize() returns it */
+	bool		only_reads;		/* set by dispatch: the request needs no session
+								 * authorization */
 	bool		was_off;		/* when the identity was looked up */
 	bool		was_permitted;	/* by request_authorize(), at least once */
 	ReqEventFn	on_identified;	/* called when the authenticator has replied */

@@ -17,6 +17,8 @@ COUNTER(COUNTER_DENIED, "claviger_permission_denied_total", "Requests refused by
 COUNTER(COUNTER_AUDIT_LOST, "claviger_audit_lost_total", "Events that the modules for the audit have not kept.")
 COUNTER(COUNTER_LOGINS, "claviger_logins_total", "Password logins that succeeded.")
 COUNTER(COUNTER_LOGINS_FAILED, "claviger_logins_failed_total", "Password logins that failed.")
+COUNTER(COUNTER_JWT_VERIFICATIONS, "claviger_jwt_verifications_total", "Tokens that the authenticator has tried to verify as JWTs, because they were not in the token cache.")
+COUNTER(COUNTER_TOKEN_CACHE_HITS, "claviger_token_cache_hits_total", "Tokens that a backend has found in shared memory, without waiting for the authenticator.")
 COUNTER(COUNTER_PUTS, "etcd_mvcc_put_total", "Puts carried out, those of transactions too.")
 COUNTER(COUNTER_DELETES, "etcd_mvcc_delete_total", "Deletes carried out, those of transactions too.")
 COUNTER(COUNTER_TXNS, "etcd_mvcc_txn_total", "Transactions carried out.")
