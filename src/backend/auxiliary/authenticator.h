@@ -2,14 +2,14 @@
  * authenticator.h
  *	  Shared by the files of the authenticator.
  *
- *	authenticator.c   start, reload, answers
- *	logins.c          passwords: logins, and hashes of new passwords
- *	tokens.c          whose token is this?
- *	tokenqueue.c      the fair order of tokens
- *	idletime.c        for how long have simple tokens not been used?
- *	pulse.c           is this member up to date?
- *	livegrants.c      tokens of others that clients go on using
- *	audits.c          events for the modules that keep an audit
+ * A file calls only files in lower rows.  The README says what each is for.
+ *
+ *	authenticator.c
+ *	logins.c  rescue.c  pulse.c
+ *	tokens.c  hashtime.c
+ *	livegrants.c  idletime.c  audits.c  tokenqueue.c
+ *	authconfig.c  authreply.c  moduleuser.c
+ *	modules.c
  */
 #ifndef AUXILIARY_AUTHENTICATOR_H
 #define AUXILIARY_AUTHENTICATOR_H
@@ -36,11 +36,19 @@ typedef struct Asker
 	uint32_t	place;			/* TOKEN: see auth/proof.h */
 } Asker;
 
-/* ---- authenticator.c ---- */
+/* ---- authreply.c ---- */
 
 /* An error goes alone, but for ERR_PASSWORD_REFUSED, whose text says why. */
 extern void answer(const Asker *asker, const Verdict *verdict);
 extern void answer_error(const Asker *asker, ErrCode error);
+
+/* ---- authconfig.c ---- */
+
+/* The caller has read the generation before these two read the key files. */
+extern void authconfig_open_jwt(uint64_t reload_generation);
+extern void authconfig_reload(uint64_t reload_generation);
+extern void authconfig_choose_modules(void);
+extern void authconfig_note_hooks(void);
 
 /* NULL unless the setting auth_token is jwt */
 extern JwtProvider *own_jwt(void);
@@ -54,6 +62,8 @@ extern ModuleUse *hook_module(uint32_t i);
  * Grows with each change of the host rules.  Pointers to older rules are void.
  */
 extern uint64_t rules_serial(void);
+
+/* ---- moduleuser.c ---- */
 
 /*
  * Turn the answer of a module into an identity, which borrows from it and is valid
@@ -150,7 +160,11 @@ typedef struct LiveGrant
 	uint64_t	begun_rechecks; /* livegrants_rechecks() before the modules were asked */
 } LiveGrant;
 
-typedef struct LiveGrantEntry LiveGrantEntry;
+/*
+ * Ask the modules about the token again.  The argument stays valid until it is
+ * passed to livegrants_rechecked() with their response.
+ */
+typedef void (*RevalidateFn) (LiveGrant *grant);
 
 /* How often modules have wanted all tokens to be checked again. */
 extern uint64_t livegrants_rechecks(void);
@@ -158,23 +172,20 @@ extern uint64_t livegrants_rechecks(void);
 extern void livegrants_keep(const LiveGrant *grant);
 /* The place gets another token. */
 extern void livegrants_forget(int slot, uint32_t place);
-/* The result of tokens_recheck(). */
-extern void livegrants_rechecked(LiveGrantEntry *entry, const Verdict *verdict,
+/* The result of a RevalidateFn. */
+extern void livegrants_rechecked(LiveGrant *grant, const Verdict *verdict,
 								 int64_t recheck_s);
 /* The host rules have changed: revoke what they do not permit any more. */
 extern void livegrants_apply_rules(void);
 /* Modules have come or gone: revoke all, so that clients ask again. */
 extern void livegrants_revoke_all(void);
-extern void livegrants_begin(void);
+extern void livegrants_begin(RevalidateFn revalidate);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t livegrants_work(void);
 
 /* ---- tokens.c ---- */
 
-/*
- * Ask the modules about the token again; livegrants_rechecked() gets the
- * answer.
- */
-extern void tokens_recheck(const LiveGrant *grant, LiveGrantEntry *entry);
+/* The RevalidateFn. */
+extern void tokens_recheck(LiveGrant *grant);
 
 #endif							/* AUXILIARY_AUTHENTICATOR_H */

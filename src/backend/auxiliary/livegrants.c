@@ -38,7 +38,7 @@
 /* modules have a limited queue, and logins wait in it, too */
 #define ASKED_MAX 100
 
-struct LiveGrantEntry
+typedef struct LiveGrantEntry
 {
 	LIST_ENTRY(LiveGrantEntry) link;
 	LiveGrant	grant;			/* its texts are in mcx */
@@ -47,11 +47,12 @@ struct LiveGrantEntry
 	uint32_t	unchecked;		/* checks in a row that gave no answer */
 	bool		is_asked;		/* the module works on it */
 	bool		is_void;		/* forgotten while it was asked */
-};
+} LiveGrantEntry;
 
 static LIST_HEAD(, LiveGrantEntry) entries;
 static uint32_t nasked;
 static uint64_t rechecks;
+static RevalidateFn ask_modules;
 
 static bool follow_roles(void);
 static void follow_new_roles(void);
@@ -64,8 +65,9 @@ static void revoke(LiveGrantEntry *entry, const char *why);
 static void forget(LiveGrantEntry *entry);
 
 void
-livegrants_begin(void)
+livegrants_begin(RevalidateFn revalidate)
 {
+	ask_modules = revalidate;
 	modules_on_recheck(recheck_all);
 	/* an authenticator that has died took its entries along, so nobody would revoke these grants later */
 	if (rules_need(HBA_MODULE) || (rules_hook(0) != NULL && control_hooks_have(MODULE_LIMIT)))
@@ -158,7 +160,7 @@ livegrants_work(void)
 			entry->is_asked = true;
 			entry->grant.begun_rechecks = rechecks;
 			nasked++;
-			tokens_recheck(grant, entry);
+			ask_modules(&entry->grant);
 		}
 		entry = next;
 	}
@@ -185,8 +187,10 @@ livegrants_revoke_all(void)
  * answered UNCHECKED_MAX times in a row.
  */
 void
-livegrants_rechecked(LiveGrantEntry *entry, const Verdict *verdict, int64_t recheck_s)
+livegrants_rechecked(LiveGrant *grant, const Verdict *verdict, int64_t recheck_s)
 {
+	LiveGrantEntry *entry = container_of(grant, LiveGrantEntry, grant);
+
 	Assert(entry->is_asked && nasked > 0);
 	entry->is_asked = false;
 	nasked--;

@@ -61,7 +61,7 @@ typedef struct TokenWork
 	uint64_t	begun_serial;	/* rules_serial() at its begin */
 	uint64_t	begun_rechecks; /* livegrants_rechecks() at its begin */
 	Verdict		verdict;		/* its texts are in mcx */
-	LiveGrantEntry *recheck;	/* NULL: a client waits for the answer */
+	LiveGrant  *recheck;	/* NULL: a client waits for the answer */
 
 	/* a token of another issuer */
 	ModuleUse  *issuer;			/* the module that has accepted it */
@@ -381,13 +381,13 @@ begin_work(const Asker *asker, const Credentials *credentials)
 }
 
 void
-tokens_recheck(const LiveGrant *grant, LiveGrantEntry *entry)
+tokens_recheck(LiveGrant *grant)
 {
 	const Credentials credentials = credentials_make(true, grant->token);
 	TokenWork  *work = begin_work(&grant->asker, &credentials);
 	char		address[ADDRESS_TEXT_BYTES];
 
-	work->recheck = entry;
+	work->recheck = grant;
 	work->issuer = grant->use;
 	if (grant->use == NULL)
 	{
