@@ -393,7 +393,7 @@ use_digests(void)
 	bool		works = false;
 	int			nfound = 0;
 
-	for (const LoginInfo *row = login_after(v, 0); row != NULL; row = login_after(v, row->index), nfound++)
+	for (const SimpleToken *row = login_after(v, 0); row != NULL; row = login_after(v, row->index), nfound++)
 		works |= show_digest(row->hash, row->index);
 	store_unpin();
 	for (; (at = memmem(at, (size_t) (end - at), "root", 4)) != NULL; at++, nfound++)

@@ -45,7 +45,7 @@ typedef struct LoginEntry
 	CowItem		by_use;
 	CowItem		by_owner;
 	size_t		size;
-	LoginInfo	info;			/* its texts are in text[] */
+	SimpleToken info;			/* its texts are in text[] */
 	uint8_t		text[];			/* the key of by_owner, then the roles */
 } LoginEntry;
 
@@ -65,13 +65,13 @@ typedef enum RowKind
 
 static const char *const row_names[ROW_KINDS] = {"login///", "revoked/", "voidupto"};
 
-static const char *read_row(Bytes key, Bytes record, uint64_t applied_index, LoginInfo *login);
-static const LoginInfo *next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms);
+static const char *read_row(Bytes key, Bytes record, uint64_t applied_index, SimpleToken *login);
+static const SimpleToken *next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms);
 static void trim_all(const LoginChange *change, uint64_t keep);
 static void trim_owner(const LoginChange *change, const Identity *owner, uint64_t keep);
-static void remove_login(const LoginChange *change, const LoginInfo *login);
-static void link_login(StoreVersion *draft, const LoginInfo *login);
-static void unlink_login(StoreVersion *draft, const LoginInfo *login);
+static void remove_login(const LoginChange *change, const SimpleToken *login);
+static void link_login(StoreVersion *draft, const SimpleToken *login);
+static void unlink_login(StoreVersion *draft, const SimpleToken *login);
 static void link_revoked(StoreVersion *draft, uint64_t index);
 static void put_owner_key(const Identity *owner, Buf *out);
 static const CowItem *item_at(const CowTree *tree, uint64_t index);
@@ -82,13 +82,13 @@ static void remove_row(const LoginChange *change, RowKind kind, uint64_t index);
 static Bytes row_key(RowKind kind, uint64_t index, uint8_t key[LOGIN_ROW_KEY_BYTES]);
 static RowKind row_kind(Bytes key);
 static void encode_row(const StoreVersion *v, Bytes key, Buf *out);
-static bool decode_login(Cursor *cur, LoginInfo *login);
+static bool decode_login(Cursor *cur, SimpleToken *login);
 static bool get_time(Cursor *cur, int64_t *time);
 static int64_t bounded_time(uint64_t time);
 
 /* ---- looking ---- */
 
-const LoginInfo *
+const SimpleToken *
 login_find(const StoreVersion *v, uint64_t index)
 {
 	const CowItem *item = item_at(&v->logins.by_index, index);
@@ -96,13 +96,13 @@ login_find(const StoreVersion *v, uint64_t index)
 	return item == NULL ? NULL : &container_of(item, LoginEntry, by_index)->info;
 }
 
-const LoginInfo *
+const SimpleToken *
 login_after(const StoreVersion *v, uint64_t index)
 {
 	return login_find(v, index_after(&v->logins.by_index, index));
 }
 
-const LoginInfo *
+const SimpleToken *
 login_find_hash(const StoreVersion *v, const uint8_t hash[TOKEN_HASH_BYTES])
 {
 	CowCursor	cursor;
@@ -110,7 +110,7 @@ login_find_hash(const StoreVersion *v, const uint8_t hash[TOKEN_HASH_BYTES])
 
 	for (; item != NULL; item = cowtree_next(&cursor))
 	{
-		const LoginInfo *login = &container_of(item, LoginEntry, by_index)->info;
+		const SimpleToken *login = &container_of(item, LoginEntry, by_index)->info;
 
 		if (memcmp(login->hash, hash, TOKEN_HASH_BYTES) == 0)
 			return login;
@@ -119,7 +119,7 @@ login_find_hash(const StoreVersion *v, const uint8_t hash[TOKEN_HASH_BYTES])
 }
 
 uint64_t
-login_count_fresher(const StoreVersion *v, const LoginInfo *login)
+login_count_fresher(const StoreVersion *v, const SimpleToken *login)
 {
 	Bytes		key = cowitem_key(&container_of(login, LoginEntry, info)->by_use);
 
@@ -149,7 +149,7 @@ void
 login_add(const LoginChange *change, const LogOp *op, bool is_inherited)
 {
 	bool		is_stored = op->authenticate.is_stored;
-	LoginInfo	login = {
+	SimpleToken login = {
 		.index = change->index,
 		.owner.kind = is_stored ? IDENTITY_TOKEN : IDENTITY_GRANT,
 		.owner.user = op->authenticate.user,
@@ -176,12 +176,12 @@ void
 login_note_uses(const LoginChange *change, Bytes uses)
 {
 	Cursor		cur = cursor_make(uses);
-	const LoginInfo *old;
+	const SimpleToken *old;
 	int64_t		age_ms;
 
 	while ((old = next_use(change->draft, &cur, &age_ms)) != NULL)
 	{
-		LoginInfo	login = *old;
+		SimpleToken	login = *old;
 
 		if (age_ms <= old->used_age_ms)
 			continue;
@@ -201,7 +201,7 @@ void
 login_expire(const LoginChange *change, Bytes uses)
 {
 	Cursor		cur = cursor_make(uses);
-	const LoginInfo *login;
+	const SimpleToken *login;
 	int64_t		age_ms;
 
 	while ((login = next_use(change->draft, &cur, &age_ms)) != NULL)
@@ -214,7 +214,7 @@ login_expire(const LoginChange *change, Bytes uses)
 bool
 login_revoke(const LoginChange *change, const uint8_t hash[TOKEN_HASH_BYTES])
 {
-	const LoginInfo *login = login_find_hash(change->draft, hash);
+	const SimpleToken *login = login_find_hash(change->draft, hash);
 	CowTree    *revoked = &change->draft->logins.revoked;
 
 	if (login == NULL)
@@ -281,7 +281,7 @@ const char *
 login_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms)
 {
 	RowKind		kind = row_kind(key);
-	LoginInfo	login;
+	SimpleToken login;
 	const char *problem = read_row(key, record, draft->applied_index, &login);
 
 	if (problem != NULL)
@@ -299,20 +299,20 @@ login_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms)
 const char *
 login_check_row(Bytes key, Bytes record, uint64_t applied_index)
 {
-	LoginInfo	login;
+	SimpleToken login;
 
 	return read_row(key, record, applied_index, &login);
 }
 
 /* Returns NULL, or why the row is not sound. */
 static const char *
-read_row(Bytes key, Bytes record, uint64_t applied_index, LoginInfo *login)
+read_row(Bytes key, Bytes record, uint64_t applied_index, SimpleToken *login)
 {
 	RowKind		kind = row_kind(key);
 	Cursor		cur;
 
 	Assert(kind != ROW_KINDS);
-	*login = (LoginInfo) {.index = index_in(key),.is_inherited = true};
+	*login = (SimpleToken) {.index = index_in(key),.is_inherited = true};
 	if (login->index == 0 || login->index > applied_index)
 		return "the key is not the index of an applied entry";
 	if (!authrecord_open(key, record, &cur) ||
@@ -324,7 +324,7 @@ read_row(Bytes key, Bytes record, uint64_t applied_index, LoginInfo *login)
 /* ---- static: the trees ---- */
 
 /* The next login of the list that still exists; NULL at the end. */
-static const LoginInfo *
+static const SimpleToken *
 next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms)
 {
 	uint64_t	index;
@@ -332,7 +332,7 @@ next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms)
 
 	while (cursor_get_u64(uses, &index) && cursor_get_u64(uses, &age))
 	{
-		const LoginInfo *login = login_find(v, index);
+		const SimpleToken *login = login_find(v, index);
 
 		*age_ms = bounded_time(age);
 		if (login != NULL)
@@ -381,7 +381,7 @@ trim_owner(const LoginChange *change, const Identity *owner, uint64_t keep)
 }
 
 static void
-remove_login(const LoginChange *change, const LoginInfo *login)
+remove_login(const LoginChange *change, const SimpleToken *login)
 {
 	remove_row(change, ROW_LOGIN, login->index);
 	unlink_login(change->draft, login);
@@ -389,7 +389,7 @@ remove_login(const LoginChange *change, const LoginInfo *login)
 
 /* Copy the login into store memory, and put it into the three trees. */
 static void
-link_login(StoreVersion *draft, const LoginInfo *login)
+link_login(StoreVersion *draft, const SimpleToken *login)
 {
 	const Identity *owner = &login->owner;
 	LoginEntry *entry;
@@ -427,7 +427,7 @@ link_login(StoreVersion *draft, const LoginInfo *login)
 }
 
 static void
-unlink_login(StoreVersion *draft, const LoginInfo *login)
+unlink_login(StoreVersion *draft, const SimpleToken *login)
 {
 	const LoginEntry *entry = container_of(login, LoginEntry, info);
 
@@ -540,7 +540,7 @@ encode_row(const StoreVersion *v, Bytes key, Buf *out)
 	buf_put_u8(out, AUTH_RECORD_VERSION);
 	if (row_kind(key) == ROW_LOGIN)
 	{
-		const LoginInfo *login = login_find(v, index_in(key));
+		const SimpleToken *login = login_find(v, index_in(key));
 
 		buf_append(out, login->hash, TOKEN_HASH_BYTES);
 		buf_put_u32(out, login->ttl_sec);
@@ -554,7 +554,7 @@ encode_row(const StoreVersion *v, Bytes key, Buf *out)
 }
 
 static bool
-decode_login(Cursor *cur, LoginInfo *login)
+decode_login(Cursor *cur, SimpleToken *login)
 {
 	Bytes		hash;
 	Bytes		rest;

@@ -30,7 +30,7 @@
 
 #define PAGE_BYTES 4096
 
-typedef struct Proof
+typedef struct SessionAuth
 {
 	_Atomic uint64_t generation;	/* 0: empty */
 	_Atomic uint32_t is_revoked;
@@ -43,12 +43,12 @@ typedef struct Proof
 	uint64_t	login_index;	/* only the authenticator uses it */
 	char		user[AUTH_MAX_NAME_BYTES];
 	uint8_t		rights[PROOF_MAX_RIGHTS_BYTES]; /* roles, then limits */
-} Proof;
+} SessionAuth;
 
 /* The record that the slot's process writes after the TLS handshake. */
 typedef struct Handshake
 {
-	Proof		certificate;
+	SessionAuth certificate;
 	_Atomic uint64_t tls_generation;	/* the slot's owner has a connection with TLS, */
 	_Atomic uint64_t plain_generation;	/* or without; neither: it has not said so */
 } Handshake;
@@ -58,7 +58,7 @@ static_assert(sizeof(Handshake) <= PAGE_BYTES, "a process can write one page");
 typedef struct SlotProofs
 {
 	alignas(PAGE_BYTES) Handshake handshake;
-	alignas(PAGE_BYTES) Proof tokens[PROOF_TOKENS];
+	alignas(PAGE_BYTES) SessionAuth tokens[PROOF_TOKENS];
 } SlotProofs;
 
 typedef struct SlotNote
@@ -78,9 +78,9 @@ static SlotNote *notes;
 static Handshake *own_handshake;
 
 static uint64_t key_of(Bytes user);
-static void put(Proof *proof, uint64_t generation, const Identity *identity);
+static void put(SessionAuth *proof, uint64_t generation, const Identity *identity);
 static bool is_proved(int slot, uint64_t generation, const Identity *identity, bool revoked_counts);
-static bool matches(const Proof *proof, uint64_t generation,
+static bool matches(const SessionAuth *proof, uint64_t generation,
 					const Identity *identity);
 
 size_t
@@ -165,7 +165,7 @@ void
 proof_set_token(int slot, uint64_t generation, uint32_t place,
 				const Identity *identity)
 {
-	Proof	   *proof = &records[slot].tokens[place];
+	SessionAuth *proof = &records[slot].tokens[place];
 
 	Assert(place < PROOF_TOKENS && identity->user.len <= AUTH_MAX_NAME_BYTES);
 	Assert(identity->roles.len + identity->limits.len <= PROOF_MAX_RIGHTS_BYTES);
@@ -225,7 +225,7 @@ proof_take_revoked(void)
 	/* the count goes on from the slot's last owner, whose proofs are void */
 	for (uint32_t i = 0; i < proof_count(slot) && (!has_seen || now != seen); i++)
 	{
-		const Proof *proof = &records[slot].tokens[i];
+		const SessionAuth *proof = &records[slot].tokens[i];
 
 		if (atomic_load(&proof->revocation) > (has_seen ? seen : 0))
 			places |= UINT32_C(1) << i;
@@ -292,7 +292,7 @@ bool
 proof_get(int slot, uint32_t place, ProofCopy *copy, Identity *identity)
 {
 	uint64_t	generation = control_generation(slot);
-	const Proof *proof = place == PROOF_TOKENS ? &records[slot].handshake.certificate :
+	const SessionAuth *proof = place == PROOF_TOKENS ? &records[slot].handshake.certificate :
 		&records[slot].tokens[place];
 	uint32_t	user_len;
 	uint32_t	roles_len;
@@ -376,7 +376,7 @@ key_of(Bytes user)
  * processes do not accept half of it.
  */
 static void
-put(Proof *proof, uint64_t generation, const Identity *identity)
+put(SessionAuth *proof, uint64_t generation, const Identity *identity)
 {
 	atomic_store(&proof->generation, 0);
 	/* revocation stays: the process of the slot may not have seen it */
@@ -400,7 +400,7 @@ put(Proof *proof, uint64_t generation, const Identity *identity)
  * because put() may run in another process.
  */
 static bool
-matches(const Proof *proof, uint64_t generation, const Identity *identity)
+matches(const SessionAuth *proof, uint64_t generation, const Identity *identity)
 {
 	return atomic_load(&proof->generation) == generation &&
 		proof->kind == (uint32_t) identity->kind &&

@@ -43,7 +43,7 @@ typedef struct TokenClock
 /* set before the first fork, the same in all processes */
 static TokenClock *shared;
 
-static void look_up_simple(const StoreVersion *v, const LoginInfo *token,
+static void look_up_simple(const StoreVersion *v, const SimpleToken *token,
 						   const TokenLookupOps *ops, Verdict *reply);
 static bool look_up_jwt(const StoreVersion *v, Bytes token,
 						const TokenLookupOps *ops, Verdict *reply);
@@ -74,7 +74,7 @@ token_lookup(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
 	/* even where the provider is jwt, the users of modules get simple tokens */
 	if (token_parse(token, hash, &index))
 	{
-		const LoginInfo *row = login_find(v, index);
+		const SimpleToken *row = login_find(v, index);
 
 		/* a member without a provider accepts no tokens of other members */
 		if (row != NULL && atomic_load(&shared->has_provider) &&
@@ -94,7 +94,7 @@ token_lookup(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
  * start, may be much older than it looks.
  */
 int64_t
-token_age_ms(const StoreVersion *v, const LoginInfo *token)
+token_age_ms(const StoreVersion *v, const SimpleToken *token)
 {
 	int64_t		born_ms = token->born_ms;
 	int64_t		issued_ms = token->issued_ms - atomic_load(&shared->offset_ms);
@@ -106,7 +106,7 @@ token_age_ms(const StoreVersion *v, const LoginInfo *token)
 }
 
 int64_t
-token_left_ms(const StoreVersion *v, const LoginInfo *token,
+token_left_ms(const StoreVersion *v, const SimpleToken *token,
 			  int64_t unreported_use_ms)
 {
 	int64_t		ttl_ms = (int64_t) token->ttl_sec * 1000;
@@ -139,7 +139,7 @@ tokenlookup_note_up_to_date(uint64_t applied_index)
 
 /* Leaves the reply as it is if the token has expired. */
 static void
-look_up_simple(const StoreVersion *v, const LoginInfo *token,
+look_up_simple(const StoreVersion *v, const SimpleToken *token,
 			   const TokenLookupOps *ops, Verdict *reply)
 {
 	int64_t		use_ms = ops != NULL ? ops->unreported_use_ms(token) : 0;

@@ -115,10 +115,10 @@ extern bool tokenqueue_is_empty(void);
 
 /* ---- idletime.c ---- */
 /* For TokenLookupOps. */
-extern int64_t idletime_unreported_use_ms(const LoginInfo *login);
+extern int64_t idletime_unreported_use_ms(const SimpleToken *login);
 /* The time until the login expires without use; 0 or less: it has. */
-extern int64_t idletime_left_ms(const StoreVersion *v, const LoginInfo *login);
-extern void idletime_note_use(const StoreVersion *v, const LoginInfo *login);
+extern int64_t idletime_left_ms(const StoreVersion *v, const SimpleToken *login);
+extern void idletime_note_use(const StoreVersion *v, const SimpleToken *login);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t idletime_work(void);
 
@@ -148,7 +148,7 @@ extern int64_t audits_work(void);
 /* ---- livegrants.c ---- */
 
 /* A token about which modules are asked again, until the client is gone. */
-typedef struct LiveGrant
+typedef struct Revalidation
 {
 	Asker		asker;
 	ModuleUse  *use;			/* that has accepted the token; NULL: it is one of the server's */
@@ -158,22 +158,22 @@ typedef struct LiveGrant
 	int64_t		expires_s;		/* 0: never */
 	int64_t		recheck_s;		/* 0: by default */
 	uint64_t	begun_rechecks; /* livegrants_rechecks() before the modules were asked */
-} LiveGrant;
+} Revalidation;
 
 /*
  * Ask the modules about the token again.  The argument stays valid until it is
  * passed to livegrants_rechecked() with their response.
  */
-typedef void (*RevalidateFn) (LiveGrant *grant);
+typedef void (*RevalidateFn) (Revalidation *grant);
 
 /* How often modules have wanted all tokens to be checked again. */
 extern uint64_t livegrants_rechecks(void);
 /* Copies it.  Replaces that of the same slot and place. */
-extern void livegrants_keep(const LiveGrant *grant);
+extern void livegrants_keep(const Revalidation *grant);
 /* The place gets another token. */
 extern void livegrants_forget(int slot, uint32_t place);
 /* The result of a RevalidateFn. */
-extern void livegrants_rechecked(LiveGrant *grant, const Verdict *verdict,
+extern void livegrants_rechecked(Revalidation *grant, const Verdict *verdict,
 								 int64_t recheck_s);
 /* The host rules have changed: revoke what they do not permit any more. */
 extern void livegrants_apply_rules(void);
@@ -186,6 +186,6 @@ extern int64_t livegrants_work(void);
 /* ---- tokens.c ---- */
 
 /* The RevalidateFn. */
-extern void tokens_recheck(LiveGrant *grant);
+extern void tokens_recheck(Revalidation *grant);
 
 #endif							/* AUXILIARY_AUTHENTICATOR_H */

@@ -53,7 +53,7 @@ static bool has_more;			/* a list of the last turn was full */
 static uint64_t swept_index;
 
 static void list_uses(const StoreVersion *v, Buf *list);
-static bool needs_report(const StoreVersion *v, const LoginInfo *login);
+static bool needs_report(const StoreVersion *v, const SimpleToken *login);
 static void list_expired(const StoreVersion *v, Buf *list);
 static bool is_full(const Buf *list);
 static void propose(LogOpKind kind, Buf *list);
@@ -61,7 +61,7 @@ static void on_applied(void *arg, const Completion *done);
 static Use *find_use(uint64_t index);
 
 int64_t
-idletime_unreported_use_ms(const LoginInfo *login)
+idletime_unreported_use_ms(const SimpleToken *login)
 {
 	const Use  *use = find_use(login->index);
 
@@ -69,13 +69,13 @@ idletime_unreported_use_ms(const LoginInfo *login)
 }
 
 int64_t
-idletime_left_ms(const StoreVersion *v, const LoginInfo *login)
+idletime_left_ms(const StoreVersion *v, const SimpleToken *login)
 {
 	return token_left_ms(v, login, idletime_unreported_use_ms(login));
 }
 
 void
-idletime_note_use(const StoreVersion *v, const LoginInfo *login)
+idletime_note_use(const StoreVersion *v, const SimpleToken *login)
 {
 	Use		   *use = find_use(login->index);
 
@@ -122,7 +122,7 @@ list_uses(const StoreVersion *v, Buf *list)
 
 		for (Use *use = LIST_FIRST(&uses[i]); use != NULL && !is_full(list); use = next)
 		{
-			const LoginInfo *login = login_find(v, use->index);
+			const SimpleToken *login = login_find(v, use->index);
 
 			next = LIST_NEXT(use, link);
 			if (login == NULL || login->used_age_ms >= use->age_ms)
@@ -138,7 +138,7 @@ list_uses(const StoreVersion *v, Buf *list)
 
 /* Is the login on its way to expire, or to give way to newer ones? */
 static bool
-needs_report(const StoreVersion *v, const LoginInfo *login)
+needs_report(const StoreVersion *v, const SimpleToken *login)
 {
 	int64_t		fresher = (int64_t) login_count_fresher(v, login);
 
@@ -152,7 +152,7 @@ list_expired(const StoreVersion *v, Buf *list)
 {
 	for (int i = 0; i < TURN_LOGINS && !is_full(list); i++)
 	{
-		const LoginInfo *login = login_after(v, swept_index);
+		const SimpleToken *login = login_after(v, swept_index);
 
 		swept_index = login == NULL ? 0 : login->index;
 		if (login == NULL)

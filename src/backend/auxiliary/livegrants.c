@@ -38,18 +38,18 @@
 /* modules have a limited queue, and logins wait in it, too */
 #define ASKED_MAX 100
 
-typedef struct LiveGrantEntry
+typedef struct RevalidationEntry
 {
-	LIST_ENTRY(LiveGrantEntry) link;
-	LiveGrant	grant;			/* its texts are in mcx */
+	LIST_ENTRY(RevalidationEntry) link;
+	Revalidation grant;			/* its texts are in mcx */
 	MemContext *mcx;
 	int64_t		due_ms;			/* next question; CLOCK_MONOTONIC */
 	uint32_t	unchecked;		/* checks in a row that gave no answer */
 	bool		is_asked;		/* the module works on it */
 	bool		is_void;		/* forgotten while it was asked */
-} LiveGrantEntry;
+} RevalidationEntry;
 
-static LIST_HEAD(, LiveGrantEntry) entries;
+static LIST_HEAD(, RevalidationEntry) entries;
 static uint32_t nasked;
 static uint64_t rechecks;
 static RevalidateFn ask_modules;
@@ -59,10 +59,10 @@ static void follow_new_roles(void);
 static void recheck_roles(void);
 static void apply_rules_to(int slot);
 static void recheck_all(ModuleUse *use);
-static void set_due(LiveGrantEntry *entry);
+static void set_due(RevalidationEntry *entry);
 static bool is_same_identity(const Identity *a, const Identity *b);
-static void revoke(LiveGrantEntry *entry, const char *why);
-static void forget(LiveGrantEntry *entry);
+static void revoke(RevalidationEntry *entry, const char *why);
+static void forget(RevalidationEntry *entry);
 
 void
 livegrants_begin(RevalidateFn revalidate)
@@ -81,9 +81,9 @@ livegrants_rechecks(void)
 }
 
 void
-livegrants_keep(const LiveGrant *grant)
+livegrants_keep(const Revalidation *grant)
 {
-	LiveGrantEntry *entry = xcalloc(1, sizeof(*entry));
+	RevalidationEntry *entry = xcalloc(1, sizeof(*entry));
 
 	livegrants_forget(grant->asker.slot, grant->asker.place);
 	entry->mcx = mcx_create(NULL, "live grant");
@@ -99,7 +99,7 @@ livegrants_keep(const LiveGrant *grant)
 void
 livegrants_forget(int slot, uint32_t place)
 {
-	LiveGrantEntry *entry;
+	RevalidationEntry *entry;
 
 	LIST_FOREACH(entry, &entries, link)
 	{
@@ -115,11 +115,11 @@ livegrants_forget(int slot, uint32_t place)
 void
 livegrants_apply_rules(void)
 {
-	LiveGrantEntry *entry = LIST_FIRST(&entries);
+	RevalidationEntry *entry = LIST_FIRST(&entries);
 
 	while (entry != NULL)
 	{
-		LiveGrantEntry *next = LIST_NEXT(entry, link);
+		RevalidationEntry *next = LIST_NEXT(entry, link);
 
 		if (entry->grant.use != NULL && !modules_is_needed(entry->grant.use))
 			revoke(entry, "no rule names its module any more");
@@ -141,13 +141,13 @@ livegrants_work(void)
 	int64_t		now_ms = clock_monotonic_ms();
 	int64_t		now_s = clock_realtime_ms() / 1000;
 	bool		roles_matter = follow_roles();
-	LiveGrantEntry *entry = LIST_FIRST(&entries);
+	RevalidationEntry *entry = LIST_FIRST(&entries);
 
 	follow_new_roles();
 	while (entry != NULL)
 	{
-		LiveGrantEntry *next = LIST_NEXT(entry, link);
-		const LiveGrant *grant = &entry->grant;
+		RevalidationEntry *next = LIST_NEXT(entry, link);
+		const Revalidation *grant = &entry->grant;
 
 		if (entry->is_asked)
 			;
@@ -187,9 +187,9 @@ livegrants_revoke_all(void)
  * answered UNCHECKED_MAX times in a row.
  */
 void
-livegrants_rechecked(LiveGrant *grant, const Verdict *verdict, int64_t recheck_s)
+livegrants_rechecked(Revalidation *grant, const Verdict *verdict, int64_t recheck_s)
 {
-	LiveGrantEntry *entry = container_of(grant, LiveGrantEntry, grant);
+	RevalidationEntry *entry = container_of(grant, RevalidationEntry, grant);
 
 	Assert(entry->is_asked && nasked > 0);
 	entry->is_asked = false;
@@ -224,7 +224,7 @@ follow_roles(void)
 	static uint64_t seen_stamp;
 	bool		has_limits = control_hooks_have(MODULE_LIMIT);
 	uint64_t	stamp;
-	LiveGrantEntry *entry;
+	RevalidationEntry *entry;
 
 	if (!has_limits && !rules_name_roles())
 		return false;
@@ -268,7 +268,7 @@ follow_new_roles(void)
 static void
 recheck_roles(void)
 {
-	LiveGrantEntry *entry;
+	RevalidationEntry *entry;
 
 	rechecks++;
 	LIST_FOREACH(entry, &entries, link)
@@ -308,7 +308,7 @@ apply_rules_to(int slot)
 static void
 recheck_all(ModuleUse *use)
 {
-	LiveGrantEntry *entry;
+	RevalidationEntry *entry;
 
 	rechecks++;
 	/* the module may be the issuer of a token, or limit all of them */
@@ -321,7 +321,7 @@ recheck_all(ModuleUse *use)
 
 /* At once if the answer may be older than the last wish of a module. */
 static void
-set_due(LiveGrantEntry *entry)
+set_due(RevalidationEntry *entry)
 {
 	entry->due_ms = entry->grant.begun_rechecks != rechecks ? 0 :
 		clock_monotonic_ms() + entry->grant.recheck_s * 1000;
@@ -337,7 +337,7 @@ is_same_identity(const Identity *a, const Identity *b)
 
 /* Void the proof of a grant, wake its backend, and forget the grant. */
 static void
-revoke(LiveGrantEntry *entry, const char *why)
+revoke(RevalidationEntry *entry, const char *why)
 {
 	const Asker *asker = &entry->grant.asker;
 
@@ -353,7 +353,7 @@ revoke(LiveGrantEntry *entry, const char *why)
 
 /* While the module works on it, it only becomes void. */
 static void
-forget(LiveGrantEntry *entry)
+forget(RevalidationEntry *entry)
 {
 	entry->is_void = true;
 	if (entry->is_asked)

@@ -61,7 +61,7 @@ typedef struct TokenWork
 	uint64_t	begun_serial;	/* rules_serial() at its begin */
 	uint64_t	begun_rechecks; /* livegrants_rechecks() at its begin */
 	Verdict		verdict;		/* its texts are in mcx */
-	LiveGrant  *recheck;	/* NULL: a client waits for the answer */
+	Revalidation *recheck;	/* NULL: a client waits for the answer */
 
 	/* a token of another issuer */
 	ModuleUse  *issuer;			/* the module that has accepted it */
@@ -235,7 +235,7 @@ list_tokens(const Asker *asker, const Inquiry *inquiry)
 static void
 put_tokens(const StoreVersion *v, uint64_t place, Buf *list)
 {
-	const LoginInfo *login = NULL;
+	const SimpleToken *login = NULL;
 
 	buf_put_u64(list, 0);
 	while (list->len < MAX_LIST_BYTES && (login = login_after(v, place)) != NULL)
@@ -337,7 +337,7 @@ check_token(Bytes token, const StoreVersion *v, Verdict *verdict)
 
 	if (verdict->error == ERR_NONE && verdict->identity.login_index != 0)
 	{
-		const LoginInfo *login = login_find(v, verdict->identity.login_index);
+		const SimpleToken *login = login_find(v, verdict->identity.login_index);
 
 		idletime_note_use(v, login);
 		verdict->good_ms = idletime_left_ms(v, login);
@@ -381,7 +381,7 @@ begin_work(const Asker *asker, const Credentials *credentials)
 }
 
 void
-tokens_recheck(LiveGrant *grant)
+tokens_recheck(Revalidation *grant)
 {
 	const Credentials credentials = credentials_make(true, grant->token);
 	TokenWork  *work = begin_work(&grant->asker, &credentials);
@@ -612,7 +612,7 @@ finish(TokenWork *work)
 		answer_token(&work->asker, &work->verdict);
 		/* after answer_token(), which forgets the token that was at this place */
 		if (work->verdict.error == ERR_NONE)
-			livegrants_keep(&(LiveGrant) {
+			livegrants_keep(&(Revalidation) {
 				.asker = work->asker,
 				.use = work->issuer,
 				.is_rechecked = true,
@@ -657,7 +657,7 @@ answer_token(const Asker *asker, const Verdict *verdict)
 	answer(asker, &limited);
 	/* the grant of a login has an end, too; for this one, no module can be asked again */
 	if (limited.error == ERR_NONE && verdict->expires_s != 0)
-		livegrants_keep(&(LiveGrant) {
+		livegrants_keep(&(Revalidation) {
 			.asker = *asker,
 			.identity = limited.identity,
 			.expires_s = verdict->expires_s,

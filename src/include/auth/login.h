@@ -27,7 +27,7 @@
 #define LOGIN_MAX_REVOKED 1024
 #define LOGIN_ROW_KEY_BYTES 16
 
-typedef struct LoginInfo
+typedef struct SimpleToken
 {
 	/* the same on all members */
 	uint64_t	index;
@@ -42,18 +42,18 @@ typedef struct LoginInfo
 	/* of this member, for its authenticator; apply decides nothing by them */
 	int64_t		born_ms;		/* CLOCK_MONOTONIC: not made later than this */
 	bool		is_inherited;	/* it was on disk when the server started */
-} LoginInfo;
+} SimpleToken;
 
 /* ---- looking; results are valid while the version is pinned ---- */
 
-extern const LoginInfo *login_find(const StoreVersion *v, uint64_t index);
+extern const SimpleToken *login_find(const StoreVersion *v, uint64_t index);
 /* The first login with a greater index, or NULL. */
-extern const LoginInfo *login_after(const StoreVersion *v, uint64_t index);
+extern const SimpleToken *login_after(const StoreVersion *v, uint64_t index);
 /* Reads all logins, so it is for administrators only. */
-extern const LoginInfo *login_find_hash(const StoreVersion *v,
+extern const SimpleToken *login_find_hash(const StoreVersion *v,
 										const uint8_t hash[TOKEN_HASH_BYTES]);
 /* How many logins were made or used after the last use of this one. */
-extern uint64_t login_count_fresher(const StoreVersion *v, const LoginInfo *login);
+extern uint64_t login_count_fresher(const StoreVersion *v, const SimpleToken *login);
 /* Must requests that run with this login end?  False for index 0. */
 extern bool login_is_revoked(const StoreVersion *v, uint64_t index);
 

@@ -30,7 +30,7 @@ typedef struct TokenLookupOps
 	/* Verify a token that is neither simple nor in the token cache. */
 	bool		(*verify_jwt) (Bytes token, int64_t now_s, JwtClaims *claims);
 	/* Its age at a use that the store does not have yet; 0: there is none. */
-	int64_t		(*unreported_use_ms) (const LoginInfo *token);
+	int64_t		(*unreported_use_ms) (const SimpleToken *token);
 } TokenLookupOps;
 
 /* subsystemlist.h */
@@ -50,13 +50,13 @@ extern bool token_lookup(const StoreVersion *v, Bytes token,
 						 const TokenLookupOps *ops, Verdict *reply);
 
 /* The age of a simple token, as this member measures it. */
-extern int64_t token_age_ms(const StoreVersion *v, const LoginInfo *token);
+extern int64_t token_age_ms(const StoreVersion *v, const SimpleToken *token);
 
 /*
  * The time until a simple token expires without use; 0 or less: it has expired.
  * unreported_use_ms: as in TokenLookupOps.
  */
-extern int64_t token_left_ms(const StoreVersion *v, const LoginInfo *token,
+extern int64_t token_left_ms(const StoreVersion *v, const SimpleToken *token,
 							 int64_t unreported_use_ms);
 
 /*
