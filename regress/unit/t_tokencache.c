@@ -330,6 +330,23 @@ test_left_to_the_authenticator(void **state)
 	assert_false(hits(token));
 }
 
+/* A limit on a user's connections must not wait for the authenticator. */
+static void
+test_hit_counts_for_its_user(void **state)
+{
+	int			own = control_claim_slot();
+	int			other = control_claim_slot();
+
+	control_attach_slot(own);
+	proof_note_hit(B("bob"));
+	proof_note_accepted(other, control_generation(other), B("alice"));
+	assert_int_not_equal(proof_user_key(own), proof_user_key(other));
+	assert_true(hits(add_simple(B("alice"), BYTES_EMPTY, 0)));
+	assert_int_equal(proof_user_key(own), proof_user_key(other));
+	assert_false(proof_has_any(own));
+	store_set_own_pin_word(&unit_pin_word);
+}
+
 /* ---- a backend's record of its hits ---- */
 
 static const Verdict accepted = {
@@ -411,6 +428,7 @@ main(void)
 		TEST(test_jwt_follows_the_store),
 		TEST(test_simple_token),
 		TEST(test_left_to_the_authenticator),
+		TEST(test_hit_counts_for_its_user),
 		TEST(test_hit_is_provisional),
 		TEST(test_hits_are_few_and_stay),
 	};

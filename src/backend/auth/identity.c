@@ -85,6 +85,7 @@ identity_resolve_shared(const StoreVersion *v, Bytes token, MemContext *mcx,
 	if (found.identity.kind != IDENTITY_TOKEN || found.is_revocable ||
 		!passes_rules(v, &found.identity))
 		return false;
+	proof_note_hit(found.identity.user);
 	*identity = identity_copy(mcx, &found.identity);
 	return true;
 }

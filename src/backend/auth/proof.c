@@ -77,6 +77,9 @@ static SlotNote *notes;
 /* of the own slot, writable; NULL: the name has been set */
 static Handshake *own_handshake;
 
+/* see proof_note_hit(); 0: none */
+static uint64_t hit_key;
+
 static uint64_t key_of(Bytes user);
 static void put(SessionAuth *proof, uint64_t generation, const Identity *identity);
 static bool is_proved(int slot, uint64_t generation, const Identity *identity, bool revoked_counts);
@@ -262,7 +265,15 @@ proof_user_key(int slot)
 
 	if (atomic_load(&notes[slot].accepted_generation) == control_generation(slot))
 		return atomic_load(&notes[slot].accepted_key);
+	if (hit_key != 0 && slot == control_own_slot())
+		return hit_key;
 	return proof_get(slot, PROOF_TOKENS, &copy, &identity) ? key_of(identity.user) : 0;
+}
+
+void
+proof_note_hit(Bytes user)
+{
+	hit_key = key_of(user);
 }
 
 uint32_t

@@ -100,6 +100,13 @@ extern bool proof_has_any(int slot);
  */
 extern uint64_t proof_user_key(int slot);
 
+/*
+ * Backend: it has found a token of this user in shared memory.  Until the
+ * authenticator accepts a user, proof_user_key() gives this one, in this process
+ * only.  So a limit on the connections of a user also holds for such a token.
+ */
+extern void proof_note_hit(Bytes user);
+
 /* How many places, from 0 on, the client of the slot has used. */
 extern uint32_t proof_count(int slot);
 
