@@ -223,6 +223,18 @@ def check_idle_time():
             break
     TAP.equal(errors, {None}, 'one read on each of many connections keeps a simple token alive')
     TAP.equal(read(server, idle), UNAUTHENTICATED, 'and no other token')
+    for _ in range(10):
+        used, begun = token_of(server, 'alice', 'alice'), time.monotonic()
+        time.sleep(ttl - 1)
+        with stopped(server):
+            read(server, used, 1)
+            time.sleep(0.3)
+        is_in_time = time.monotonic() - begun < ttl - 0.3
+        time.sleep(1.5)
+        error = read(server, used)
+        if is_in_time and time.monotonic() - begun < 2 * ttl - 1:
+            break
+    TAP.equal(error, None, 'a use counts even if the client has gone before the authenticator learns of it')
     with stopped(server):
         time.sleep(ttl + 1)
         TAP.ok(not is_served(server, used), 'an idle token is not served, though nobody has removed it')
