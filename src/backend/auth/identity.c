@@ -7,9 +7,6 @@
  */
 #include "server.h"
 
-/* libraries */
-#include <openssl/crypto.h>
-
 /* lib and utils */
 #include "utils/mmgr.h"
 
@@ -104,16 +101,6 @@ credentials_need_check(const Credentials *credentials)
 {
 	return credentials_text(credentials).len > 0 &&
 		(credentials->has_token || control_hooks_have(MODULE_LIMIT));
-}
-
-bool
-credentials_equal(const Credentials *a, const Credentials *b)
-{
-	Bytes		a_text = credentials_text(a);
-	Bytes		b_text = credentials_text(b);
-
-	return a->has_token == b->has_token && a_text.len == b_text.len &&
-		CRYPTO_memcmp(a_text.data, b_text.data, a_text.len) == 0;
 }
 
 static bool

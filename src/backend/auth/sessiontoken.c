@@ -12,6 +12,9 @@
  */
 #include "server.h"
 
+/* libraries */
+#include <openssl/crypto.h>
+
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/mmgr.h"
@@ -52,6 +55,16 @@ static void set_identity(SessionToken *entry, const Identity *identity);
 static void discard(SessionToken *entry, SessionTokenEndFn end);
 static SessionToken take_out(SessionToken *entry);
 static void destroy(SessionToken *removed);
+
+bool
+credentials_equal(const Credentials *a, const Credentials *b)
+{
+	Bytes		a_text = credentials_text(a);
+	Bytes		b_text = credentials_text(b);
+
+	return a->has_token == b->has_token && a_text.len == b_text.len &&
+		CRYPTO_memcmp(a_text.data, b_text.data, a_text.len) == 0;
+}
 
 const Identity *
 sessiontoken_find(const Credentials *credentials, bool *is_due)

@@ -75,7 +75,4 @@ credentials_make(bool has_token, Bytes text)
 		(Credentials) {.common_name = text};
 }
 
-/* Compares the parts that decide, in constant time. */
-extern bool credentials_equal(const Credentials *a, const Credentials *b);
-
 #endif							/* AUTH_IDENTITY_H */

@@ -28,6 +28,9 @@
  */
 typedef void (*SessionTokenEndFn) (const Credentials *credentials);
 
+/* Are both for the same entry?  Compares the texts in constant time. */
+extern bool credentials_equal(const Credentials *a, const Credentials *b);
+
 /*
  * Returns NULL if the authenticator has not accepted the credentials, or too
  * long ago.  The identity is valid until the table changes.
