@@ -282,6 +282,18 @@ def check_jwt():
     TAP.equal(server.stop(), 0, 'the server stops in order')
 
 
+def check_connection_limit():
+    server, _ = start('--max-connections-per-user=2')
+    token = token_of(server, 'alice', 'alice')
+    wait_for(lambda: len(claviger.backends(server)) <= 1)
+    with stopped(server):
+        clients = [claviger.Client(server, token=token) for _ in range(3)]
+        errors = [error_of(lambda: get(client, b'a')) for client in clients]
+    TAP.ok(errors[:2] == [None, None] and 'too many connections' in str(errors[2]),
+           'a hit does not get round max_connections_per_user', errors)
+    server.kill9()
+
+
 def check_audit():
     """An event names its user only after the authenticator has accepted the token."""
     server, _ = start('--modules', 'naughty events=' + os.path.join(claviger._tmp, 'events'))
@@ -331,6 +343,7 @@ def main():
     check_simple()
     check_idle_time()
     check_jwt()
+    check_connection_limit()
     check_audit()
     check_cluster('simple', [])
     check_cluster('JWT', JWT)
