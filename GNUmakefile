@@ -1,8 +1,8 @@
 # GNUmakefile: builds and tests Claviger.  See README.
 #
-# Objects go to build/ (or build-FLAVOUR/ for sanitizers).  Each directory of
-# sources becomes one archive, so that a unit test links only the stations it
-# names in its "needs:" line.
+# `make help` lists the targets.  Objects go to build/, or build-FLAVOUR/.  The code
+# of the server becomes the archive libclaviger.a.  Each program, unit test and fuzz
+# target is its own objects and what the linker takes from that archive.
 
 include src/Makefile.global
 
@@ -12,9 +12,9 @@ SHELL = /bin/bash
 MAKEFLAGS += --no-builtin-rules
 
 # ---- sources ----
-BACKEND_DIRS := $(shell find src/backend -type d)
-BACKEND_SRC := $(shell find src/backend -name '*.c' | sort)
-COMMON_SRC := $(shell find src/common -name '*.c' | sort)
+sources_in = $(sort $(shell find $(1) -name '*.c'))
+objects_in = $(patsubst %.c,$(BUILDDIR)/%.o,$(call sources_in,$(1)))
+
 PROTO := $(wildcard src/common/proto/*.proto)
 PROTO_C := $(PROTO:src/common/proto/%.proto=$(BUILDDIR)/gen/proto/%.pb-c.c)
 PROTO_H := $(PROTO_C:.c=.h)
@@ -23,40 +23,55 @@ GRAMMAR_C := $(BUILDDIR)/gen/console/grammar.c
 GRAMMAR_H := $(GRAMMAR_C:.c=.h)
 GRAMMAR_OBJ := $(GRAMMAR_C:.c=.o)
 
-BACKEND_OBJ := $(BACKEND_SRC:%.c=$(BUILDDIR)/%.o) $(GRAMMAR_OBJ)
-COMMON_OBJ := $(COMMON_SRC:%.c=$(BUILDDIR)/%.o)
 MAIN_OBJ := $(BUILDDIR)/src/backend/main/main.o
+SERVER_OBJ := $(call objects_in,src/backend src/common) $(GRAMMAR_OBJ) $(PROTO_OBJ)
+ARCHIVE := $(BUILDDIR)/libclaviger.a
+# what the tools share; tests of a tool's files link all of src/frontend
+TOOLS_ARCHIVE := $(BUILDDIR)/libtools.a
+FRONTEND_ARCHIVE := $(BUILDDIR)/libfrontend.a
 
 # The program clav_NAME is made from src/frontend/NAME (see the README there).
 BIN := $(BUILDDIR)/bin
 SERVER := $(BIN)/claviger
 MODULE := $(BIN)/clav_module
-SMALL_TOOLS := $(addprefix $(BIN)/,clav_bench clav_ctl clav_module clavsql)
-DATA_TOOLS := $(addprefix $(BIN)/clav_,archivecleanup check dump follow logdump restore)
-PROGRAMS := $(SERVER) $(SMALL_TOOLS) $(DATA_TOOLS) $(BIN)/clav_backup
+TOOL_NAMES := archivecleanup bench check ctl dump follow logdump module restore
+TOOLS := $(TOOL_NAMES:%=$(BIN)/clav_%) $(BIN)/clavsql
+PROGRAMS := $(SERVER) $(TOOLS) $(BIN)/clav_backup
 
-UNIT_SRC := $(wildcard regress/unit/t_*.c)
-UNIT := $(UNIT_SRC:regress/unit/%.c=$(BUILDDIR)/unit/%)
-FUZZ_SRC := $(wildcard regress/fuzz/fuzz_*.c)
-FUZZ := $(FUZZ_SRC:regress/fuzz/%.c=$(BUILDDIR)/fuzz/%)
+UNIT := $(patsubst regress/%.c,$(BUILDDIR)/%,$(call sources_in,regress/unit))
+FUZZ := $(patsubst regress/%.c,$(BUILDDIR)/%,$(wildcard regress/fuzz/fuzz_*.c))
+MICRO := $(patsubst regress/%.c,$(BUILDDIR)/%,$(wildcard regress/bench/b_*.c))
+
+LIBRARIES_FOUND := $(BUILDDIR)/libraries.found
 
 # ---- programs ----
-.PHONY: all contrib micro install headerscheck layercheck format formatcheck dist clean
+.PHONY: all contrib micro clean help
 
-all: $(PROGRAMS)
+all: $(PROGRAMS)  ## build the server and its tools
 
-# the objects of directories, or of files without their .c, below src
-objects_of = $(patsubst %.c,$(BUILDDIR)/%.o,$(wildcard $(1:%=src/%/*.c) $(1:%=src/%.c)))
+# Thin archives name their objects and do not copy them.
+$(ARCHIVE): $(filter-out $(MAIN_OBJ),$(SERVER_OBJ))
+$(TOOLS_ARCHIVE): $(call objects_in,$(addprefix src/frontend/,etcdfile remote secretline snapinput))
+$(FRONTEND_ARCHIVE): $(call objects_in,src/frontend)
+$(BUILDDIR)/%.a:
+	@rm -f $@
+	@$(AR) qcsTP $@ $^
 
-$(SERVER) $(SMALL_TOOLS) $(DATA_TOOLS):
+# --as-needed: a program depends only on the libraries that it calls.
+LINK = $(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(addprefix -T ,$(filter %.ld,$^)) \
+	-Wl,--start-group $(filter %.a,$^) -Wl,--end-group -Wl,--as-needed $(LINK_WITH) $(LIBS)
+
+$(SERVER) $(TOOLS) $(UNIT) $(FUZZ) $(MICRO):
 	@mkdir -p $(@D)
-	$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(addprefix -T ,$(filter %.ld,$^)) $(LINK_WITH)
+	$(LINK)
 
-$(foreach t,$(SMALL_TOOLS) $(DATA_TOOLS),$(eval \
-	$(t): $(call objects_of,frontend/$(patsubst clav_%,%,$(notdir $(t))))))
+$(SERVER): $(MAIN_OBJ) $(ARCHIVE) $(if $(LAYOUT),$(BUILDDIR)/gen/hot.ld)
 
-$(SERVER): $(BACKEND_OBJ) $(COMMON_OBJ) $(PROTO_OBJ) $(if $(LAYOUT),$(BUILDDIR)/gen/hot.ld)
-$(SERVER) $(DATA_TOOLS): LINK_WITH = $(LIBS_SERVER)
+$(foreach t,$(TOOLS),$(eval $(t): $(call objects_in,src/frontend/$(patsubst clav_%,%,$(notdir $(t)))) \
+	$(TOOLS_ARCHIVE) $(ARCHIVE)))
+# Modules see the functions in exports.list, and no other symbol of the program.
+$(MODULE): LINK_WITH = -Wl,--dynamic-list=src/frontend/module/exports.list
+$(MODULE): $(BUILDDIR)/src/common/jose.o
 
 # A linker script that puts the listed symbols side by side.  Constants go
 # after .rodata, because before it they would lie in the executable segment.
@@ -69,28 +84,6 @@ $(BUILDDIR)/gen/hot.ld: src/backend/main/hot.list GNUmakefile
 		echo "} } INSERT $$place;"; \
 	done >$@
 
-# Data tools read and write records and tables with the server's own code.
-$(DATA_TOOLS): $(filter-out $(MAIN_OBJ),$(BACKEND_OBJ)) $(COMMON_OBJ) $(PROTO_OBJ) \
-	$(call objects_of,frontend/etcdfile frontend/remote frontend/snapinput)
-
-$(DATA_TOOLS) $(BIN)/clav_ctl $(BIN)/clavsql: $(call objects_of,frontend/secretline)
-
-# Small tools use only code that does not depend on a server.
-$(SMALL_TOOLS): $(call objects_of,backend/lib backend/postmaster/pidfile \
-	$(addprefix backend/utils/,error guc injection mmgr))
-$(SMALL_TOOLS): LINK_WITH = -lconfig -lyaml -lpcre2-8
-$(BIN)/clav_bench: $(call objects_of,frontend/remote frontend/etcdfile/pbfields)
-$(BIN)/clav_bench: LINK_WITH += $(LIBS_BENCH) -lm
-$(BIN)/clavsql: LINK_WITH += -lpq -ledit
-$(BIN)/clav_ctl: $(call objects_of,backend/comm/certmake \
-	$(addprefix backend/auth/,hba hbaline identmap password))
-$(BIN)/clav_ctl: LINK_WITH += -lcrypto -largon2 -lcrypt
-$(BIN)/clav_ctl $(MODULE): $(call objects_of,$(addprefix common/,keyrange limits logop modulewire))
-$(MODULE): $(call objects_of,common/jose)
-$(MODULE): LINK_WITH += -ljwt -ljansson -lcrypto
-# Modules see the functions in exports.list, and no other symbol of the program.
-$(MODULE): LINK_WITH += -Wl,--dynamic-list=src/frontend/module/exports.list
-
 $(BIN)/clav_backup: src/frontend/backup/clav_backup.sh src/Makefile.global
 	@mkdir -p $(@D)
 	sed 's/@VERSION@/$(VERSION)/' $< >$@
@@ -101,7 +94,7 @@ MODULE_HEADERS := $(patsubst %,$(BUILDDIR)/include/claviger/%,$(notdir \
 	$(wildcard src/include/claviger/*.h contrib/common/*.h)))
 CONTRIB := $(patsubst contrib/%/Makefile,%,$(wildcard contrib/*/Makefile))
 CONTRIB_SO := $(CONTRIB:%=$(BUILDDIR)/lib/claviger/%.so)
-contrib: $(CONTRIB_SO)
+contrib: $(CONTRIB_SO)  ## build the modules
 
 $(BUILDDIR)/include/claviger/%.h: src/include/claviger/%.h
 	@mkdir -p $(@D)
@@ -123,12 +116,13 @@ endef
 $(foreach c,$(CONTRIB),$(eval $(call contrib_rule,$(c),contrib)))
 $(eval $(call contrib_rule,naughty,regress/modules))
 
-$(BUILDDIR)/gen/proto/%.pb-c.c $(BUILDDIR)/gen/proto/%.pb-c.h &: src/common/proto/%.proto
+$(BUILDDIR)/gen/proto/%.pb-c.c $(BUILDDIR)/gen/proto/%.pb-c.h &: src/common/proto/%.proto \
+	| $(LIBRARIES_FOUND)
 	@mkdir -p $(@D)
 	$(PROTOC_C) --proto_path=src/common/proto --c_out=$(@D) $<
 
 # generated code is not held to our warnings
-$(BUILDDIR)/gen/%.o: $(BUILDDIR)/gen/%.c $(PROTO_H)
+$(BUILDDIR)/gen/%.o: $(BUILDDIR)/gen/%.c $(PROTO_H) | $(LIBRARIES_FOUND)
 	$(CC) $(CPPFLAGS_ALL) -I$(BUILDDIR)/gen/proto -std=gnu11 $(OPTIMIZE) $(LAYOUT) $(HARDENING) $(SANITIZE) -w -c -o $@ $<
 
 $(GRAMMAR_C) $(GRAMMAR_H) &: src/backend/console/sql/grammar.y
@@ -139,13 +133,18 @@ $(GRAMMAR_C) $(GRAMMAR_H) &: src/backend/console/sql/grammar.y
 $(GRAMMAR_OBJ): $(GRAMMAR_C)
 	$(CC) $(CPPFLAGS_ALL) -Isrc/backend/console/sql $(CFLAGS_ALL) -MMD -MP -c -o $@ $<
 
-$(BUILDDIR)/%.o: %.c | $(PROTO_H) $(GRAMMAR_H)
+$(BUILDDIR)/%.o: %.c | $(LIBRARIES_FOUND) $(PROTO_H) $(GRAMMAR_H)
 	@mkdir -p $(@D)
 	$(CC) $(CPPFLAGS_ALL) -I$(BUILDDIR)/gen/proto $(CFLAGS_ALL) -MMD -MP -c -o $@ $<
 
 $(BUILDDIR)/regress/%.o: CPPFLAGS_ALL += $(CPPFLAGS_REGRESS)
 
 -include $(shell find $(BUILDDIR) -name '*.d' -type f 2>/dev/null)
+
+# Before the first compilation: name each missing library, and its package.
+$(LIBRARIES_FOUND): src/Makefile.global
+	@CC='$(CC) $(CPPFLAGS)' PKG_CONFIG='$(PKG_CONFIG)' src/tools/find-libraries $(LIBRARIES)
+	@mkdir -p $(@D) && touch $@
 
 # Which commit this is, for --version.  The file changes only with its content, so
 # that make compiles and links nothing for the same commit.  Several makes may run at
@@ -159,59 +158,34 @@ $(MAIN_OBJ): $(BUILDID)
 
 # a server whose backends turn against it (regress/evil)
 EVIL := $(BUILDDIR)/evil/claviger
-$(EVIL): $(BUILDDIR)/regress/evil/evil.o $(BACKEND_OBJ) $(COMMON_OBJ) $(PROTO_OBJ)
+$(EVIL): LINK_WITH = -Wl,--wrap=sandbox_enter -Wl,--wrap=dispatch_request
+$(EVIL): $(BUILDDIR)/regress/evil/evil.o $(MAIN_OBJ) $(ARCHIVE)
 	@mkdir -p $(@D)
 	@ln -sf ../bin/clav_module $(@D)/clav_module
-	$(CC) $(LDFLAGS_ALL) -Wl,--wrap=sandbox_enter -Wl,--wrap=dispatch_request -o $@ $^ $(LIBS_SERVER)
+	$(LINK)
 
-# ---- unit tests: one program each, linked with the directories it names ----
-#   /* needs: storage/cow utils/mmgr */    (under src/backend; common = src/common)
-needs_of = $(shell sed -n 's,^.*needs: *\(.*[^ ]\) *\*/.*$$,\1,p' $(1) | head -1)
-# a name is a directory below src/backend, a file there without its .c, or common;
-# frontend/PROGRAM/FILE is a file of a tool
-need_srcs = $(foreach d,$(1),$(if $(filter common,$(d)),$(COMMON_SRC),$(or $(wildcard src/backend/$(d).c),$(wildcard src/backend/$(d)/*.c),$(wildcard src/$(d).c))))
+# ---- unit tests, fuzz targets and benchmarks of single parts: one file each ----
+# A function that the file defines replaces the object of the archive that has it.
+$(UNIT) $(FUZZ) $(MICRO): $(BUILDDIR)/%: $(BUILDDIR)/regress/%.o $(TOOLS_ARCHIVE) $(ARCHIVE)
+$(UNIT) $(BUILDDIR)/fuzz/fuzz_logdump: $(FRONTEND_ARCHIVE)
+$(UNIT) $(MICRO): LINK_WITH = $(LIBS_TEST)
+$(FUZZ): LINK_WITH = -fsanitize=fuzzer $(LIBS_TEST)
 
-# what is generated: proto, and the grammar of console/sql
-need_objs = $(if $(filter proto,$(1)),$(PROTO_OBJ)) $(if $(filter console/sql,$(1)),$(GRAMMAR_OBJ))
+micro: $(MICRO)  ## build the programs that src/tools/benchmark needs
 
-# every test needs the ground
-UNIT_GROUND := lib utils/error utils/mmgr utils/injection
+# ---- for editors and people ----
+compile_commands.json: $(PROTO_H) $(GRAMMAR_H) $(BUILDID) $(MODULE_HEADERS) FORCE  ## for clangd and other tools
+	@src/tools/compile-commands $(CC) $(CPPFLAGS_ALL) $(CPPFLAGS_REGRESS) -I$(BUILDDIR)/gen/proto \
+		-I$(BUILDDIR)/include $(CFLAGS_ALL) >$@
 
-define unit_rule
-$$(BUILDDIR)/unit/$(1): $$(BUILDDIR)/regress/unit/$(1).o \
-	$$(patsubst %.c,$$(BUILDDIR)/%.o,$$(sort $$(call need_srcs,$$(UNIT_GROUND) $(2)))) \
-	$$(call need_objs,$(2))
-	@mkdir -p $$(@D)
-	$$(CC) $$(LDFLAGS_ALL) -o $$@ $$^ $$(LIBS_TEST) $$(LIBS_SERVER)
-endef
-$(foreach t,$(UNIT_SRC),$(eval $(call unit_rule,$(basename $(notdir $(t))),$(call needs_of,$(t)))))
+help:  ## print this list
+	@sed -n 's/^\([^[:space:]:]*\):.*  ## \(.*\)/\1\t\2/p' GNUmakefile src/Makefile.* | \
+		sed 's/%/GROUP/' | expand -t 24
+	@echo
+	@echo 'FLAVOUR=release, asan, tsan or fuzz selects another build; prefix=DIR is for install.'
 
-# programs that time one station; src/tools/benchmark runs them
-MICRO_SRC := $(wildcard regress/bench/b_*.c)
-MICRO := $(MICRO_SRC:regress/bench/%.c=$(BUILDDIR)/bench/%)
-
-define micro_rule
-$$(BUILDDIR)/bench/$(1): $$(BUILDDIR)/regress/bench/$(1).o \
-	$$(patsubst %.c,$$(BUILDDIR)/%.o,$$(sort $$(call need_srcs,$$(UNIT_GROUND) $(2)))) \
-	$$(call need_objs,$(2))
-	@mkdir -p $$(@D)
-	$$(CC) $$(LDFLAGS_ALL) -o $$@ $$^ $$(LIBS_TEST) $$(LIBS_SERVER)
-endef
-$(foreach t,$(MICRO_SRC),$(eval $(call micro_rule,$(basename $(notdir $(t))),$(call needs_of,$(t)))))
-
-micro: $(MICRO)
-
-define fuzz_rule
-$$(BUILDDIR)/fuzz/$(1): $$(BUILDDIR)/regress/fuzz/$(1).o \
-	$$(patsubst %.c,$$(BUILDDIR)/%.o,$$(sort $$(call need_srcs,$$(UNIT_GROUND) $(2)))) \
-	$$(call need_objs,$(2))
-	@mkdir -p $$(@D)
-	$$(CC) $$(LDFLAGS_ALL) -fsanitize=fuzzer -o $$@ $$^ $$(LIBS_TEST) $$(LIBS_SERVER)
-endef
-$(foreach t,$(FUZZ_SRC),$(eval $(call fuzz_rule,$(basename $(notdir $(t))),$(call needs_of,$(t)))))
-
-clean:
-	rm -rf build build-asan build-tsan build-fuzz build-release build-deb dist
+clean:  ## remove all that was built
+	rm -rf build build-asan build-tsan build-fuzz build-release build-deb dist compile_commands.json
 
 include src/Makefile.checks
 include src/Makefile.install

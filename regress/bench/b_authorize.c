@@ -9,7 +9,6 @@
  *
  *	  b_authorize [LARGEST]
  */
-/* needs: auth lease common storage/cow storage/ipc comm/validity utils/injection */
 #include "server.h"
 
 /* lib and utils */

@@ -8,7 +8,6 @@
  * read and write the frames.  It looks at no request.  Each login gets the same
  * token, and each other call the same key with a value of 256 bytes.
  */
-/* needs: proto */
 #include "server.h"
 
 /* system */

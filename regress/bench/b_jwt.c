@@ -7,7 +7,6 @@
  * Counted by the processor time of the thread, so that other load matters little.
  * Prints a line of JSON for each algorithm.
  */
-/* needs: auth/jwt auth/jwtkey auth/jwtoption common */
 #include "server.h"
 
 /* system */

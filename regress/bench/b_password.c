@@ -7,7 +7,6 @@
  * Each process checks one password again and again.  Prints a line of JSON:
  * hashes a second of all, and CPU milliseconds of one.
  */
-/* needs: auth lease common storage/cow storage/ipc comm/validity utils/injection */
 #include "server.h"
 
 /* system */

@@ -3,7 +3,6 @@
  *	  What the version log adds to a Put: mvcc_put() as it is, and the appending
  *	  alone.
  */
-/* needs: mvcc lease/lease storage/cow common */
 #include "server.h"
 
 /* lib and utils */

@@ -3,7 +3,6 @@
  *	  Arbitrary bytes as a name, as a file, and as a file whose checksums are made
  *	  right: never a bad access, and the part that is taken encodes to the same bytes.
  */
-/* needs: raft/archive/format */
 #include "server.h"
 
 /* system */

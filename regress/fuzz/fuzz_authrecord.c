@@ -6,7 +6,6 @@
  * is put behind the rest, since no fuzzer would guess it.  What is taken must
  * be encoded to the same bytes, stand in sound trees, and go away again.
  */
-/* needs: storage/bdb storage/cow storage/ipc comm/validity mvcc auth lease member alarm common utils/injection utils/guc */
 #include "server.h"
 
 /* libraries */

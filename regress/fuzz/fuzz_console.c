@@ -25,7 +25,6 @@
  * message that ends the session, and a paused query or a request that outlives
  * its message.
  */
-/* needs: console/admin console/console console/cursor console/execute console/portal console/reports console/settings console/protocol console/sql console/engine compare/findings compare/round request/activity request/slowlog request/rpcstats request/callhistory mvcc auth lease member alarm storage/bdb comm/validity storage/ipc storage/cow utils/guc common proto */
 #include "server.h"
 
 /* system */

@@ -4,7 +4,6 @@
  *
  * The elements that an array has must come out of writing and reading them again; so must a time and a key.
  */
-/* needs: console/engine/arraytext console/engine/timetext console/engine/keytext common */
 #include "server.h"
 
 /* lib and utils */

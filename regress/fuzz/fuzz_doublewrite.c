@@ -5,7 +5,6 @@
  *	  would keep everything out, so each input is read as it is, and once more
  *	  as the body of a batch with its header.
  */
-/* needs: storage/bdb storage/ipc storage/cow utils/injection utils/guc */
 #include "server.h"
 
 /* libraries */

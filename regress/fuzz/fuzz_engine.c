@@ -8,7 +8,6 @@
  * clock moved in between.  Whatever comes, it must go on: not crash, not
  * PANIC, not go back in its term, not take back what it said is committed.
  */
-/* needs: raft utils/injection */
 #include "server.h"
 
 /* lib and utils */

@@ -6,7 +6,6 @@
  * pages without meta pages, and as one log entry with a correct checksum.  A
  * version that is accepted must be the same after it was written and read again.
  */
-/* needs: frontend/etcdfile/boltread frontend/etcdfile/etcdrecord frontend/etcdfile/etcdwal frontend/etcdfile/importauth frontend/etcdfile/pbfields storage/bdb storage/cow storage/ipc comm/validity mvcc auth lease member alarm common utils/guc */
 #include "server.h"
 
 /* libraries */

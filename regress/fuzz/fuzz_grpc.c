@@ -7,7 +7,6 @@
  * goes in one byte at a time; bit 3, output is pulled only at the end; bit 4,
  * requests that wait are answered between the pieces, and timers fire.
  */
-/* needs: rpc comm/outqueue dispatch/metadata request/status */
 #include "server.h"
 
 /* lib and utils */

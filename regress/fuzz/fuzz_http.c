@@ -5,7 +5,6 @@
  * The first byte chooses how the rest goes in (http_feed.h).  Requests are
  * answered by the doubles of ../unit/gateway_double.h.
  */
-/* needs: comm/outqueue gateway/http gateway/websocket gateway/httphead gateway/httpbody gateway/httptext gateway/route gateway/exchange gateway/call gateway/health gateway/jsonin gateway/jsonout gateway/jsonsplit dispatch/metadata request/status dispatch/decode common proto */
 #include "server.h"
 
 /* lib and utils */

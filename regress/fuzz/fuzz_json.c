@@ -6,7 +6,6 @@
  * becomes must be decodable as dispatch decodes it or be refused there, and
  * must survive the way to JSON and back unchanged.
  */
-/* needs: gateway/jsonin gateway/jsonout gateway/jsonsplit dispatch/decode common proto */
 #include "server.h"
 
 /* libraries */

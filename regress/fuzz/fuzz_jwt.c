@@ -9,7 +9,6 @@
  * A forged HMAC never reaches libjwt.  So E checks the bytes as a token with a
  * random ES256 key, which must refuse them.
  */
-/* needs: auth/jwt auth/jwtkey auth/jwtoption common */
 #include "server.h"
 
 /* system */

@@ -4,7 +4,6 @@
  *
  * What is taken must come out of encoding and decoding again as it was.
  */
-/* needs: mvcc/kvrecord storage/cow */
 #include "server.h"
 
 /* this layer and below */

@@ -5,7 +5,6 @@
  * What is taken encodes to the same bytes again, and is within the bounds of
  * what can be granted.  The first eight bytes of the input are a record's key.
  */
-/* needs: lease storage/ipc/raftstatus storage/cow */
 #include "server.h"
 
 /* lib and utils */

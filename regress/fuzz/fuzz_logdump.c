@@ -3,7 +3,6 @@
  *	  The lines of clav_logdump for arbitrary entries: they are printable ASCII,
  *	  the JSON form is valid, and no hash of a password or token shows in them.
  */
-/* needs: frontend/logdump/describe frontend/logdump/line frontend/logdump/filter console/engine/keytext raft auth alarm lease mvcc storage/cow storage/ipc utils/guc common */
 #include "server.h"
 
 /* libraries */

@@ -3,7 +3,6 @@
  *	  Log entries from arbitrary bytes: never a bad access, and what decodes
  *	  encodes to the very same bytes (there is one encoding of an operation).
  */
-/* needs: common */
 #include "server.h"
 
 /* this layer and below */

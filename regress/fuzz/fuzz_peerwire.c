@@ -5,7 +5,6 @@
  * A frame without its last byte is incomplete.  A hello or an answer that is
  * taken can be written and read again, and then gives the same bytes.
  */
-/* needs: peer/wire */
 #include "server.h"
 
 /* this layer and below */

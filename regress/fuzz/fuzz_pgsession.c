@@ -6,7 +6,6 @@
  * to stop in the middle; 5, statements are cancelled.  It is an error if a statement or a portal is
  * left in the end.
  */
-/* needs: console/console console/protocol */
 #include "server.h"
 
 /* lib and utils */

@@ -5,7 +5,6 @@
  * The first byte chooses the type, the second whether the rest is binary or text.  What we wrote in binary must
  * survive the way to text and back, and a text may not be longer than pgtypes.h promises.
  */
-/* needs: console/protocol/pgtypes */
 #include "server.h"
 
 /* this layer and below */

@@ -5,7 +5,6 @@
  * Each search must end soon, leak nothing, and return a group that lies inside
  * the subject.
  */
-/* needs: lib */
 #include "server.h"
 
 /* lib and utils */

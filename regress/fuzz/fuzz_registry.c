@@ -6,7 +6,6 @@
  * The first byte is the number of the backend; a byte 0xff ends what one
  * backend says in one record, and the next byte begins another.
  */
-/* needs: watch/registry watch/watchtree mvcc/vlog common */
 #include "server.h"
 
 /* this layer and below */

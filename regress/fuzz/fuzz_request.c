@@ -7,7 +7,6 @@
  * after authorize() was asked unless with an error; what is submitted can be
  * decoded by the members who will apply it; no version stays pinned.
  */
-/* needs: auth/inquiry dispatch request command alarm/alarm lease/clock lease/renewal member/change member/urls snapshot/snapfile common proto */
 #include "server.h"
 
 /* lib and utils */

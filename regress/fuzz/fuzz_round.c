@@ -3,7 +3,6 @@
  *	  Frames with the hashes of members: a frame is news only once, and a member
  *	  that gets the reports relayed comes to the same verdict.
  */
-/* needs: compare/round */
 #include "server.h"
 
 /* this layer and below */

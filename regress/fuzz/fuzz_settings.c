@@ -5,7 +5,6 @@
  * A file that is taken must be taken again by a reload; one that is refused
  * must be refused with a reason and change nothing.
  */
-/* needs: utils/guc */
 #include "server.h"
 
 /* system */

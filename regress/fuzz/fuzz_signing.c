@@ -5,7 +5,6 @@
  * What is taken encodes to the same bytes again, and fits into the signer's memory for
  * a question.
  */
-/* needs: comm/signing */
 #include "server.h"
 
 /* this layer and below */

@@ -4,7 +4,6 @@
  *	  end.  Checksums would keep nearly everything out, so each input is read as
  *	  it is, and once more with the checksums of its blocks put right.
  */
-/* needs: snapshot/snapfile */
 #include "server.h"
 
 /* libraries */

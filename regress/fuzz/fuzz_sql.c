@@ -6,7 +6,6 @@
  * text has a comment or a second statement, or if the first statement of a text is
  * longer than the text.
  */
-/* needs: console/console console/sql console/engine/keytext common */
 #include "server.h"
 
 /* libraries */

@@ -3,7 +3,6 @@
  *	  Frames of a state from arbitrary bytes, which get the right checksum: never
  *	  a bad access, and a frame that is taken encodes to the same bytes.
  */
-/* needs: snapshot/statewire */
 #include "server.h"
 
 /* this layer and below */

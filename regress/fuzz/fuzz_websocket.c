@@ -7,7 +7,6 @@
  * for.  Whatever comes, what goes out must be frames as a server may send them,
  * and none behind a Close.
  */
-/* needs: comm/outqueue gateway/http gateway/websocket gateway/httphead gateway/httpbody gateway/httptext gateway/route gateway/exchange gateway/call gateway/health gateway/jsonin gateway/jsonout gateway/jsonsplit dispatch/metadata request/status dispatch/decode common proto */
 #include "server.h"
 
 /* lib and utils */

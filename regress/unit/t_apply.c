@@ -3,7 +3,6 @@
  *	  Log entries in, state, rows and answers out; with the real stations
  *	  below and a table in memory instead of Berkeley DB.
  */
-/* needs: apply mvcc lease auth member alarm storage/bdb comm/validity storage/ipc storage/cow common proto utils/injection request/callhistory postmaster/subsystems */
 #include "server.h"
 
 /* system */

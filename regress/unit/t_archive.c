@@ -3,7 +3,6 @@
  *	  Files of an archive: every cut and changed bit is noticed, names are strict,
  *	  and a scan joins files that overlap.
  */
-/* needs: raft/archive/format raft/archive/directory raft/archive/scan raft/log_io */
 #include "server.h"
 
 /* system */

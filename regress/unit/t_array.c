@@ -3,7 +3,6 @@
  *	  Growing arrays: items keep their values while the array moves, on the heap
  *	  and in a memory context, and the room doubles.
  */
-/* needs: lib */
 #include "server.h"
 
 /* libraries */

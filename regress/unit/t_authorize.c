@@ -6,7 +6,6 @@
  * alice holds the role `app`: READ [a,b), WRITE [w,x), READWRITE key k, READ
  * key p.  root is the admin; boss is another, by certificate only.
  */
-/* needs: auth lease common storage/cow comm/validity storage/ipc utils/injection */
 #include "server.h"
 
 /* lib and utils */

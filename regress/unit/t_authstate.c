@@ -8,7 +8,6 @@
  * after a success what the sink was told must be enough to make the same state
  * anew from its records.
  */
-/* needs: auth lease common storage/cow comm/validity storage/ipc utils/injection */
 #include "server.h"
 
 /* lib and utils */

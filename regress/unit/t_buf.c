@@ -3,7 +3,6 @@
  *	  Buffers, cursors and protobuf fields: what is written is read back, and
  *	  nothing is read beyond the end.
  */
-/* needs: lib */
 #include "server.h"
 
 /* libraries */

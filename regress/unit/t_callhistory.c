@@ -2,7 +2,6 @@
  * t_callhistory.c
  *	  What each period counts, and which periods are kept.
  */
-/* needs: request/callhistory storage/ipc storage/cow utils/guc common */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_change.c
  *	  The rules for changes of the member table.
  */
-/* needs: member storage/ipc/raftstatus storage/cow */
 #include "server.h"
 
 /* system */

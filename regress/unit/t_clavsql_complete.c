@@ -2,7 +2,6 @@
  * t_clavsql_complete.c
  *	  What the Tab key offers, and which name is meant by a mistyped one.
  */
-/* needs: frontend/clavsql/complete frontend/clavsql/nearest */
 #include "server.h"
 
 /* system */

@@ -3,7 +3,6 @@
  *	  How rows are printed: tables, expanded, JSON, CSV; text that would harm a
  *	  terminal.
  */
-/* needs: frontend/clavsql/table frontend/clavsql/records frontend/clavsql/safetext frontend/clavsql/interrupt */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_clavsql_splitter.c
  *	  Where statements end, if the text comes at once or line by line.
  */
-/* needs: frontend/clavsql/splitter */
 #include "server.h"
 
 /* system */

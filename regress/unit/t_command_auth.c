@@ -3,7 +3,6 @@
  *	  Auth RPCs: the right before the work, the road of a login, and what
  *	  becomes of passwords.
  */
-/* needs: auth/inquiry dispatch request command alarm/alarm lease/clock lease/renewal member/change member/urls snapshot/snapfile common proto */
 #include "server.h"
 
 /* system */

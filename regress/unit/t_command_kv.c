@@ -3,7 +3,6 @@
  *	  Range, Put, DeleteRange, Txn, Compact: the shape of requests, with the
  *	  texts and codes that etcd sends, and what they are turned into.
  */
-/* needs: auth/inquiry dispatch request command alarm/alarm lease/clock lease/renewal member/change member/urls snapshot/snapfile common proto */
 #include "server.h"
 
 /* system */

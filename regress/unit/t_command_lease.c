@@ -3,7 +3,6 @@
  *	  Leases and locks in a backend: what is asked of the raft worker, and what
  *	  becomes of its answers.
  */
-/* needs: auth/inquiry dispatch request command alarm/alarm lease/clock lease/renewal member/change member/urls snapshot/snapfile common proto */
 #include "server.h"
 
 /* system */

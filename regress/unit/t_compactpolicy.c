@@ -2,7 +2,6 @@
  * t_compactpolicy.c
  *	  When to compact by itself: as etcd does with the same settings.
  */
-/* needs: auxiliary/compactpolicy */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_console_catalogue.c
  *	  What PostgreSQL's clients ask, through the grammar and the engine.
  */
-/* needs: console/console console/sql console/engine compare/findings compare/round request/rpcstats request/callhistory mvcc auth lease member alarm storage/bdb comm/validity storage/ipc storage/cow utils/guc common proto */
 #include "server.h"
 
 /* system */

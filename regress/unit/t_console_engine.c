@@ -2,7 +2,6 @@
  * t_console_engine.c
  *	  Queries in SQLite's dialect: what they return, to whom, and that a long one pauses.
  */
-/* needs: console/console console/sql console/engine compare/findings compare/round request/rpcstats request/callhistory postmaster/sandbox postmaster/errand mvcc auth lease member alarm storage/bdb comm/validity storage/ipc storage/cow utils/guc common proto */
 #include "server.h"
 
 /* system */

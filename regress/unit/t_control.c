@@ -3,7 +3,6 @@
  *	  The control area: slots given away and put right, generations, counters
  *	  from several processes, subsystems.
  */
-/* needs: storage/ipc storage/cow utils/injection */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_cowtree.c
  *	  The copy-on-write tree against a sorted array, old versions included.
  */
-/* needs: storage/cow */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_digest.c
  *	  Each change of the state shows in the hash of its table, and nothing else does.
  */
-/* needs: compare/digest snapshot/walk mvcc auth lease member alarm storage/bdb comm/validity storage/ipc storage/cow utils/guc common proto */
 #include "server.h"
 
 /* system */

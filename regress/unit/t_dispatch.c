@@ -2,7 +2,6 @@
  * t_dispatch.c
  *	  The life of a request, with doubles for everything around dispatch.
  */
-/* needs: auth/inquiry dispatch request command alarm/alarm lease/clock lease/renewal member/change member/urls snapshot/snapfile common proto */
 #include "server.h"
 
 /* system */

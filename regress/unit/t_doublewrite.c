@@ -4,7 +4,6 @@
  *	  right; a batch that is not whole is not believed; after an error no
  *	  checkpoint succeeds; what was thrown out of the cache is read back.
  */
-/* needs: storage/bdb storage/ipc storage/cow mvcc/kvrecord utils/injection utils/guc */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_elog.c
  *	  The log: one line an event, nothing forged; the error table complete.
  */
-/* needs: utils/error */
 #include "server.h"
 
 /* system */

@@ -7,7 +7,6 @@
  * random runs seldom get there, is run once more without it to see that it
  * fails then (regress/sim/README).
  */
-/* needs: raft utils/injection */
 #include "server.h"
 
 /* system */

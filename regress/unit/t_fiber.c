@@ -2,7 +2,6 @@
  * t_fiber.c
  *	  The fiber runs with the signal mask of the process.
  */
-/* needs: console/engine/fiber */
 #include "server.h"
 
 /* system */

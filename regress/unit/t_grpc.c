@@ -3,7 +3,6 @@
  *	  The gRPC door alone: a client of nghttp2 on one side, a double of
  *	  dispatch on the other, memory between.
  */
-/* needs: rpc comm/outqueue dispatch/metadata request/status */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_guc.c
  *	  Settings: sources and their strength, values, checks, mistakes, reload.
  */
-/* needs: utils/guc */
 #include "server.h"
 
 /* system */

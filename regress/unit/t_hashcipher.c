@@ -2,7 +2,6 @@
  * t_hashcipher.c
  *	  Password hashes in store memory are encrypted, and lists of them are decrypted.
  */
-/* needs: auth lease common storage/cow comm/validity storage/ipc utils/guc request/callhistory postmaster/subsystems */
 #include "server.h"
 
 /* system */

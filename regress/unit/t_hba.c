@@ -2,7 +2,6 @@
  * t_hba.c
  *	  Host rules and identity maps: what they mean, and where mistakes are.
  */
-/* needs: auth/hba auth/hbaline auth/identmap common */
 #include "server.h"
 
 /* system */

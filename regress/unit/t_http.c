@@ -3,7 +3,6 @@
  *	  The HTTP/1.1 door: heads, bodies, and a session with a handler that
  *	  echoes.
  */
-/* needs: comm/outqueue gateway/http gateway/websocket gateway/httphead gateway/httpbody gateway/httptext */
 #include "server.h"
 
 /* libraries */

@@ -4,7 +4,6 @@
  *
  * Rules: doc/reference/etcd-auth.md 3, doc/design/tokens.md.
  */
-/* needs: auth lease common storage/cow comm/validity storage/ipc utils/injection */
 #include "server.h"
 
 /* system */

@@ -3,7 +3,6 @@
  *	  Injection points: each action, the passage it fires at, trigger files,
  *	  and lists that cannot be read.
  */
-/* needs: utils/injection */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_inquiry.c
  *	  Inquiries and verdicts as bytes; what a broken backend could send.
  */
-/* needs: auth/inquiry common */
 #include "server.h"
 
 /* system */

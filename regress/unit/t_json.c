@@ -6,7 +6,6 @@
  * With a file name as argument it writes what comes of the inputs there, to be
  * looked at and kept as json.ref.
  */
-/* needs: gateway/jsonin gateway/jsonout gateway/jsonsplit dispatch/decode common proto */
 #include "server.h"
 
 /* libraries */

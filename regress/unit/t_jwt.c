@@ -3,7 +3,6 @@
  *	  JSON Web Tokens: made and checked with each algorithm, and refused for each
  *	  reason; keys in all forms, and their exchange.
  */
-/* needs: auth/jwt auth/jwtkey auth/jwtoption common */
 #include "server.h"
 
 /* system */

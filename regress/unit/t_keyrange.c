@@ -3,7 +3,6 @@
  *	  Ranges of keys: every rule of common/keyrange.h, and the questions
  *	  against a plain reading of etcd's pair over all short keys.
  */
-/* needs: common */
 #include "server.h"
 
 /* system */

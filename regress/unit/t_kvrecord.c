@@ -2,7 +2,6 @@
  * t_kvrecord.c
  *	  Records of the table "key": round trip, order, and what is refused.
  */
-/* needs: mvcc/kvrecord storage/cow */
 #include "server.h"
 
 /* system */

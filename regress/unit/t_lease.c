@@ -2,7 +2,6 @@
  * t_lease.c
  *	  Leases: entries and what hangs on them, records, clocks, renewals.
  */
-/* needs: lease storage/ipc/raftstatus storage/cow */
 #include "server.h"
 
 /* system */

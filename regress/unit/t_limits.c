@@ -2,7 +2,6 @@
  * t_limits.c
  *	  Ranges that modules deny or allow, against a search over all short keys.
  */
-/* needs: common */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_listen.c
  *	  Listening sockets: what is opened, and what is said when it cannot be.
  */
-/* needs: comm */
 #include "server.h"
 
 /* system */

@@ -3,7 +3,6 @@
  *	  The raft log: there and back, recycling, torn writes, damage, failing
  *	  system calls.
  */
-/* needs: raft utils/injection */
 #include "server.h"
 
 /* system */

@@ -3,7 +3,6 @@
  *	  What the raft log appends is what the file holds, whatever the sizes and
  *	  whichever files it turns to in between.
  */
-/* needs: raft utils/injection */
 #include "server.h"
 
 /* system */

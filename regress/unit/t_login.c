@@ -2,7 +2,6 @@
  * t_login.c
  *	  Logins in the store: limits, uses, expiry, revocation, and their rows.
  */
-/* needs: auth lease common storage/cow comm/validity storage/ipc utils/injection */
 #include "server.h"
 
 /* this layer and below */

@@ -2,7 +2,6 @@
  * t_loginqueue.c
  *	  The turn of an honest login behind floods of several kinds.
  */
-/* needs: auth/loginqueue auth/hba auth/hbaline auth/identmap common */
 #include "server.h"
 
 /* system */

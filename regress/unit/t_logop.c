@@ -2,7 +2,6 @@
  * t_logop.c
  *	  Log entries: every kind there and back, known bytes, and refusals.
  */
-/* needs: common */
 #include "server.h"
 
 /* system */

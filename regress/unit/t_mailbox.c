@@ -2,7 +2,6 @@
  * t_mailbox.c
  *	  Questions and answers between processes, and what a death costs.
  */
-/* needs: storage/ipc storage/cow utils/injection */
 #include "server.h"
 
 /* system */

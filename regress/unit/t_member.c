@@ -2,7 +2,6 @@
  * t_member.c
  *	  Members as items in store memory and as records.
  */
-/* needs: member storage/ipc/raftstatus storage/cow */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_memlimit.c
  *	  Limits of cgroups, read from a directory made up for it.
  */
-/* needs: postmaster/memlimit utils/guc */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_mmgr.c
  *	  Memory contexts: alignment, lifetimes, cleanup order.
  */
-/* needs: utils/mmgr */
 #include "server.h"
 
 /* libraries */

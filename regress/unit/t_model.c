@@ -12,7 +12,6 @@
  *	  MODEL_SEED=17 MODEL_CHECKS=2500 build/unit/t_model
  *	  MODEL_SEED=1000000 MODEL_CHECKS=100000000 build/unit/t_model
  */
-/* needs: auth lease common storage/cow comm/validity storage/ipc utils/injection */
 #include "server.h"
 
 /* lib and utils */

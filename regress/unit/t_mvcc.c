@@ -8,7 +8,6 @@
  * only as etcd's pair (key, range_end) and finds everything by going through
  * the whole history.  Seeds are fixed and printed; another one: T_MVCC_SEED.
  */
-/* needs: mvcc lease storage/ipc/raftstatus storage/cow common proto */
 #include "server.h"
 
 /* system */

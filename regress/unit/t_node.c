@@ -3,7 +3,6 @@
  *	  The consensus loop alone (raft/node.h): the test is its log, its apply
  *	  thread and its peers.
  */
-/* needs: raft utils/injection */
 #include "server.h"
 
 /* system */

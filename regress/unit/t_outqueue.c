@@ -2,7 +2,6 @@
  * t_outqueue.c
  *	  The bytes that wait for a client, and their limit.
  */
-/* needs: comm/outqueue */
 #include "server.h"
 
 /* system */

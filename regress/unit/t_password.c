@@ -2,7 +2,6 @@
  * t_password.c
  *	  Password hashes, PHC strings from elsewhere, and the hashing threads.
  */
-/* needs: auth lease common storage/cow comm/validity storage/ipc utils/injection request/callhistory postmaster/subsystems */
 #include "server.h"
 
 /* system */

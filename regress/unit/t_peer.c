@@ -6,7 +6,6 @@
  * sends every frame back.  Other members are played with dial_run().
  * regress/t/410_peer_tls.t has the certificates.
  */
-/* needs: peer comm utils/guc */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_permhistory.c
  *	  The history of permissions against a watch that sees every state.
  */
-/* needs: auth lease common storage/cow comm/validity storage/ipc utils/injection */
 #include "unit_auth.h"
 
 /* this layer and below */

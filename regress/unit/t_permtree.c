@@ -10,7 +10,6 @@
  *
  * Seeds are fixed; another one: T_PERMTREE_SEED.
  */
-/* needs: auth lease common storage/cow comm/validity storage/ipc utils/injection */
 #include "server.h"
 
 /* this layer and below */

@@ -9,7 +9,6 @@
  *
  * Each life of a worker is a child process, because a failure ends it.
  */
-/* needs: storage/bdb apply/load storage/cow comm/validity storage/ipc mvcc auth lease member alarm common utils/injection utils/guc */
 #include "server.h"
 
 /* system */

@@ -4,7 +4,6 @@
  *
  * pg_client.h tells how the answers are written down.
  */
-/* needs: console/console console/protocol */
 #include "server.h"
 
 /* system */

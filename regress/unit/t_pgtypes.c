@@ -4,7 +4,6 @@
  *
  * The bytes are those of PostgreSQL 15 (int8send() and its like, COPY).
  */
-/* needs: console/protocol/pgtypes console/protocol/pgcopy */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_proctitle.c
  *	  Titles as the kernel shows them, with arguments and environments of each size.
  */
-/* needs: common */
 #include "server.h"
 
 /* system */

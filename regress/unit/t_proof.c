@@ -3,7 +3,6 @@
  *	  What the raft worker believes about the client of a slot, and what the
  *	  process of the slot can change after control_seal().
  */
-/* needs: auth lease common storage/cow comm/validity storage/ipc utils/injection request/callhistory postmaster/subsystems */
 #include "server.h"
 
 /* system */

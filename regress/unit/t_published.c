@@ -2,7 +2,6 @@
  * t_published.c
  *	  One process replaces texts while others copy them: no copy is a mixture.
  */
-/* needs: storage/ipc storage/cow utils/injection */
 #include "server.h"
 
 /* system */

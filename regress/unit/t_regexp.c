@@ -2,7 +2,6 @@
  * t_regexp.c
  *	  Regular expressions: what they match, what is refused, and the limits.
  */
-/* needs: lib */
 #include "server.h"
 
 /* system */

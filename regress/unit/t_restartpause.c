@@ -3,7 +3,6 @@
  *	  The pause before the raft worker is started again grows, and is over when
  *	  one has served well.
  */
-/* needs: postmaster/restartpause */
 #include "server.h"
 
 /* libraries */

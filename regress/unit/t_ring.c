@@ -7,7 +7,6 @@
  * forked.  A backend tells what it found by its exit status: 0, or the line of
  * the check that failed modulo 200, or 1 (ELOG_EXIT_FATAL).
  */
-/* needs: storage/ipc storage/cow utils/injection */
 #include "server.h"
 
 /* system */

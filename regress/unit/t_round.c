@@ -5,7 +5,6 @@
  * A cluster is a string with a character for each member: a small letter is the
  * state of a voter, a capital one that of a learner, "-" a voter without report.
  */
-/* needs: compare/round */
 #include "server.h"
 
 /* system */

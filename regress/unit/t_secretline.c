@@ -2,7 +2,6 @@
  * t_secretline.c
  *	  Which lines the tools accept as a password.
  */
-/* needs: frontend/secretline/secretline */
 #include "server.h"
 
 /* system */

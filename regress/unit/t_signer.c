@@ -4,7 +4,6 @@
  *
  * The signer runs as a process of its own, in a frame that is made here.
  */
-/* needs: auxiliary/signer comm storage/ipc storage/cow utils/injection */
 #include "server.h"
 
 /* system */

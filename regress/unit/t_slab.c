@@ -2,7 +2,6 @@
  * t_slab.c
  *	  The allocator of the store against a plain list of what it gave out.
  */
-/* needs: storage/cow */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_snapfile.c
  *	  The snapshot file: what is written is read, what is altered is refused.
  */
-/* needs: snapshot/snapfile */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_snapshot.c
  *	  Snapshot, Hash and HashKV as handlers: slices, backpressure, slow clients.
  */
-/* needs: auth/inquiry dispatch request command alarm/alarm lease/clock lease/renewal member/change member/urls snapshot/snapfile common proto */
 #include "server.h"
 
 /* system */

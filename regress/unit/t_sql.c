@@ -2,7 +2,6 @@
  * t_sql.c
  *	  The console's grammar: what a query becomes, the parts of other statements, and where errors are.
  */
-/* needs: console/console console/sql console/engine/keytext common */
 #include "server.h"
 
 /* system */

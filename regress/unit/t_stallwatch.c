@@ -3,7 +3,6 @@
  *	  A raft worker that stands still is noticed, and replaced only if a new one
  *	  would help; a pause of the whole machine is not held against the worker.
  */
-/* needs: postmaster/stallwatch */
 #include "server.h"
 
 /* libraries */

@@ -5,7 +5,6 @@
  * The test program is the postmaster here: it creates the store and forks the
  * writer and the readers.  A child says what it found by its exit status.
  */
-/* needs: storage/ipc/raftstatus storage/cow */
 #include "server.h"
 
 /* system */

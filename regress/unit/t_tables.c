@@ -3,7 +3,6 @@
  *	  The tables on Berkeley DB: round trip, scans, reopening, kill -9 between
  *	  commits, damage on disk.
  */
-/* needs: storage/bdb storage/ipc storage/cow mvcc/kvrecord utils/injection utils/guc */
 #include "server.h"
 
 /* system */

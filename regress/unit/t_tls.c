@@ -5,7 +5,6 @@
  * Makes its own CAs, certificates and revocation lists in a directory of its
  * own; the client is plain OpenSSL on the other end of a socket pair.
  */
-/* needs: comm */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_token.c
  *	  The text of simple tokens.
  */
-/* needs: auth/token */
 #include "server.h"
 
 /* system */

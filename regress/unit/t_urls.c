@@ -2,7 +2,6 @@
  * t_urls.c
  *	  Lists of URLs, and the form of a peer URL.
  */
-/* needs: member storage/ipc/raftstatus storage/cow */
 #include "server.h"
 
 /* system */

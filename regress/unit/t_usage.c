@@ -2,7 +2,6 @@
  * t_usage.c
  *	  What a user has used, in few words, and never less than he has used.
  */
-/* needs: auth/usage common */
 #include "server.h"
 
 /* system */

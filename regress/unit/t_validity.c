@@ -3,7 +3,6 @@
  *	  What the log says of the end of certificates, once each, and the copy for
  *	  /metrics.
  */
-/* needs: comm */
 #include "server.h"
 
 /* system */

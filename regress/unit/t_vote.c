@@ -2,7 +2,6 @@
  * t_vote.c
  *	  Term and vote on disk.
  */
-/* needs: raft utils/injection */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_waitset.c
  *	  A set of descriptors: who is ready, which events count, and signals.
  */
-/* needs: lib */
 #include "server.h"
 
 /* system */

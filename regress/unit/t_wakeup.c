@@ -2,7 +2,6 @@
  * t_wakeup.c
  *	  Waking many slots at once, and eventfds that a backend has filled.
  */
-/* needs: storage/ipc storage/cow */
 #include "server.h"
 
 /* system */

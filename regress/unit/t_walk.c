@@ -3,7 +3,6 @@
  *	  The records of a version: what counts, in which order, and that the hash
  *	  depends on nothing else.
  */
-/* needs: snapshot mvcc auth lease member alarm storage/bdb comm/validity storage/ipc storage/cow utils/guc common proto */
 #include "server.h"
 
 /* system */

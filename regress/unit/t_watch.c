@@ -9,7 +9,6 @@
  * and turns happen late.  Each watch must be told exactly the versions of its
  * range from its start on, each revision as a whole; or that it has ended.
  */
-/* needs: watch mvcc lease/lease storage/ipc/raftstatus storage/cow common */
 #include "server.h"
 
 /* system */

@@ -2,7 +2,6 @@
  * t_watchtree.c
  *	  The interval tree of watched ranges against a list that is searched.
  */
-/* needs: watch/watchtree common */
 #include "server.h"
 
 /* system */

@@ -3,7 +3,6 @@
  *	  A WebSocket: handshake, messages, and every rule that a client may break.
  *	  Behind it is the handler that echoes.
  */
-/* needs: comm/outqueue gateway/http gateway/websocket gateway/httphead gateway/httpbody gateway/httptext */
 #include "server.h"
 
 /* libraries */

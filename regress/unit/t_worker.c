@@ -4,7 +4,6 @@
  *	  it refuses, and what is there after it was killed.  And the data
  *	  directory it works on.
  */
-/* needs: raft raft/archive raft/worker compare snapshot member alarm apply mvcc lease auth watch/registry watch/watchtree storage/cow peer comm storage/ipc storage/bdb utils/guc utils/injection common request/callhistory postmaster/subsystems */
 #include "server.h"
 
 /* system */

@@ -10,8 +10,8 @@ PACKAGES_BUILD="gcc make bison libc6-dev pkg-config libssl-dev libdb5.3-dev
 	libpq-dev libedit-dev libjwt-dev"
 PACKAGES_SHOW="etcd-client"
 PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
-	python3 python3-grpcio python3-protobuf python3-yaml protobuf-compiler clang-14
-	libclang-rt-14-dev nghttp2-client pg-bsd-indent mandoc zsh bash-completion
+	python3 python3-grpcio python3-protobuf python3-yaml protobuf-compiler clang
+	libclang-rt-dev nghttp2-client pg-bsd-indent mandoc zsh bash-completion
 	libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev
 	cracklib-runtime slapd faketime postgresql-client-15 iproute2
 	golang-go ca-certificates"
@@ -36,11 +36,14 @@ have_package() {
 	dpkg-query -W -f '${Status}' "$1" 2>/dev/null | grep -q 'ok installed'
 }
 
-# libraft 0.22.1 or newer: the 0.15 of bookworm is another library under the
-# same name, and loses entries (doc/design/libraries).
+# Is $1 a version of Debian's package of libraft 0.22.1?  The 0.15 of bookworm is another
+# library under the same name, and loses entries (doc/design/libraries.md).
+is_our_libraft() {
+	[ "${1%%-*}" = 0.22.1 ]
+}
+
 have_libraft() {
-	have_package libraft-dev &&
-		dpkg --compare-versions "$(dpkg-query -W -f '${Version}' libraft-dev)" ge 0.22.1
+	have_package libraft-dev && is_our_libraft "$(dpkg-query -W -f '${Version}' libraft-dev)"
 }
 
 apt_update_done=
@@ -137,7 +140,7 @@ install_libraft() {
 	apt_update
 	local codename candidate source uri keyring suite file
 	candidate=$(apt-cache policy libraft-dev | awk '/Candidate:/ {print $2}')
-	if dpkg --compare-versions "${candidate:-0}" ge 0.22.1; then
+	if is_our_libraft "$candidate"; then
 		say "Installing libraft-dev $candidate"
 		apt_install libraft-dev
 		return
@@ -165,7 +168,7 @@ install_libraft() {
 	fi
 	say "Installing libraft-dev from $suite"
 	apt_install libraft-dev/"$suite" libraft0/"$suite"
-	have_libraft || die "libraft-dev is still older than 0.22.1"
+	have_libraft || die "apt has no libraft-dev of version 0.22.1"
 }
 
 # Make a minimal system of this Debian release in $1, from the machine's own apt

@@ -14,11 +14,14 @@
 /* this layer and below */
 #include "raft/engine.h"
 
-/* Debian's 0.15.0 is another library of the same name; it loses entries. */
+/*
+ * The guards touch internals of exactly this version.  Debian's 0.15.0 is
+ * another library of the same name; it loses entries.
+ */
 #if !defined(RAFT_VERSION_NUMBER)
-#error "libraft 0.22.1 or newer is needed: install libraft-dev from backports"
-#elif RAFT_VERSION_NUMBER < 2201
-#error "libraft 0.22.1 or newer is needed: install libraft-dev from backports"
+#error "libraft 0.22.1 is needed: install libraft-dev from backports"
+#elif RAFT_VERSION_NUMBER != 2201
+#error "libraft 0.22.1 is needed; doc/reference/raft.md is true of no other version"
 #endif
 
 /* entries from first on (up to the next run) are of this term */
