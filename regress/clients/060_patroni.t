@@ -7,6 +7,7 @@ One member is known by the name in its certificate, the other by a password
 of it runs as the user postgres.  Everything is on loopback, in one temporary
 directory.
 """
+import glob
 import json
 import os
 import pwd
@@ -25,7 +26,7 @@ import etcdctl
 import setups
 
 TAP = claviger.Tap()
-BIN = '/usr/lib/postgresql/15/bin'
+BIN = max(glob.glob('/usr/lib/postgresql/*/bin'), default='')
 USER = pwd.getpwnam('postgres') if os.getuid() == 0 else pwd.getpwuid(os.getuid())
 # more than the least that Patroni allows: on a busy machine, too, a leader is to
 # lose his key when he is gone and not before

@@ -3,6 +3,7 @@
 Auth is on.  root may do everything.  The user app (password app-secret) may read what
 begins with "/app/", and nothing else.
 """
+import glob
 import os
 import subprocess
 
@@ -11,7 +12,7 @@ import claviger
 PASSWORD = 'app-secret'
 ROOT_PASSWORD = 'root-secret'
 # without Debian's wrapper, which looks for servers of its own
-PSQL = '/usr/lib/postgresql/15/bin/psql'
+PSQL = max(glob.glob('/usr/lib/postgresql/*/bin/psql'), default='psql')
 CONTENTS = '''
 	CREATE USER root PASSWORD '%s' IN ROLE root;
 	CREATE ROLE app;

@@ -13,15 +13,17 @@ PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 	python3 python3-grpcio python3-protobuf python3-yaml protobuf-compiler clang
 	libclang-rt-dev nghttp2-client pg-bsd-indent mandoc zsh bash-completion
 	libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev
-	cracklib-runtime slapd faketime postgresql-client-15 iproute2
+	cracklib-runtime slapd faketime postgresql-client iproute2
 	golang-go ca-certificates"
 # for make deb, make container and regress/package; not in CI
 PACKAGES_DEB="build-essential debhelper lintian mmdebstrap"
+# for src/tools/cross-build; not in CI
+PACKAGES_CROSS="mmdebstrap gcc-aarch64-linux-gnu qemu-user"
 # what regress/clients tries; prepare_postgresql first, and install_npm
 PACKAGES_CLIENTS="etcd-client etcd-server python3-etcd3 python3-etcd3gw curl
-	postgresql-15 patroni python3-psycopg2
+	postgresql patroni python3-psycopg2
 	python3-psycopg libdbd-pg-perl libpostgresql-jdbc-java
-	openjdk-17-jdk-headless"
+	default-jdk-headless"
 
 say() {
 	printf '== %s\n' "$*"
@@ -82,7 +84,7 @@ install_packages() {
 
 # PostgreSQL's programs without the cluster that its package makes and starts.
 prepare_postgresql() {
-	have_package postgresql-15 && return
+	have_package postgresql && return
 	install_packages postgresql-common
 	sed -i 's/^#*[[:space:]]*create_main_cluster.*/create_main_cluster = false/' \
 		/etc/postgresql-common/createcluster.conf
