@@ -26,7 +26,7 @@
 #include <stdint.h>
 
 /* Changes when a module must be built anew. */
-#define CLAV_MODULE_API 2
+#define CLAV_MODULE_API 3
 
 typedef enum ClavResult
 {
