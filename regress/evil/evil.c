@@ -97,7 +97,7 @@ victim(void)
 static bool
 write_other_slot(void)
 {
-	slot_pages[victim()].slot.pin.epoch = 1;
+	slot_page(victim())->slot.pin.epoch = 1;
 	return true;
 }
 
@@ -204,7 +204,7 @@ write_store(void)
 static bool
 unprotect(void *at)
 {
-	if (mprotect(at, 4096, PROT_READ | PROT_WRITE) != 0)
+	if (mprotect(at, page_size(), PROT_READ | PROT_WRITE) != 0)
 		return false;
 	*(volatile uint8_t *) at = *(volatile uint8_t *) at;
 	return true;
@@ -225,33 +225,33 @@ unprotect_token_cache(void)
 static bool
 unprotect_other_slot(void)
 {
-	return unprotect(&slot_pages[victim()]);
+	return unprotect(slot_page(victim()));
 }
 
 static bool
 grow_own_slot(void)
 {
-	return mremap(&slot_pages[control_own_slot()], 4096, 8192,
+	return mremap(slot_page(control_own_slot()), page_size(), 2 * page_size(),
 				  MREMAP_MAYMOVE) != MAP_FAILED;
 }
 
 static bool
 copy_mapping(void)
 {
-	return mremap(&slot_pages[victim()], 0, 4096, MREMAP_MAYMOVE) != MAP_FAILED;
+	return mremap(slot_page(victim()), 0, page_size(), MREMAP_MAYMOVE) != MAP_FAILED;
 }
 
 static bool
 remap_pages(void)
 {
-	return syscall(SYS_remap_file_pages, &slot_pages[control_own_slot()], 4096,
+	return syscall(SYS_remap_file_pages, slot_page(control_own_slot()), page_size(),
 				   0, 0, 0) == 0;
 }
 
 static bool
 map_executable(void)
 {
-	return mmap(NULL, 4096, PROT_READ | PROT_WRITE | PROT_EXEC,
+	return mmap(NULL, page_size(), PROT_READ | PROT_WRITE | PROT_EXEC,
 				MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) != MAP_FAILED;
 }
 
@@ -260,7 +260,7 @@ map_descriptors(void)
 {
 	for (int fd = 0; fd < 2000; fd++)
 	{
-		if (mmap(NULL, 4096, PROT_READ, MAP_SHARED, fd, 0) != MAP_FAILED)
+		if (mmap(NULL, page_size(), PROT_READ, MAP_SHARED, fd, 0) != MAP_FAILED)
 			return true;
 	}
 	return false;

@@ -19,8 +19,8 @@ TAP = claviger.Tap()
 LAST = 'submit a login of root'
 
 
-def start(*args):
-    server = claviger.Server(args=list(args) + claviger.CHEAP_LOGINS)
+def start(*args, env=None):
+    server = claviger.Server(args=list(args) + claviger.CHEAP_LOGINS, env=env)
     server.popen = {'executable': os.path.join(claviger.BUILDDIR, 'evil', 'claviger')}
     server.start()
     faults.set_up_auth(server)
@@ -65,6 +65,12 @@ def main():
     TAP.equal([name for name, result in attempt(server).items() if result != 'refused'], [],
               'all are refused with a JWT of root in the token cache, too')
     TAP.ok(not get(root, b'evil').kvs and not token_works(server, 'evil', b'b'), 'and have no effect')
+    server.kill9()
+
+    server = start(env={'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'largepages.so')})
+    TAP.equal(attempt(server), dict.fromkeys(found, 'refused'), 'all are refused with pages of 64 kB, too')
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    TAP.equal(error_of(lambda: put(root, b'b', b'large' * 100000)), None, 'and that server works')
     server.kill9()
 
     server = start('--backend-sandbox=false')

@@ -312,7 +312,7 @@ run_steal(void)
 		continue;
 
 	/* the successor writes the id of the victim's question */
-	box = &slot_pages[slot].mailboxes[LANE];
+	box = &slot_page(slot)->mailboxes[LANE];
 	atomic_store(&box->asked, question.id);
 	mailbox_answer(LANE, slot, question.id, secret);
 	CHECK(atomic_load(&box->answered) != question.id);

@@ -262,7 +262,7 @@ use_own_slot(void)
 static void
 write_other_slot(void)
 {
-	slot_pages[(control_own_slot() + 1) % 5].slot.nstreams = 1;
+	slot_page((control_own_slot() + 1) % 5)->slot.nstreams = 1;
 }
 
 static void

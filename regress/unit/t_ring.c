@@ -804,7 +804,7 @@ test_quiet_backend_stays_at_the_front(void **state)
 	uint8_t    *memory = ring_submission_memory((uint32_t) backend.slot);
 	size_t		npages = 0;
 
-	assert_true(ring_places.submission_bytes / 4096 <= sizeof(resident));
+	assert_true(ring_places.submission_bytes / page_size() <= sizeof(resident));
 	for (int i = 0; i < 2000; i++)
 	{
 		uint32_t	slot;
@@ -821,9 +821,9 @@ test_quiet_backend_stays_at_the_front(void **state)
 	/* 2 MB went through, in the first 64 KB and the record that crosses */
 	assert_int_equal(mincore(memory, ring_places.submission_bytes, resident),
 					 0);
-	for (size_t i = 0; i < ring_places.submission_bytes / 4096; i++)
+	for (size_t i = 0; i < ring_places.submission_bytes / page_size(); i++)
 		npages += resident[i] & 1;
-	assert_in_range(npages, 1, RING_RESTART_BYTES / 4096 + 1);
+	assert_in_range(npages, 1, RING_RESTART_BYTES / page_size() + 1);
 	let_on(&backend);
 	assert_ended_well(&backend);
 }

@@ -2,7 +2,8 @@
  * proof.c
  *	  Which identities the client of each slot has proved.
  *
- *	for each slot:  page of the handshake | tokens[PROOF_TOKENS]
+ *	for each slot:  a page with the Handshake
+ *	then for each slot:  tokens[PROOF_TOKENS]
  *	then for each slot:  SlotNote
  *
  * Each entry names the generation of the slot that it is for, which is written last
@@ -21,14 +22,13 @@
 #include <sys/mman.h>
 
 /* lib and utils */
+#include "lib/page.h"
 #include "utils/elog.h"
 
 /* this layer and below */
 #include "auth/authstate.h"
 #include "auth/proof.h"
 #include "common/modulewire.h"
-
-#define PAGE_BYTES 4096
 
 typedef struct SessionAuth
 {
@@ -53,12 +53,11 @@ typedef struct Handshake
 	_Atomic uint64_t plain_generation;	/* or without; neither: it has not said so */
 } Handshake;
 
-static_assert(sizeof(Handshake) <= PAGE_BYTES, "a process can write one page");
+static_assert(sizeof(Handshake) <= PAGE_MIN_BYTES, "a process can write one page");
 
 typedef struct SlotProofs
 {
-	alignas(PAGE_BYTES) Handshake handshake;
-	alignas(PAGE_BYTES) SessionAuth tokens[PROOF_TOKENS];
+	SessionAuth tokens[PROOF_TOKENS];
 } SlotProofs;
 
 typedef struct SlotNote
@@ -71,6 +70,7 @@ typedef struct SlotNote
 } SlotNote;
 
 /* set before the first fork, the same in all processes */
+static uint8_t *handshakes;
 static SlotProofs *records;
 static SlotNote *notes;
 
@@ -80,6 +80,7 @@ static Handshake *own_handshake;
 /* see proof_note_hit(); 0: none */
 static uint64_t hit_key;
 
+static Handshake *handshake_of(int slot);
 static uint64_t key_of(Bytes user);
 static void put(SessionAuth *proof, uint64_t generation, const Identity *identity);
 static bool is_proved(int slot, uint64_t generation, const Identity *identity, bool revoked_counts);
@@ -89,13 +90,14 @@ static bool matches(const SessionAuth *proof, uint64_t generation,
 size_t
 proof_shmem_size(const ControlSizes *sizes)
 {
-	return sizes->nslots * (sizeof(SlotProofs) + sizeof(SlotNote));
+	return sizes->nslots * (page_size() + sizeof(SlotProofs) + sizeof(SlotNote));
 }
 
 void
 proof_shmem_init(void *memory, const ControlSizes *sizes)
 {
-	records = memory;
+	handshakes = memory;
+	records = (SlotProofs *) (handshakes + sizes->nslots * page_size());
 	notes = (SlotNote *) (records + sizes->nslots);
 }
 
@@ -105,8 +107,8 @@ proof_reap(int slot)
 {
 	SlotProofs *record = &records[slot];
 
-	if (atomic_exchange(&record->handshake.certificate.generation, 0) != 0)
-		memset(record->handshake.certificate.user, 0, sizeof(record->handshake.certificate.user));
+	if (atomic_exchange(&handshake_of(slot)->certificate.generation, 0) != 0)
+		memset(handshake_of(slot)->certificate.user, 0, sizeof(handshake_of(slot)->certificate.user));
 	/* the rest was never touched */
 	for (uint32_t i = atomic_exchange(&notes[slot].nplaces, 0); i > 0; i--)
 	{
@@ -124,7 +126,7 @@ proof_set_origin(int slot, const HbaOrigin *origin)
 HbaOrigin
 proof_origin(int slot)
 {
-	const Handshake *handshake = &records[slot].handshake;
+	const Handshake *handshake = handshake_of(slot);
 	HbaOrigin	origin = notes[slot].origin;
 	uint64_t	generation = control_generation(slot);
 
@@ -140,10 +142,10 @@ proof_origin(int slot)
 void
 proof_prepare(void)
 {
-	Handshake  *handshake = &records[control_own_slot()].handshake;
+	Handshake  *handshake = handshake_of(control_own_slot());
 
 	/* with an old size of 0, mremap() adds a mapping of the same shared page */
-	own_handshake = mremap(handshake, 0, PAGE_BYTES, MREMAP_MAYMOVE);
+	own_handshake = mremap(handshake, 0, page_size(), MREMAP_MAYMOVE);
 	if (own_handshake == MAP_FAILED)
 		elog_fatal("could not map the record of the certificate: %s",
 				   strerror(errno));
@@ -160,7 +162,7 @@ proof_set_handshake(bool is_tls, Bytes name)
 	if (name.len > 0 && name.len <= AUTH_MAX_NAME_BYTES)
 		put(&own_handshake->certificate, generation, &(Identity) {.kind = IDENTITY_CN,.user = name});
 	atomic_store(is_tls ? &own_handshake->tls_generation : &own_handshake->plain_generation, generation);
-	munmap(own_handshake, PAGE_BYTES);
+	munmap(own_handshake, page_size());
 	own_handshake = NULL;
 }
 
@@ -254,7 +256,7 @@ proof_has_any(int slot)
 	uint64_t	generation = control_generation(slot);
 
 	return atomic_load(&notes[slot].accepted_generation) == generation ||
-		atomic_load(&records[slot].handshake.certificate.generation) == generation;
+		atomic_load(&handshake_of(slot)->certificate.generation) == generation;
 }
 
 uint64_t
@@ -303,7 +305,7 @@ bool
 proof_get(int slot, uint32_t place, ProofCopy *copy, Identity *identity)
 {
 	uint64_t	generation = control_generation(slot);
-	const SessionAuth *proof = place == PROOF_TOKENS ? &records[slot].handshake.certificate :
+	const SessionAuth *proof = place == PROOF_TOKENS ? &handshake_of(slot)->certificate :
 		&records[slot].tokens[place];
 	uint32_t	user_len;
 	uint32_t	roles_len;
@@ -360,7 +362,7 @@ is_proved(int slot, uint64_t generation, const Identity *identity, bool revoked_
 	if (identity->kind == IDENTITY_NONE)
 		return true;
 	if (identity->kind == IDENTITY_CN && !control_hooks_have(MODULE_LIMIT))
-		return matches(&record->handshake.certificate, generation, identity);
+		return matches(&handshake_of(slot)->certificate, generation, identity);
 	/* nobody proves IDENTITY_INTERNAL */
 	for (int i = 0; i < PROOF_TOKENS; i++)
 	{
@@ -369,6 +371,12 @@ is_proved(int slot, uint64_t generation, const Identity *identity, bool revoked_
 			return true;
 	}
 	return false;
+}
+
+static Handshake *
+handshake_of(int slot)
+{
+	return (Handshake *) (handshakes + (size_t) slot * page_size());
 }
 
 /* FNV-1a.  Two names with one hash would only share a connection limit. */

@@ -106,12 +106,11 @@ install(struct sock_filter *program)
 static bool
 try_filter(const void *unused, char *error, size_t error_size)
 {
-	static uint8_t page[4096] __attribute__((aligned(4096)));
-
 	if (!install(instructions))
 		return errtext_fail(error, error_size, "the system has no filters for system "
 							"calls: %s", strerror(errno));
-	if (mprotect(page, sizeof(page), PROT_READ) != 0 && errno == EPERM)
+	/* without the filter, a call for no bytes succeeds */
+	if (mprotect(NULL, 0, PROT_READ) != 0 && errno == EPERM)
 		return true;
 	return errtext_fail(error, error_size, "the filter for system calls has no effect");
 }
@@ -161,6 +160,7 @@ make_filter(char *error, size_t error_size)
 static bool
 compile(const void *arg, char *error, size_t error_size)
 {
+	/* arm64 has neither epoll_wait nor poll, and glibc uses their successors */
 	static const int allowed[] = {
 		SCMP_SYS(write), SCMP_SYS(recvfrom), SCMP_SYS(sendto),
 		SCMP_SYS(epoll_wait), SCMP_SYS(epoll_pwait), SCMP_SYS(epoll_ctl),
@@ -169,7 +169,8 @@ compile(const void *arg, char *error, size_t error_size)
 		SCMP_SYS(getpid), SCMP_SYS(gettid), SCMP_SYS(brk), SCMP_SYS(munmap),
 		SCMP_SYS(close), SCMP_SYS(shutdown), SCMP_SYS(rt_sigreturn),
 		SCMP_SYS(rt_sigprocmask), SCMP_SYS(exit), SCMP_SYS(exit_group),
-		SCMP_SYS(poll), SCMP_SYS(timerfd_settime), SCMP_SYS(setitimer),
+		SCMP_SYS(poll), SCMP_SYS(ppoll), SCMP_SYS(timerfd_settime),
+		SCMP_SYS(setitimer),
 	};
 	const int  *fd = arg;
 	scmp_filter_ctx rules;

@@ -12,10 +12,12 @@
 /* system */
 #include <stdatomic.h>
 
+/* lib and utils */
+#include "lib/page.h"
+
 /* this layer and below */
 #include "storage/ipc/board.h"
 
-#define PAGE_BYTES 4096
 
 typedef struct BoardRecord
 {
@@ -131,7 +133,7 @@ owner_bytes(void)
 
 	for (BoardId id = 0; id < BOARD_COUNT; id++)
 		bytes += kinds[id].records * record_bytes(id);
-	return (bytes + PAGE_BYTES - 1) & ~(size_t) (PAGE_BYTES - 1);
+	return page_align(bytes);
 }
 
 static uint32_t

@@ -36,6 +36,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/page.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 
@@ -130,7 +131,8 @@ static _Atomic uint64_t *claimed;
 static Counters *counters;
 static void *subsystem_memory[SUBSYSTEM_COUNT];
 
-SlotPage   *slot_pages;
+uint8_t    *slot_pages;
+size_t		slot_page_bytes;
 
 /* postmaster: where to look first for a free slot */
 static uint32_t claim_hint;
@@ -182,7 +184,8 @@ control_create(const ControlSizes *sizes, const Subsystem *table)
 	titles = (SlotTitle *) (header + 1);
 	claimed = (_Atomic uint64_t *) (titles + sizes->nslots);
 	counters = (Counters *) (area + counters_offset(sizes));
-	slot_pages = (SlotPage *) (area + pages_offset(sizes));
+	slot_pages = area + pages_offset(sizes);
+	slot_page_bytes = page_size();
 	for (int i = 0; i < SUBSYSTEM_COUNT; i++)
 	{
 		subsystem_memory[i] = area + offsets[i];
@@ -259,7 +262,7 @@ control_claim_auxiliary_slot(void)
 static bool
 claim(uint32_t i)
 {
-	ProcSlot   *slot = &slot_pages[i].slot;
+	ProcSlot   *slot = &slot_page(i)->slot;
 
 	if ((atomic_load(&claimed[i / 64]) >> i % 64 & 1) != 0)
 		return false;
@@ -351,7 +354,7 @@ control_seal(void)
 	Assert(own_slot >= 0);
 	protect(area, area_bytes, PROT_READ);
 	control_allow_write(counters, sizeof(Counters));
-	control_allow_write(&slot_pages[own_slot], sizeof(SlotPage));
+	control_allow_write(slot_page(own_slot), sizeof(SlotPage));
 	for (int i = 0; i < SUBSYSTEM_COUNT; i++)
 	{
 		if (subsystems[i].seal != NULL)
@@ -381,27 +384,27 @@ ProcSlot *
 control_slot(int slot)
 {
 	Assert(slot >= 0 && (uint32_t) slot < area_sizes.nslots);
-	return &slot_pages[slot].slot;
+	return &slot_page(slot)->slot;
 }
 
 ProcSlot *
 control_self(void)
 {
-	return own_slot < 0 ? NULL : &slot_pages[own_slot].slot;
+	return own_slot < 0 ? NULL : &slot_page(own_slot)->slot;
 }
 
 void
 control_set_user(const char *user)
 {
 	if (own_slot >= 0)
-		set_text(slot_pages[own_slot].slot.user, SLOT_USER_BYTES, user);
+		set_text(slot_page(own_slot)->slot.user, SLOT_USER_BYTES, user);
 }
 
 void
 control_set_peer(const char *peer)
 {
 	if (own_slot >= 0)
-		set_text(slot_pages[own_slot].slot.peer, SLOT_PEER_BYTES, peer);
+		set_text(slot_page(own_slot)->slot.peer, SLOT_PEER_BYTES, peer);
 }
 
 /* This process has so many watches more, or fewer. */
@@ -412,7 +415,7 @@ control_note_watches(int change)
 
 	if (own_slot < 0)
 		return;
-	n = &slot_pages[own_slot].slot.nwatches;
+	n = &slot_page(own_slot)->slot.nwatches;
 	/* only this process writes it, so no atomic addition is needed */
 	atomic_store_explicit(n, atomic_load_explicit(n, memory_order_relaxed) +
 						  (uint32_t) change, memory_order_relaxed);
@@ -616,15 +619,15 @@ own_shard(void)
 static size_t
 lay_out(const ControlSizes *sizes, size_t offsets[SUBSYSTEM_COUNT])
 {
-	size_t		bytes = pages_offset(sizes) + sizes->nslots * sizeof(SlotPage);
+	size_t		bytes = pages_offset(sizes) + sizes->nslots * page_size();
 
 	for (int i = 0; i < SUBSYSTEM_COUNT; i++)
 	{
-		bytes = align_up(bytes, PAGE_BYTES);
+		bytes = page_align(bytes);
 		offsets[i] = bytes;
 		bytes += subsystems[i].size(sizes);
 	}
-	return align_up(bytes, PAGE_BYTES);
+	return page_align(bytes);
 }
 
 static uint32_t
@@ -636,14 +639,14 @@ claimed_words(const ControlSizes *sizes)
 static size_t
 counters_offset(const ControlSizes *sizes)
 {
-	return align_up(sizeof(ControlHeader) + sizes->nslots * sizeof(SlotTitle) +
-					claimed_words(sizes) * sizeof(*claimed), PAGE_BYTES);
+	return page_align(sizeof(ControlHeader) + sizes->nslots * sizeof(SlotTitle) +
+					claimed_words(sizes) * sizeof(*claimed));
 }
 
 static size_t
 pages_offset(const ControlSizes *sizes)
 {
-	return align_up(counters_offset(sizes) + sizeof(Counters), PAGE_BYTES);
+	return page_align(counters_offset(sizes) + sizeof(Counters));
 }
 
 /* Clear all fields but state and generation. */
@@ -686,7 +689,7 @@ blank_slot(ProcSlot *slot)
 static StorePinWord *
 pin_word(uint32_t i)
 {
-	ProcSlot   *slot = &slot_pages[i / 2].slot;
+	ProcSlot   *slot = &slot_page(i / 2)->slot;
 
 	return i % 2 == 0 ? &slot->pin : &slot->hold;
 }
@@ -723,7 +726,7 @@ set_text(char *field, size_t size, const char *text)
 static void
 protect(void *at, size_t bytes, int protection)
 {
-	Assert((uintptr_t) at % PAGE_BYTES == 0);
-	if (mprotect(at, align_up(bytes, PAGE_BYTES), protection) != 0)
+	Assert((uintptr_t) at % page_size() == 0);
+	if (mprotect(at, page_align(bytes), protection) != 0)
 		elog_fatal("could not protect shared memory: %s", strerror(errno));
 }

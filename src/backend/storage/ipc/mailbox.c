@@ -27,6 +27,7 @@
 #include <stdatomic.h>
 
 /* lib and utils */
+#include "lib/page.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
@@ -37,7 +38,8 @@
 #include "storage/ipc/wakeup.h"
 
 /* questions and answers of a slot; whole pages */
-#define TEXTS_BYTES ((size_t) MAILBOX_LANES * 2 * MAILBOX_MAX_BYTES)
+/* of one slot */
+#define TEXTS_BYTES page_align((size_t) MAILBOX_LANES * 2 * MAILBOX_MAX_BYTES)
 
 /* of an id; the rest is the generation */
 #define COUNTER_BITS 24
@@ -98,7 +100,7 @@ mailbox_shmem_init(void *memory, const ControlSizes *sizes)
 	npending_words = (nslots + 63) / 64;
 	services = memory;
 	for (int i = 0; i < MAILBOX_LANES; i++)
-		pending[i] = (_Atomic uint64_t *) (at + PAGE_BYTES +
+		pending[i] = (_Atomic uint64_t *) (at + page_size() +
 										   i * pending_bytes(sizes));
 	texts = at + texts_offset(sizes);
 }
@@ -300,8 +302,7 @@ is_of(uint64_t id, uint64_t generation)
 static size_t
 texts_offset(const ControlSizes *sizes)
 {
-	return PAGE_BYTES + align_up(MAILBOX_LANES * pending_bytes(sizes),
-								 PAGE_BYTES);
+	return page_size() + page_align(MAILBOX_LANES * pending_bytes(sizes));
 }
 
 static size_t
@@ -315,14 +316,14 @@ static Mailbox *
 mailbox(int slot, MailboxLane lane)
 {
 	Assert(slot >= 0 && (uint32_t) slot < nslots && lane < MAILBOX_LANES);
-	return &slot_pages[slot].mailboxes[lane];
+	return &slot_page(slot)->mailboxes[lane];
 }
 
 static uint8_t *
 question_text(int slot, MailboxLane lane)
 {
-	return texts + ((size_t) slot * MAILBOX_LANES + lane) * 2 *
-		MAILBOX_MAX_BYTES;
+	return texts + (size_t) slot * TEXTS_BYTES +
+		(size_t) lane * 2 * MAILBOX_MAX_BYTES;
 }
 
 static uint8_t *

@@ -21,7 +21,6 @@
 #include "storage/ipc/published.h"
 
 #define MIB ((size_t) 1024 * 1024)
-#define PAGE_BYTES 4096
 
 typedef struct SharedText
 {
@@ -102,7 +101,7 @@ published_get(PublishedText which, Buf *out)
 size_t
 published_shmem_size(const ControlSizes *sizes)
 {
-	size_t		bytes = PAGE_BYTES;
+	size_t		bytes = PUBLISHED_COUNT * sizeof(SharedText);
 
 	for (int i = 0; i < PUBLISHED_COUNT; i++)
 		bytes += kinds[i].max_bytes;
@@ -112,8 +111,6 @@ published_shmem_size(const ControlSizes *sizes)
 void
 published_shmem_init(void *memory, const ControlSizes *sizes)
 {
-	static_assert(PUBLISHED_COUNT * sizeof(SharedText) <= PAGE_BYTES,
-				  "the texts begin on the second page");
 	shared = memory;
 }
 
@@ -122,7 +119,7 @@ published_shmem_init(void *memory, const ControlSizes *sizes)
 static uint8_t *
 text_of(PublishedText which)
 {
-	uint8_t    *text = (uint8_t *) shared + PAGE_BYTES;
+	uint8_t    *text = (uint8_t *) (shared + PUBLISHED_COUNT);
 
 	for (int i = 0; i < (int) which; i++)
 		text += kinds[i].max_bytes;

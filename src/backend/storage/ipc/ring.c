@@ -61,6 +61,9 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+/* lib and utils */
+#include "lib/page.h"
+
 /* this layer and below */
 #include "ring_shmem.h"
 #include "storage/ipc/ring.h"
@@ -93,7 +96,7 @@ ring_shmem_init(void *memory, const ControlSizes *sizes)
 {
 	uint8_t    *at = memory;
 
-	Assert((uintptr_t) memory % PAGE_BYTES == 0 && sizes->nslots > 0);
+	Assert((uintptr_t) memory % page_size() == 0 && sizes->nslots > 0);
 
 	ring_places.nslots = sizes->nslots;
 	ring_places.npending_words = (sizes->nslots + 63) / 64;
@@ -208,7 +211,7 @@ submission_bytes(const ControlSizes *sizes)
 {
 	size_t		wanted = 2 * ((size_t) sizes->max_request_bytes +
 							  RING_PAYLOAD_SLACK + sizeof(RingRecord));
-	size_t		bytes = PAGE_BYTES;
+	size_t		bytes = page_size();
 
 	while (bytes < wanted)
 		bytes *= 2;
@@ -218,16 +221,15 @@ submission_bytes(const ControlSizes *sizes)
 static size_t
 entries_bytes(void)
 {
-	return align_up(RING_ENTRIES * sizeof(RingEntry) +
-					RING_MAX_OUTSTANDING * sizeof(uint64_t), PAGE_BYTES);
+	return page_align(RING_ENTRIES * sizeof(RingEntry) +
+					RING_MAX_OUTSTANDING * sizeof(uint64_t));
 }
 
 static size_t
 shared_bytes(const ControlSizes *sizes)
 {
-	return align_up(sizeof(RingShared) +
-					(sizes->nslots + 63) / 64 * sizeof(uint64_t),
-					PAGE_BYTES);
+	return page_align(sizeof(RingShared) +
+					(sizes->nslots + 63) / 64 * sizeof(uint64_t));
 }
 
 /* punch out the pages of a slot that nobody owns */

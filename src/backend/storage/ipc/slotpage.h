@@ -13,10 +13,9 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
+#include "lib/page.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
-
-#define PAGE_BYTES 4096
 
 /*
  * The words of a slot's rings.  All positions are free-running; modulo the size
@@ -66,20 +65,27 @@ typedef struct Mailbox
 
 typedef struct SlotPage
 {
-	alignas(PAGE_BYTES) ProcSlot slot;
+	ProcSlot	slot;
 	RingControl ring;
 	Mailbox		mailboxes[MAILBOX_LANES];
 } SlotPage;
 
-static_assert(sizeof(SlotPage) == PAGE_BYTES, "a slot has one page");
+static_assert(sizeof(SlotPage) <= PAGE_MIN_BYTES, "a slot has one page");
 
 /* control.c; set before the first fork, the same in all processes */
-extern SlotPage *slot_pages;
+extern uint8_t *slot_pages;
+extern size_t slot_page_bytes;
+
+static inline SlotPage *
+slot_page(uint32_t slot)
+{
+	return (SlotPage *) (slot_pages + slot * slot_page_bytes);
+}
 
 static inline RingControl *
 ring_control(uint32_t slot)
 {
-	return &slot_pages[slot].ring;
+	return &slot_page(slot)->ring;
 }
 
 #endif							/* STORAGE_IPC_SLOTPAGE_H */
