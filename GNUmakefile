@@ -58,31 +58,20 @@ $(BUILDDIR)/%.a:
 	@$(AR) qcsTP $@ $^
 
 # --as-needed: a program depends only on the libraries that it calls.
-LINK = $(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(addprefix -T ,$(filter %.ld,$^)) \
+LINK = $(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) \
 	-Wl,--start-group $(filter %.a,$^) -Wl,--end-group -Wl,--as-needed $(LINK_WITH) $(LIBS)
 
 $(SERVER) $(TOOLS) $(UNIT) $(FUZZ) $(MICRO):
 	@mkdir -p $(@D)
 	$(LINK)
 
-$(SERVER): $(MAIN_OBJ) $(ARCHIVE) $(if $(LAYOUT),$(BUILDDIR)/gen/hot.ld)
+$(SERVER): $(MAIN_OBJ) $(ARCHIVE)
 
 $(foreach t,$(TOOLS),$(eval $(t): $(call objects_in,src/frontend/$(patsubst clav_%,%,$(notdir $(t)))) \
 	$(TOOLS_ARCHIVE) $(ARCHIVE)))
 # Modules see the functions in exports.list, and no other symbol of the program.
 $(MODULE): LINK_WITH = -Wl,--dynamic-list=src/frontend/module/exports.list
 $(MODULE): $(BUILDDIR)/src/common/jose.o
-
-# A linker script that puts the listed symbols side by side.  Constants go
-# after .rodata, because before it they would lie in the executable segment.
-$(BUILDDIR)/gen/hot.ld: src/backend/main/hot.list GNUmakefile
-	@mkdir -p $(@D)
-	for place in 'BEFORE .text' 'AFTER .rodata' 'BEFORE .bss'; do \
-		s=$${place#* }; \
-		echo "SECTIONS { $$s.hot : {"; \
-		sed -n "s/^\w\+$$/*($$s.& $$s.&.*)/p" $<; \
-		echo "} } INSERT $$place;"; \
-	done >$@
 
 $(BIN)/clav_backup: src/frontend/backup/clav_backup.sh src/Makefile.global
 	@mkdir -p $(@D)
@@ -123,7 +112,7 @@ $(BUILDDIR)/gen/proto/%.pb-c.c $(BUILDDIR)/gen/proto/%.pb-c.h &: src/common/prot
 
 # generated code is not held to our warnings
 $(BUILDDIR)/gen/%.o: $(BUILDDIR)/gen/%.c $(PROTO_H) | $(LIBRARIES_FOUND)
-	$(CC) $(CPPFLAGS_ALL) -I$(BUILDDIR)/gen/proto -std=gnu11 $(OPTIMIZE) $(LAYOUT) $(HARDENING) $(SANITIZE) -w -c -o $@ $<
+	$(CC) $(CPPFLAGS_ALL) -I$(BUILDDIR)/gen/proto -std=gnu11 $(OPTIMIZE) $(LTO) $(HARDENING) $(SANITIZE) -w -c -o $@ $<
 
 $(GRAMMAR_C) $(GRAMMAR_H) &: src/backend/console/sql/grammar.y
 	@mkdir -p $(@D)
@@ -185,7 +174,7 @@ help:  ## print this list
 	@echo 'FLAVOUR=release, asan, tsan or fuzz selects another build; prefix=DIR is for install.'
 
 clean:  ## remove all that was built
-	rm -rf build build-asan build-tsan build-fuzz build-release build-deb dist compile_commands.json
+	rm -rf build build-asan build-tsan build-fuzz build-release build-deb build-arm64 dist compile_commands.json
 
 include src/Makefile.checks
 include src/Makefile.install

@@ -1,9 +1,8 @@
 #!/usr/bin/python3
-"""The store lies in huge pages, and a release build has the code of a request together (doc/design/speed.md)."""
+"""The store lies in huge pages (doc/design/speed.md)."""
 import mmap
 import os
 import re
-import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'fault'))
@@ -45,13 +44,4 @@ if kernel_collapses():
 else:
     print('# this kernel gives no huge pages for shared memory')
 TAP.equal(huge_kb_of_reader(claviger.Server(['--huge-pages=false']).start()), 0, 'huge_pages=false leaves small pages')
-
-if os.path.basename(claviger.BUILDDIR) == 'build-release':
-    table = subprocess.check_output(['objdump', '-t', claviger.BINDIR + '/claviger'], text=True)
-    placed = set(re.findall(r'\.hot\t.* (\w+)\S*$', table, re.M))
-    listed = set(re.findall(r'^\w+$', open(claviger.TOP + '/src/backend/main/hot.list').read(), re.M))
-    TAP.ok(len(listed & placed) > len(listed) * 3 / 4, 'the linker has placed most names of hot.list',
-           'run src/tools/hotlist; missing: %s' % sorted(listed - placed))
-    headers = subprocess.check_output(['readelf', '-lW', claviger.BINDIR + '/claviger'], text=True)
-    TAP.equal(re.findall(r'\S*(?:data|bss)\S*', re.search(r'.* \.text .*', headers)[0]), [], 'no data is executable')
 TAP.done()
