@@ -120,8 +120,6 @@ ring_attach_worker(void)
 	with_bodies = xcalloc(nwords, sizeof(*with_bodies));
 	for (uint32_t i = 0; i < ring_places.nslots; i++)
 		pthread_mutex_init(&worker_slots[i].lock, NULL);
-	if (!wakeup_prepare_batches())
-		elog_info("backends are woken one by one: io_setup() failed: %s", strerror(errno));
 }
 
 void
@@ -281,9 +279,6 @@ ring_complete(uint32_t slot, uint64_t generation, const Completion *completion)
 void
 ring_flush_completions(void)
 {
-	int			sleepers[WAKEUP_BATCH];
-	uint32_t	n = 0;
-
 	for (uint32_t i = 0; i < ring_places.npending_words; i++)
 	{
 		uint64_t	word;
@@ -297,15 +292,9 @@ ring_flush_completions(void)
 
 			if (atomic_exchange(&control_slot((int) slot)->completions_armed,
 								0) != 0)
-				sleepers[n++] = (int) slot;
-			if (n == WAKEUP_BATCH)
-			{
-				wakeup_send_many(sleepers, n);
-				n = 0;
-			}
+				wakeup_send((int) slot);
 		}
 	}
-	wakeup_send_many(sleepers, n);
 }
 
 void

@@ -1,21 +1,12 @@
 /*
  * wakeup.c
  *	  An eventfd for each process slot, inherited by all processes.
- *
- * If a thread wakes many processes one by one, the first of them may take its
- * processor, and the others wait.  Linux has no call that writes to several
- * eventfds.  But each request of io_submit() can name an eventfd for its
- * completion, and the question whether an eventfd is writable completes at once.
- * io_uring could do the same, but containers and hardened systems forbid it.
  */
 #include "server.h"
 
 /* system */
-#include <linux/aio_abi.h>
-#include <poll.h>
 #include <sys/eventfd.h>
 #include <sys/resource.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 /* lib and utils */
@@ -25,17 +16,10 @@
 #include "storage/ipc/control.h"
 #include "storage/ipc/wakeup.h"
 
-/* a batch costs two system calls */
-#define MIN_BATCH 3
-
 /* set before the first fork, the same in all processes */
 static int *fds;
 static uint32_t nfds;
 
-/* 0: this process wakes others one by one */
-static aio_context_t batch_context;
-
-static uint32_t send_batch(const int *slots, uint32_t n);
 static void raise_descriptor_limit(void);
 
 bool
@@ -111,51 +95,6 @@ wakeup_send(int slot)
 {
 	/* EAGAIN when the counter is full, and then the owner has an edge to see */
 	(void) eventfd_write(wakeup_fd(slot), 1);
-}
-
-bool
-wakeup_prepare_batches(void)
-{
-	/* room for two threads */
-	return batch_context != 0 || syscall(SYS_io_setup, 2 * WAKEUP_BATCH, &batch_context) == 0;
-}
-
-void
-wakeup_send_many(const int *slots, uint32_t n)
-{
-	uint32_t	sent = batch_context != 0 && n >= MIN_BATCH ? send_batch(slots, n) : 0;
-
-	while (sent < n)
-		wakeup_send(slots[sent++]);
-}
-
-/* Returns how many of the slots, from the first on, the kernel has taken. */
-static uint32_t
-send_batch(const int *slots, uint32_t n)
-{
-	struct iocb requests[WAKEUP_BATCH];
-	struct iocb *list[WAKEUP_BATCH];
-	struct io_event results[WAKEUP_BATCH];
-	long		sent;
-
-	Assert(n <= WAKEUP_BATCH);
-	for (uint32_t i = 0; i < n; i++)
-	{
-		requests[i] = (struct iocb) {
-			.aio_lio_opcode = IOCB_CMD_POLL,
-			.aio_fildes = (uint32_t) wakeup_fd(slots[i]),
-			/* a backend can fill its counter, which is then readable */
-			.aio_buf = POLLOUT | POLLIN,
-			.aio_flags = IOCB_FLAG_RESFD,
-			.aio_resfd = (uint32_t) wakeup_fd(slots[i]),
-		};
-		list[i] = &requests[i];
-	}
-	sent = syscall(SYS_io_submit, batch_context, (long) n, list);
-	/* the results say nothing, but they would fill the context; does not wait */
-	(void) syscall(SYS_io_getevents, batch_context, 0L, (long) WAKEUP_BATCH, results,
-				   &(struct timespec) {0});
-	return sent > 0 ? (uint32_t) sent : 0;
 }
 
 /* If that fails, eventfd() tells whether it was needed. */

@@ -39,15 +39,4 @@ extern void wakeup_clear(int slot);
 /* Any process and thread; never waits. */
 extern void wakeup_send(int slot);
 
-#define WAKEUP_BATCH 256
-
-/*
- * Let wakeup_send_many() of this process wake all slots with one system call.
- * Returns false with errno set if the kernel refuses; each slot then costs a call.
- */
-extern bool wakeup_prepare_batches(void);
-
-/* wakeup_send() for at most WAKEUP_BATCH slots.  Any thread. */
-extern void wakeup_send_many(const int *slots, uint32_t n);
-
 #endif							/* STORAGE_IPC_WAKEUP_H */
