@@ -1,4 +1,4 @@
-// PostgreSQL's JDBC driver at a console; run by 082_drivers.t.  Prints a line for each
+// PostgreSQL's JDBC driver at a console; run by drivers.t.  Prints a line for each
 // check: "ok NAME" or "not ok NAME: why".
 import java.sql.Connection;
 import java.sql.DatabaseMetaData;

@@ -1,5 +1,5 @@
 #!/usr/bin/perl
-# DBD::Pg at a console; run by 082_drivers.t.  Prints a line for each check: "ok NAME"
+# DBD::Pg at a console; run by drivers.t.  Prints a line for each check: "ok NAME"
 # or "not ok NAME: why".
 use strict;
 use warnings;

@@ -3,7 +3,7 @@ tried, and what the table in doc/etcdctl.md says of it.
 
 A row is tried on etcd and on Claviger in the same way; exit status, output and
 error must be equal once ids, addresses and times are masked.  Used by
-010_etcdctl.t.
+etcdctl.t.
 """
 import os
 import re
@@ -468,7 +468,7 @@ def _(c):
     c.run('move-leader', own_member(c))
 
 
-CLUSTER = 'tried on a cluster by `regress/t/420_membership.t`'
+CLUSTER = 'tried on a cluster by `regress/t/cluster/membership.t`'
 row('member add', '!member add m2', remark='a new voter gets its vote when it has caught up')
 row('member add --peer-urls', '!member add m2 --peer-urls=bad', remark=CLUSTER)
 row('member add --learner', '!member add m2 --learner --peer-urls=bad', remark=CLUSTER)

@@ -1,4 +1,4 @@
-// The npm package etcd3 against one server; run by 040_node_etcd3.t, which says
+// The npm package etcd3 against one server; run by node_etcd3.t, which says
 // in the environment where it is and who asks.  Prints a line for each check:
 // "ok NAME" or "not ok NAME: why".
 'use strict';

@@ -1,4 +1,4 @@
-// The npm package pg at a console; run by 082_drivers.t.  Prints a line for each check:
+// The npm package pg at a console; run by drivers.t.  Prints a line for each check:
 // "ok NAME" or "not ok NAME: why".
 'use strict';
 const assert = require('assert');

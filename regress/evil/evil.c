@@ -8,7 +8,7 @@
  *
  *	evil: NAME: DONE | refused
  *
- * What it submits to the raft worker shows only from outside: 164_evil.t looks for the key
+ * What it submits to the raft worker shows only from outside: authz/compromised_backend.t looks for the key
  * "evil" and tries the token of a forged login.
  */
 #include "server.h"

@@ -506,7 +506,7 @@ watch_registered(const Completion *done)
 	world.nregistered++;
 }
 
-/* none of what these tests ask watches a key; 200_watch.t and t_watch.c do */
+/* none of what these tests ask watches a key; kv/watch.t and t_watch.c do */
 void
 watch_start(Watch *watch, const StoreVersion *v)
 {

@@ -3,6 +3,7 @@
  *	  Injection points: each action, the passage it fires at, trigger files,
  *	  and lists that cannot be read.
  */
+/* build: also tsan */
 #include "server.h"
 
 /* system */

@@ -2,6 +2,7 @@
  * t_lease.c
  *	  Leases: entries and what hangs on them, records, clocks, renewals.
  */
+/* build: also tsan */
 #include "server.h"
 
 /* system */

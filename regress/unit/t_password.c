@@ -2,6 +2,7 @@
  * t_password.c
  *	  Password hashes, PHC strings from elsewhere, and the hashing threads.
  */
+/* build: also tsan */
 #include "server.h"
 
 /* system */

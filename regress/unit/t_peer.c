@@ -4,8 +4,9 @@
  *
  * The test is member 1.  Member 2 is a second process of this program, which
  * sends every frame back.  Other members are played with dial_run().
- * regress/t/410_peer_tls.t has the certificates.
+ * regress/t/cluster/peer_tls.t has the certificates.
  */
+/* build: also tsan */
 #include "server.h"
 
 /* system */

@@ -9,6 +9,7 @@
  *
  * Each life of a worker is a child process, because a failure ends it.
  */
+/* build: also tsan */
 #include "server.h"
 
 /* system */

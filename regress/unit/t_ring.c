@@ -7,6 +7,7 @@
  * forked.  A backend tells what it found by its exit status: 0, or the line of
  * the check that failed modulo 200, or 1 (ELOG_EXIT_FATAL).
  */
+/* build: also tsan */
 #include "server.h"
 
 /* system */

@@ -4,6 +4,7 @@
  *
  * The signer runs as a process of its own, in a frame that is made here.
  */
+/* build: also tsan */
 #include "server.h"
 
 /* system */

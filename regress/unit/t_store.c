@@ -5,6 +5,7 @@
  * The test program is the postmaster here: it creates the store and forks the
  * writer and the readers.  A child says what it found by its exit status.
  */
+/* build: also tsan */
 #include "server.h"
 
 /* system */

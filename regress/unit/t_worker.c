@@ -4,6 +4,7 @@
  *	  it refuses, and what is there after it was killed.  And the data
  *	  directory it works on.
  */
+/* build: also tsan */
 #include "server.h"
 
 /* system */

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# build: asan
 """audit_log: the chain and its check, rotation, restarts, full disks, and syslog that is slow or gone."""
 import fcntl
 import json

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# build: asan
 """auth_delay: who is locked out, who is not, and floods that try to make it forget."""
 import os
 import sys

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# build: asan
 """A web service decides who the client is: its answers, its failures, and the cache."""
 import json
 import os

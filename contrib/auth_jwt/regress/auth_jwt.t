@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# build: asan
 """Tokens of an external issuer: which are accepted, and how its keys are kept up to date."""
 import base64
 import hashlib

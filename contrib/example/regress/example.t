@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# build: asan
 """example: who is a guest, and files without a password."""
 import os
 import sys

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# build: asan
 """password_policy: each rule, the words for the client, and dictionaries that fail."""
 import os
 import shutil

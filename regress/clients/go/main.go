@@ -1,5 +1,5 @@
 // The official Go client (go.etcd.io/etcd/client/v3) against one server; run by
-// 070_go_client.t, which says in the environment where it is and who asks.
+// go_client.t, which says in the environment where it is and who asks.
 //
 // Prints a line for each check: "ok NAME" or "not ok NAME: why".  A line "server
 // kill" or "server stop" asks that the server be killed or stopped and started

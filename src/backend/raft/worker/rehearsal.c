@@ -3,7 +3,7 @@
  *	  The start of a raft worker without threads and peers, for clav_check.
  *
  * The steps and their order are those of RaftWorkerMain().  A new step there
- * that can refuse the data belongs here too; regress/t/561_check.t compares the
+ * that can refuse the data belongs here too; regress/t/tools/clav_check.t compares the
  * two.  Entries are applied to the store only, not to the tables.
  */
 #include "server.h"

@@ -1,0 +1,65 @@
+#!/usr/bin/python3
+"""Users with certificates and no tokens (auth_token is empty): leases expire, and a revoked
+certificate is refused by gRPC and by the listener for HTTP."""
+import os
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import certs
+import claviger
+import grpc
+from claviger import error_of
+from faults import A, E, auth, get
+
+TAP = claviger.Tap()
+S = grpc.StatusCode
+DIR = claviger._tmp
+
+
+def at(name):
+    return os.path.join(DIR, name)
+
+
+def make_files():
+    authority = certs.Authority(DIR)
+    for name in 'server', 'root', 'alice':
+        authority.issue(name)
+    authority.revoke('alice')
+    authority.crl()
+
+
+def health(url, name):
+    """What the listener for HTTP answers to this certificate."""
+    return subprocess.run(['curl', '-s', '--cacert', at('ca.crt'), '--cert', at(name + '.crt'), '--key', at(name + '.key'),
+                           url + '/health'], stdout=subprocess.PIPE, text=True).stdout
+
+
+def main():
+    make_files()
+    http = 'https://127.0.0.1:%d' % claviger.free_port()
+    server = claviger.Server(tls=True, args=[
+        '--cert-file', at('server.crt'), '--key-file', at('server.key'), '--trusted-ca-file', at('ca.crt'),
+        '--client-crl-file', at('crl.pem'), '--client-cert-auth', '--auth-token', '',
+        '--listen-client-http-urls', http]).start()
+    root, alice = (claviger.Client(server, at('ca.crt'), at(name + '.crt'), at(name + '.key')) for name in ('root', 'alice'))
+    auth(root, 'UserAdd', name='root', options=A.UserAddOptions(no_password=True))
+    auth(root, 'UserAdd', name='bob', password='bob')
+    auth(root, 'UserGrantRole', user='root', role='root')
+    auth(root, 'AuthEnable')
+    TAP.equal(error_of(lambda: auth(root, 'Authenticate', name='bob', password='bob')),
+              (S.INVALID_ARGUMENT, 'etcdserver: authentication failed, invalid user ID or password'), 'nobody gets a token')
+
+    lease = root.call('etcdserverpb.Lease/LeaseGrant', E.LeaseGrantRequest(TTL=1), E.LeaseGrantResponse).ID
+    root.call('etcdserverpb.KV/Put', E.PutRequest(key=b'leased', lease=lease), E.PutResponse)
+    TAP.ok(claviger.wait_until(lambda: not get(root, b'leased').kvs), 'leases expire without tokens')
+
+    TAP.ok('"health":"true"' in health(http, 'root'), 'the listener for HTTP takes a good certificate')
+    TAP.equal(health(http, 'alice'), '', 'and refuses a revoked one')
+    TAP.equal(error_of(lambda: get(alice, b'a'))[0], S.UNAVAILABLE, 'as gRPC does')
+    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.done()
+
+
+main()

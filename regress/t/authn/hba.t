@@ -1,0 +1,225 @@
+#!/usr/bin/python3
+"""claviger_hba.conf: who may come from where, and how he proves who he is."""
+import os
+import pwd
+import subprocess
+import sys
+import time
+import urllib.error
+import urllib.request
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import claviger
+from claviger import error_of
+from faults import auth, get, put, token_of, wait_for
+from watching import Stream
+
+TAP = claviger.Tap()
+FAILED = 'etcdserver: authentication failed, invalid user ID or password'
+INVALID = 'etcdserver: invalid auth token'
+NO_USER = 'etcdserver: user name is empty'
+
+
+def text_of(call):
+    error = error_of(call)
+    return error and error[1]
+
+
+def set_rules(server, text, maps=None):
+    """Write the files and reload.  Returns what clav_ctl says, None after a success."""
+    for name, content in (('claviger_hba.conf', text), ('claviger_ident.conf', maps)):
+        if content is not None:
+            with open(os.path.join(server.data, name), 'w') as file:
+                file.write(content)
+    run = subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data],
+                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    return None if run.returncode == 0 else run.stdout
+
+
+def test_passwords_and_tokens(server):
+    token = token_of(server, 'alice', 'alice')
+    client = claviger.Client(server, token=token)
+    watch = Stream(client)
+    TAP.ok(watch.create(key=b'a').created, 'alice watches')
+
+    TAP.equal(set_rules(server, 'host root all password\nhost all 10.0.0.0/8 password\n'), None, 'rules for root alone')
+    TAP.ok(watch.ended(1), 'the watch of alice ends in less than a second')
+    TAP.equal(text_of(lambda: put(client, b'a', b'x')), INVALID, 'her token does not work any more')
+    TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), FAILED, 'nor does her password')
+    TAP.equal(text_of(lambda: token_of(server, 'root', 'root')), None, 'root logs in')
+
+    TAP.equal(set_rules(server, 'host +reader all token\nhost all all password\n'), None, 'a rule for tokens only')
+    TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), None, 'alice has not the role')
+    set_rules(server, 'host +r all token\nhost all all password\n')
+    TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), FAILED, 'with the role, she may not log in from here')
+    TAP.equal(text_of(lambda: put(claviger.Client(server, token=token), b'a', b'x')), None, 'but use a token')
+
+    set_rules(server, 'host alice all trust\nhost root all password\n')
+    TAP.equal(text_of(lambda: token_of(server, 'alice', 'anything')), None, 'trust: any password')
+    plain = claviger.Client(server)
+    TAP.equal(text_of(lambda: put(plain, b'a', b'x')), None, 'and without a login, the one user of the rule')
+    TAP.equal(text_of(lambda: token_of(server, 'nobody', 'x')), FAILED, 'no rule for a user: refused')
+    set_rules(server, 'host alice,bob all trust\nhost root all password\n')
+    TAP.equal(text_of(lambda: put(claviger.Client(server), b'a', b'x')), NO_USER, 'two users in the rule: a connection is neither')
+
+
+def test_refused_before(server):
+    """The watch of a client also ends if its token was refused in a request before."""
+    rules = 'host root all password\nhost +late all reject\nhost all all password\n'
+    set_rules(server, rules)
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+    watch = Stream(alice)
+    watch.create(key=b'a')
+    auth(root, 'RoleAdd', name='late')
+    auth(root, 'UserGrantRole', user='alice', role='late')
+    TAP.ok(wait_for(lambda: text_of(lambda: get(alice, b'a')) == INVALID), 'a role changes which rule decides')
+    TAP.ok(watch.ended(), 'the watch ends without a reload')
+    auth(root, 'RoleDelete', role='late')
+
+
+def test_peer():
+    """The user of the operating system, behind a Unix socket."""
+    server = claviger.Server(args=claviger.CHEAP_LOGINS)
+    path = os.path.join(server.dir, 'socket')
+    server.url += ',unix://' + path
+    server.start()
+    faults.set_up_auth(server)
+    me = pwd.getpwuid(os.getuid()).pw_name
+    set_rules(server, 'local alice peer map=os\nhost all all reject\n', 'os %s alice\n' % me)
+    server.endpoint = 'unix:' + path
+    TAP.equal([text_of(lambda: put(claviger.Client(server), key, b'x')) for key in (b'a', b'z')],
+              [None, 'etcdserver: permission denied'], 'peer: the operating system says who it is')
+    set_rules(server, 'local alice peer\nhost all all reject\n')
+    TAP.equal(text_of(lambda: put(claviger.Client(server), b'a', b'x')), NO_USER, 'without the map, the name is another')
+    server.kill9()
+
+
+def test_certificates():
+    directory = os.path.join(claviger._tmp, 'certificates')
+    os.mkdir(directory)
+    claviger.make_certificates(directory, 'root', 'alice.smith', 'machine|san|URI:spiffe://prod/alice',
+                               r'liar|cn|URI:spiffe:\/\/prod\/alice',
+                               *('long%d|san|URI:spiffe://prod/%s' % (n, 'a' * n) for n in (1024, 1025)))
+    file = lambda name: os.path.join(directory, name)
+    server = claviger.Server(tls=True, args=claviger.CHEAP_LOGINS + [
+        '--cert-file', file('server.crt'), '--key-file', file('server.key'), '--trusted-ca-file', file('ca.crt')]).start()
+    client = lambda name: claviger.Client(server, file('ca.crt'), file(name + '.crt'), file(name + '.key'))
+    root = client('root')
+    for name in ('root', 'alice'):
+        auth(root, 'UserAdd', name=name, password=name)
+    auth(root, 'RoleAdd', name='root')
+    auth(root, 'UserGrantRole', user='root', role='root')
+    auth(root, 'RoleAdd', name='r')
+    auth(root, 'RoleGrantPermission', name='r', perm=faults.A.Permission(permType=2, key=b'a', range_end=b'b'))
+    auth(root, 'UserGrantRole', user='alice', role='r')
+    auth(root, 'AuthEnable')
+    set_rules(server, 'hostssl root all password\nhostssl all all cert map=people\n',
+              'people alice.smith alice\npeople URI:/^spiffe://prod/(.*)$ \\1\npeople root root\n')
+    write = lambda name: text_of(lambda: put(client(name), b'a', b'x'))
+    TAP.equal([write('alice.smith'), write('machine')], [None, None], 'cert: a CN, and a URI of the certificate, are mapped')
+    TAP.equal(write('liar'), NO_USER, 'a CN that looks like a URI is none')
+    TAP.equal([write('long1024'), write('long1025')], ['etcdserver: permission denied', NO_USER],
+              'a name that no user can have is none')
+    TAP.equal(write('root'), NO_USER, 'a certificate for root, whose rule demands a password')
+    for pattern, want in (('^x', None), (r'^(.|..)+\s', NO_USER)):
+        set_rules(server, 'hostssl guest all cert map=people\nhostssl alice all trust\n', 'people URI:/%s guest\n' % pattern)
+        TAP.equal(write('long1024'), want, 'the next rule decides only if the search of a map has ended: ' + pattern)
+    server.kill9()
+
+
+def test_listener_for_both():
+    """One port for TLS and plain connections: the rule fits what the client does."""
+    directory = os.path.join(claviger._tmp, 'both')
+    os.mkdir(directory)
+    ca = claviger.make_certificates(directory)
+    server = claviger.Server(args=claviger.CHEAP_LOGINS + [
+        '--cert-file', os.path.join(directory, 'server.crt'), '--key-file', os.path.join(directory, 'server.key')])
+    server.url += ',' + server.url.replace('http:', 'https:')
+    server.start()
+    faults.set_up_auth(server)
+    log_in = lambda: [text_of(lambda: token_of(server, 'alice', 'alice', **tls)) for tls in ({}, {'ca': ca})]
+    for rules, want in (('hostnossl all all reject\nhost all all password\n', [FAILED, None]),
+                        ('hostssl all all reject\nhost all all password\n', [None, FAILED]),
+                        ('hostssl all all password\n', [FAILED, None])):
+        set_rules(server, rules)
+        TAP.equal(log_in(), want, 'plain and TLS on one port: ' + rules.split('\n')[0])
+    server.kill9()
+
+
+def test_mistakes(server):
+    said = set_rules(server, 'host all all password\nhost all all nosuchmodule\n')
+    TAP.ok(said and 'claviger_hba.conf line 2 column 14: module nosuchmodule' in said, 'clav_ctl reload names the line', str(said))
+    TAP.equal(text_of(lambda: token_of(server, 'alice', 'anything')), None, 'and the old rules stay')
+    said = set_rules(server, 'host all all auth_delay\n')
+    TAP.ok(said and 'no authentication method' in said, 'a module that is no method', str(said))
+    for modules, why in (('password_policy, auth_delay', 'semicolon'), ('example password_file=/etc/hostname', 'name it in claviger_hba.conf')):
+        with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
+            file.write('modules = "%s";\n' % modules)
+        said = set_rules(server, 'host all all password\n')
+        TAP.ok(said and why in said, 'modules = "%s"' % modules, str(said))
+    settings = os.path.join(server.data, 'claviger.conf')
+    with open(settings, 'w') as file:
+        file.write('argon2_memory = 64;\nenable_grpc_gateway = false;\n')
+    position = os.path.getsize(server.log)
+    set_rules(server, 'host all all password\nhost all all nosuchmodule\n')
+    question = urllib.request.Request(server.url + '/v3/maintenance/status', b'{}', {'Content-Type': 'application/json'})
+    try:
+        status = urllib.request.urlopen(question, timeout=10).status
+    except urllib.error.HTTPError as error:
+        status = error.code
+    TAP.ok(status != 404 and 'changed' not in faults.log_since(server, position), 'as do the settings that changed with them',
+           '%s %s' % (status, faults.log_since(server, position)))
+    os.unlink(settings)
+    server.stop()
+    log = os.path.getsize(server.log)
+    try:
+        server.start()
+        started = True
+    except RuntimeError:
+        started = False
+    TAP.ok(not started and 'line 2 column 14: module nosuchmodule' in faults.log_since(server, log), 'a start is refused')
+    with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
+        file.write('host all all password\n')
+    server.start()
+
+
+def check(directory, *operands):
+    run = subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'hba-check', '-D', directory, *operands],
+                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    return run.stdout
+
+
+def test_hba_check():
+    directory = os.path.join(claviger._tmp, 'rules')
+    os.mkdir(directory)
+    TAP.ok('as with etcd' in check(directory, 'alice', '10.1.2.3'), 'hba-check without a file')
+    with open(os.path.join(directory, 'claviger_hba.conf'), 'w') as file:
+        file.write('hostssl +staff 10.0.0.0/8 password\nhost all all example x=y\nhost all all reject\nlocal all peer\n')
+    TAP.equal(check(directory, 'alice', '10.1.2.3', 'staff').split('\n')[0],
+              'With TLS:    claviger_hba.conf line 1: hostssl +staff 10.0.0.0/8 password', 'hba-check shows the deciding line')
+    text = check(directory, 'alice', '10.1.2.3')
+    TAP.ok('With TLS:    claviger_hba.conf line 2: ' in text and '\nclaviger_hba.conf line 3: ' in text,
+           'and what follows a module', text)
+    TAP.ok('line 4: local all peer' in check(directory, 'alice', 'local'), 'also for a Unix socket')
+    with open(os.path.join(directory, 'claviger_hba.conf'), 'w') as file:
+        file.write('\nhost all 10.0.0.0/33 password\n')
+    TAP.ok('claviger_hba.conf line 2 column 19: ' in check(directory, 'alice', '10.1.2.3'), 'and mistakes with their place')
+
+
+def main():
+    server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
+    faults.set_up_auth(server)
+    test_passwords_and_tokens(server)
+    test_mistakes(server)
+    test_refused_before(server)
+    test_hba_check()
+    test_peer()
+    test_certificates()
+    test_listener_for_both()
+    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.done()
+
+
+main()

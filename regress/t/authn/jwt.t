@@ -1,0 +1,228 @@
+#!/usr/bin/python3
+"""Transcript T3: signed tokens (JWT), with etcdctl and openssl as the other side.
+
+What a token must be is tested by t_jwt; here a running server makes, checks and
+refuses them, exchanges keys, and goes on without its authenticator.
+"""
+import base64
+import hashlib
+import hmac
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import claviger
+import grpc
+from claviger import error_of
+from faults import AU, E, KV, get, put, token_of, wait_for
+
+TAP = claviger.Tap()
+S = grpc.StatusCode
+BAD_TOKEN = (S.UNAUTHENTICATED, 'etcdserver: invalid auth token')
+VERIFY_ONLY = (S.UNKNOWN, 'auth: token signing attempted with verify-only key')
+BAD_LOGIN = (S.INVALID_ARGUMENT, 'etcdserver: authentication failed, invalid user ID or password')
+DIR = claviger._tmp
+
+
+def openssl(*args, data=None):
+    return subprocess.run(('openssl',) + args, input=data, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                          check=True).stdout
+
+
+def path(name):
+    return os.path.join(DIR, name)
+
+
+def make_keys(name, *options):
+    openssl('genpkey', *options, '-out', path(name + '.key'))
+    openssl('pkey', '-in', path(name + '.key'), '-pubout', '-out', path(name + '.pub'))
+
+
+def b64(data):
+    return base64.urlsafe_b64encode(data).rstrip(b'=').decode()
+
+
+def unb64(text):
+    return base64.urlsafe_b64decode(text + '=' * (-len(text) % 4))
+
+
+def rs256(name, header, claims):
+    """A token that openssl signs."""
+    text = b64(json.dumps(header).encode()) + '.' + b64(json.dumps(claims).encode())
+    return text + '.' + b64(openssl('dgst', '-sha256', '-sign', path(name + '.key'), data=text.encode()))
+
+
+def start(options):
+    return claviger.Server(args=['--auth-token', 'jwt,' + options] + claviger.CHEAP_LOGINS).start()
+
+
+def read_with(server, token):
+    client = claviger.Client(server, token=token)
+    try:
+        return error_of(lambda: get(client, b'a'))
+    finally:
+        client.close()
+
+
+def check_transcript(server):
+    token = token_of(server, 'alice', 'alice')
+    head, claims, signature = token.split('.')
+    TAP.equal(json.loads(unb64(head)), {'alg': 'RS256', 'typ': 'JWT'}, 'the header is as etcd writes it')
+    claims = json.loads(unb64(claims))
+    TAP.ok(sorted(claims) == ['exp', 'revision', 'username'] and claims['username'] == 'alice' and
+           abs(claims['exp'] - time.time() - 600) < 60, 'and so are the claims', claims)
+    with open(path('signature'), 'wb') as file:
+        file.write(unb64(signature))
+    said = openssl('dgst', '-sha256', '-verify', path('one.pub'), '-signature', path('signature'),
+                   data=token.rsplit('.', 1)[0].encode())
+    TAP.equal(said, b'Verified OK\n', 'openssl verifies it with the public key')
+    ctl = subprocess.run(['etcdctl', '--endpoints', 'http://127.0.0.1:%d' % server.port, '--user', 'alice:alice',
+                          'put', 'a', 'b'], env=dict(os.environ, ETCDCTL_API='3'), stdout=subprocess.PIPE,
+                         stderr=subprocess.STDOUT, text=True)
+    TAP.equal(ctl.stdout, 'OK\n', 'etcdctl logs in and writes')
+    return claims
+
+
+def check_refusals(server, claims):
+    head = {'alg': 'RS256', 'typ': 'JWT'}
+    good = rs256('one', head, claims)
+    TAP.equal(read_with(server, good), None, 'a token that openssl signed with the key is good')
+    with open(path('one.pub'), 'rb') as file:
+        public = file.read()
+    text = b64(b'{"alg":"HS256","typ":"JWT"}') + '.' + good.split('.')[1]
+    for name, token in (
+            ('expired', rs256('one', head, dict(claims, exp=int(time.time()) - 1))),
+            ('altered', good[:-8] + ('AAAAAAAA' if not good.endswith('AAAAAAAA') else 'BBBBBBBB')),
+            ('alg none', b64(b'{"alg":"none","typ":"JWT"}') + '.' + good.split('.')[1] + '.'),
+            ('HS256 with the RSA public key', text + '.' + b64(hmac.new(public, text.encode(), hashlib.sha256).digest())),
+            ('of another key', rs256('two', head, claims)),
+            ('of a user who does not exist', rs256('one', head, dict(claims, username='nobody'))),
+            ('with a name that is a number', rs256('one', head, dict(claims, username=1))),
+            ('with a revision before the password', rs256('one', head, dict(claims, revision=0))),
+            ('a simple token', 'x' * 22 + '.5'),
+            ('empty', ''),
+            ('of 60 kB', good + 'A' * 60000)):
+        error = read_with(server, token)
+        TAP.ok(error == BAD_TOKEN or len(token) > 60000 and error is not None, 'refused: ' + name, error)
+
+
+def check_voids(server):
+    """A change of one user's credentials ends that user's tokens only."""
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+    bob = claviger.Client(server, token=token_of(server, 'bob', 'bob'))
+    both = lambda: (error_of(lambda: get(alice, b'a')), error_of(lambda: get(bob, b'a')))
+    TAP.equal(both(), (None, None), 'two users read')
+    faults.auth(root, 'UserAdd', name='carol', password='carol')
+    TAP.equal(both(), (None, None), 'a new user voids no token')
+    faults.auth(root, 'UserChangePassword', name='alice', password='new')
+    TAP.equal(both(), (BAD_TOKEN, None), 'a new password voids the tokens of its user only')
+    old = rs256('one', {'alg': 'RS256', 'typ': 'JWT'}, {'username': 'alice', 'revision': 1, 'exp': int(time.time()) + 60})
+    TAP.equal(read_with(server, old), BAD_TOKEN, 'on a new connection too')
+    faults.auth(root, 'UserChangePassword', name='alice', password='alice')
+    for client in (root, alice, bob):
+        client.close()
+
+
+def check_death(server):
+    """Clients that are logged in do not need the authenticator."""
+    client = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+    get(client, b'a')
+    victim = claviger.auxiliary(server, 'authentica')
+    os.kill(victim, signal.SIGSTOP)
+    TAP.equal([error_of(lambda: put(client, b'a', b'%d' % i)) for i in range(20)], [None] * 20,
+              'writes go on while the authenticator is stopped')
+    os.kill(victim, signal.SIGKILL)
+    TAP.equal(error_of(lambda: put(client, b'a', b'x')), None, 'and when it is dead')
+    TAP.ok(wait_for(lambda: claviger.auxiliary(server, 'authentica') not in (None, victim)), 'it is started again')
+    TAP.equal(read_with(server, token_of(server, 'alice', 'alice')), None, 'and serves logins')
+    client.close()
+
+
+def check_exchange(server, claims):
+    """Both keys are valid while they are exchanged; no restart."""
+    new = rs256('two', {'alg': 'RS256', 'typ': 'JWT'}, claims)
+    old = rs256('one', {'alg': 'RS256', 'typ': 'JWT'}, claims)
+    keys = {name: open(path(name + '.pub')).read() for name in ('one', 'two')}
+
+    def install(public, private):
+        for target, text in (('jwt.pub', public), ('jwt.key', open(path(private + '.key')).read())):
+            with open(path(target + '.new'), 'w') as file:
+                file.write(text)
+            os.rename(path(target + '.new'), path(target))
+        server.process.send_signal(signal.SIGHUP)
+
+    install(keys['one'] + keys['two'], 'one')
+    TAP.ok(wait_for(lambda: read_with(server, new) is None), 'a second key is valid after a reload')
+    TAP.equal(read_with(server, old), None, 'beside the first')
+    install(keys['two'], 'two')
+    TAP.ok(wait_for(lambda: read_with(server, old) == BAD_TOKEN), 'the first key is refused when it has been removed')
+    TAP.equal(read_with(server, token_of(server, 'alice', 'alice')), None, 'new tokens are signed with the second')
+    position = os.path.getsize(server.log)
+    install('rubbish', 'one')
+    TAP.ok(wait_for(lambda: 'stay as they were' in claviger.log_since(server, position)), 'a bad file is logged')
+    TAP.equal(read_with(server, new), None, 'and changes nothing')
+
+
+def check_verify_only():
+    server = start('sign-method=ES256,pub-key=' + path('ec.pub'))
+    client = claviger.Client(server)
+    lease = client.call('etcdserverpb.Lease/LeaseGrant', E.LeaseGrantRequest(TTL=2), E.LeaseGrantResponse).ID
+    client.call(KV + 'Put', E.PutRequest(key=b'leased', value=b'x', lease=lease), E.PutResponse)
+    client.close()
+    faults.set_up_auth(server)
+    TAP.equal(error_of(lambda: token_of(server, 'alice', 'alice')), VERIFY_ONLY, 'a verify-only key makes no tokens')
+    claims = {'username': 'root', 'revision': 100, 'exp': int(time.time()) + 60}
+    text = b64(b'{"alg":"ES256"}') + '.' + b64(json.dumps(claims).encode())
+    der = openssl('dgst', '-sha256', '-sign', path('ec.key'), data=text.encode())
+    r_len = der[3]
+    r, s = der[4:4 + r_len], der[6 + r_len:]
+    token = text + '.' + b64(r[-32:].rjust(32, b'\0') + s[-32:].rjust(32, b'\0'))
+    root = claviger.Client(server, token=token)
+    TAP.equal(error_of(lambda: get(root, b'a')), None, 'but checks those that others have signed')
+    TAP.ok(wait_for(lambda: not get(root, b'leased').kvs), 'and leases expire all the same')
+    root.close()
+    TAP.equal(server.stop(), 0, 'stops in order')
+
+
+def check_bad_settings():
+    for options, text in (('sign-method=RS256', 'key'), ('sign-method=none,pub-key=x', 'sign-method'),
+                          ('sign-method=RS256,pub-key=/nowhere', '/nowhere'),
+                          ('sign-method=ES256,pub-key=' + path('one.pub'), 'ES256')):
+        run = subprocess.run([os.path.join(claviger.BINDIR, 'claviger'), '--data-dir', path('never'), '--auth-token',
+                              'jwt,' + options, '--listen-client-urls', 'http://127.0.0.1:1'],
+                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
+        TAP.ok(run.returncode != 0 and text in run.stdout, 'no start with ' + options.replace(DIR, ''), run.stdout[-300:])
+
+
+def main():
+    for name in ('one', 'two'):
+        make_keys(name, '-algorithm', 'RSA', '-pkeyopt', 'rsa_keygen_bits:2048')
+    make_keys('ec', '-algorithm', 'EC', '-pkeyopt', 'ec_paramgen_curve:P-256')
+    for suffix in ('.pub', '.key'):
+        with open(path('one' + suffix)) as source, open(path('jwt' + suffix), 'w') as target:
+            target.write(source.read())
+    server = start('pub-key=%s,priv-key=%s,sign-method=RS256,ttl=10m' % (path('jwt.pub'), path('jwt.key')))
+    faults.set_up_auth(server)
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    faults.auth(root, 'UserAdd', name='bob', password='bob')
+    faults.auth(root, 'UserGrantRole', user='bob', role='r')
+    root.close()
+    TAP.equal(error_of(lambda: token_of(server, 'alice', 'wrong')), BAD_LOGIN, 'a wrong password gives no token')
+    claims = check_transcript(server)
+    check_refusals(server, claims)
+    check_voids(server)
+    check_death(server)
+    check_exchange(server, dict(claims, revision=10**6))
+    TAP.equal(server.stop(), 0, 'stops in order')
+    check_verify_only()
+    check_bad_settings()
+    TAP.done()
+
+
+main()

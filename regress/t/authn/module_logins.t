@@ -1,0 +1,313 @@
+#!/usr/bin/python3
+"""Many logins at one time through modules: the queue of a module, lockouts, and the events of the audit.
+
+The method is auth_http, and the test is its service.  So the test decides when a check ends.
+"""
+import http.client
+import json
+import os
+import select
+import signal
+import socket
+import struct
+import subprocess
+import sys
+import threading
+import time
+
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
+import claviger
+import console
+import faults
+import grpc
+import webservice
+from claviger import wait_until
+
+TAP = claviger.Tap()
+FAILED = 'etcdserver: authentication failed, invalid user ID or password'
+NOT_AUDITED = 'claviger: the audit is not available, and no request is answered without it'
+FLOOD = 30
+AUDIT = os.path.join(claviger._tmp, 'audit')
+EVENTS = os.path.join(AUDIT, 'events')
+
+
+class Directory:
+    """Accepts the password "right".  Names ignore case, and NAME@mail is an alias.  An API key decides alone."""
+
+    def __init__(self):
+        self.asked = []
+        self.seconds = 0
+        self.is_open = threading.Event()
+        self.is_open.set()
+        self.service = webservice.Service(self.answer, certificate=None)
+
+    def answer(self, handler, body):
+        login = json.loads(body)
+        self.asked.append(login['user'])
+        self.is_open.wait()
+        time.sleep(self.seconds)
+        if login['password'] == 'key of frank':
+            return 200, json.dumps({'user': 'frank', 'roles': ['r']})
+        if login['password'] != 'right':
+            return 401, ''
+        return 200, json.dumps({'user': login['user'].lower().strip().split('@')[0], 'roles': ['r']})
+
+    def close(self):
+        self.asked.clear()
+        self.is_open.clear()
+
+
+class Login(http.client.HTTPConnection):
+    """A login on a connection of its own."""
+
+    def __init__(self, name, password, address='127.0.0.1'):
+        super().__init__('127.0.0.1', SERVER.port, timeout=120 * claviger.SLOW, source_address=(address, 0))
+        self.request('POST', '/v3/auth/authenticate', json.dumps({'name': name, 'password': password}))
+
+    def fileno(self):
+        return self.sock.fileno()
+
+    def error(self):
+        answer = json.load(self.getresponse())
+        self.close()
+        return None if 'token' in answer else answer['message']
+
+
+def answered(logins):
+    return select.select(logins, [], [], 0)[0]
+
+
+def wait_until_read():
+    """Each backend has read its request, and the authenticator has answered a later one."""
+    ports = {'0100007F:%04X' % SERVER.port}
+    def unread():
+        with open('/proc/net/tcp') as file:
+            return [row for row in map(str.split, file) if row[1] in ports and not row[4].endswith(':00000000')]
+    assert wait_until(lambda: not unread(), 60)
+    assert Login('root', 'root', '127.0.0.9').error() is None
+
+
+def reload(**settings):
+    with open(os.path.join(SERVER.data, 'claviger.conf'), 'w') as file:
+        file.writelines('%s = %s;\n' % (name, json.dumps(value)) for name, value in settings.items())
+    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', SERVER.data], check=True,
+                   stdout=subprocess.DEVNULL)
+
+
+# ---- the queue of a module ----
+
+def test_fair_turns():
+    reload(module_processes=1, module_timeout=120000)
+    DIRECTORY.close()
+    flood = [Login('eve', 'guess') for _ in range(FLOOD)]
+    wait_until_read()
+    honest = Login('ann', 'right')
+    wait_until_read()
+    DIRECTORY.is_open.set()
+    TAP.equal([honest.error(), {login.error() for login in flood}], [None, {FAILED}], 'a login behind a flood succeeds')
+    TAP.ok(DIRECTORY.asked.index('ann') <= 4, 'and overtakes it', DIRECTORY.asked.index('ann'))
+
+
+def test_abandoned():
+    DIRECTORY.close()
+    flood = [Login('eve', 'guess') for _ in range(10)]
+    wait_until_read()
+    wait_until(lambda: DIRECTORY.asked)
+    for login in flood:
+        login.close()
+    faults.only_worker_left(SERVER)
+    DIRECTORY.is_open.set()
+    TAP.equal([Login('ann', 'right').error(), DIRECTORY.asked], [None, ['eve', 'ann']],
+              'the module is not asked for clients that have gone')
+
+
+def test_long_queue():
+    """The queue takes longer than module_timeout, and each check a small part of it."""
+    timeout = 1.5 * claviger.SLOW
+    reload(module_processes=1, module_timeout=int(timeout * 1000))
+    position = os.path.getsize(SERVER.log)
+    DIRECTORY.seconds = timeout / 20
+    DIRECTORY.asked.clear()
+    logins = [Login('user%d' % i, 'right') for i in range(FLOOD)]
+    wait_until(lambda: len(DIRECTORY.asked) >= 8, 60)
+    TAP.ok(Login('ann', 'guess').error() == FAILED and len(DIRECTORY.asked) > min(DIRECTORY.asked.index('ann') + 4, FLOOD),
+           'another user is checked early, but not refused early', DIRECTORY.asked)
+    errors = [login.error() for login in logins]
+    DIRECTORY.seconds = 0
+    TAP.equal(errors, [None] * FLOOD, 'logins wait for longer than module_timeout while the module answers')
+    TAP.equal(claviger.log_since(SERVER, position).count('its process is killed'), 0, 'and no process is killed')
+
+
+# ---- lockouts ----
+
+def test_simultaneous():
+    reload(modules='auth_delay attempts=5', module_timeout=120000)
+    DIRECTORY.close()
+    guesses = [Login('bob', 'guess%d' % i) for i in range(FLOOD)]
+    wait_until_read()
+    guesses.append(Login('bob', 'right'))
+    wait_until_read()
+    DIRECTORY.is_open.set()
+    TAP.equal([{login.error() for login in guesses}, len(DIRECTORY.asked)], [{FAILED}, 5],
+              'of many guesses at one time, five are checked')
+    for name, password in ('carol', 'right'), ('alice', 'alice'):
+        DIRECTORY.close()
+        logins = [Login(name, password) for _ in range(FLOOD)]
+        wait_until_read()
+        DIRECTORY.is_open.set()
+        TAP.equal({login.error() for login in logins}, {None}, 'many right passwords at one time all succeed: ' + name)
+
+
+def test_names():
+    TAP.equal([Login(name, 'right').error() for name in ('Bob', 'bob ', 'bob@mail', 'Carol@mail')], [FAILED] * 3 + [None],
+              'a lock holds for other spellings and aliases')
+    TAP.equal([Login(name, 'right').error() for name in ('Mallory', 'mallory@mail')], [FAILED] * 2, 'and so does a host rule')
+    TAP.equal([Login('erin', password).error() for password in ['guess'] * 4 + ['key of frank', 'guess', 'right']],
+              [FAILED] * 4 + [None] + [FAILED] * 2, 'a login as another user does not clear the count of the name')
+
+
+# ---- the audit ----
+
+def events(**members):
+    with open(EVENTS) as file:
+        return [event for event in map(json.loads, file) if members.items() <= event.items()]
+
+
+def test_hang_up():
+    os.mkdir(AUDIT)
+    reload(modules='naughty events=' + EVENTS, audit_required=True, module_timeout=120000)
+    failed = claviger.metric(SERVER, 'claviger_logins_failed_total')
+    DIRECTORY.close()
+    logins = [Login('json', 'guess'), Login('json-right', 'right')]
+    sql = socket.create_connection(('127.0.0.1', SERVER.console_port))
+    startup = struct.pack('!I', 196608) + b'user\0console\0\0'
+    sql.sendall(struct.pack('!I', 4 + len(startup)) + startup)
+    sql.recv(100)
+    sql.sendall(b'p' + struct.pack('!I', 10) + b'guess\0')
+    client = claviger.Client(SERVER)
+    call = client.channel.unary_unary('/etcdserverpb.Auth/Authenticate').future(
+        faults.E.AuthenticateRequest(name='grpc', password='guess').SerializeToString())
+    assert wait_until(lambda: len(DIRECTORY.asked) == 4, 60)
+    waiting = Login('waiting', 'guess')
+    wait_until_read()
+    call.cancel()
+    for connection in logins + [sql, waiting]:
+        connection.close()
+    wait_until(lambda: len(claviger.children(SERVER)) == 2, 60)
+    wait_until_read()
+    DIRECTORY.is_open.set()
+    want = [('console', 'denied'), ('grpc', 'denied'), ('json', 'denied'), ('json-right', 'permitted'), ('waiting', 'denied')]
+    found = lambda: sorted((event['name'], event['decision']) for event in events(rpc='Auth/Authenticate', address='127.0.0.1'))
+    wait_until(lambda: found() == want, 30)
+    TAP.equal(found(), want, 'one event for each login, also if the client has given up')
+    count = lambda: claviger.metric(SERVER, 'claviger_logins_failed_total') - failed
+    TAP.ok(wait_until(lambda: count() == 3, 30) and 'login of user "grpc" from 127.0.0.1:' in claviger.log_since(SERVER, 0),
+           'the wrong passwords are counted and logged', count())
+    client.close()
+
+
+def test_hang_up_early():
+    """The client has gone before the authenticator has seen any of its logins."""
+    authenticator = claviger.auxiliary(SERVER, 'authentica')
+    os.kill(authenticator, signal.SIGSTOP)
+    login = Login('early', 'guess')
+    client = claviger.Client(SERVER)
+    grpc.channel_ready_future(client.channel).result(60)
+    authenticate = client.channel.unary_unary('/etcdserverpb.Auth/Authenticate')
+    request = faults.E.AuthenticateRequest(name='early', password='guess').SerializeToString()
+    calls = [authenticate.future(request) for _ in range(5)]
+    # the answer shows that the backend has read the calls before it
+    claviger.error_of(lambda: authenticate(faults.E.AuthenticateRequest(name='early', password='x' * 40000).SerializeToString()))
+    for call in calls:
+        call.cancel()
+    client.close()
+    login.close()
+    wait_until(lambda: len(claviger.children(SERVER)) == 1, 0.3)
+    os.kill(authenticator, signal.SIGCONT)
+    faults.only_worker_left(SERVER)
+    wait_until(lambda: len(events(name='early')) >= 7, 30)
+    TAP.equal(len(events(name='early')), 7, 'one event for each login whose password was not checked')
+
+
+def test_no_event():
+    os.rename(AUDIT, AUDIT + '.away')
+    TAP.equal([Login(*login).error() for login in (('alice', 'alice'), ('alice', 'guess'), ('ann', 'right'), ('ann', 'guess'))],
+              [NOT_AUDITED] * 4, 'without its event, a wrong password gets the answer of a right one')
+    os.rename(AUDIT + '.away', AUDIT)
+
+
+def test_backlog():
+    """A client gives up more writes than its backend keeps events for, and hangs up while the module is stuck."""
+    reload(audit_required=False)
+    token = faults.token_of(SERVER, 'root', 'root')
+    pipe = os.path.join(AUDIT, 'pipe')
+    os.mkfifo(pipe)
+    reload(modules='naughty events=' + pipe, audit_required=True, module_timeout=120000)
+    client = claviger.Client(SERVER)
+    put = client.channel.unary_unary('/etcdserverpb.KV/Put')
+    begin = lambda i: put.future(faults.E.PutRequest(key=b'k%d' % i).SerializeToString(), metadata=[('token', token)])
+    applied = lambda: int(claviger.metric(SERVER, 'etcd_debugging_mvcc_keys_total'))
+    before = applied()
+    for first in range(0, 1000, 100):
+        calls = [begin(i) for i in range(first, first + 100)]
+        assert wait_until(lambda: applied() == before + first + 100, 60)
+        for call in calls:
+            call.cancel()
+    TAP.equal(begin(1000).exception(60).details(), NOT_AUDITED, 'a write whose event has no room fails')
+    client.close()
+    # a backend waits 5 s for its other work
+    time.sleep(5.5)
+    lines = []
+    def read():
+        with open(os.open(pipe, os.O_RDWR)) as file:
+            lines.extend(file)
+    threading.Thread(target=read, daemon=True).start()
+    wait_until(lambda: len(lines) == 1000 or len(claviger.children(SERVER)) == 1, 60)
+    wait_until(lambda: len(lines) == 1000, 2)
+    TAP.equal([applied() - before, len(lines)], [1000, 1000], 'each applied write has its event')
+
+
+def test_stuck_sink():
+    """Without audit_required."""
+    pipe = os.path.join(AUDIT, 'stuck')
+    os.mkfifo(pipe)
+    reload(modules='naughty events=' + pipe, module_timeout=120000)
+    client = claviger.Client(SERVER, token=faults.token_of(SERVER, 'root', 'root'))
+    faults.only_worker_left(SERVER)
+    lost = lambda: claviger.metric(SERVER, 'claviger_audit_lost_total')
+    before = lost()
+    for _ in range(10):
+        faults.put(client, b'k', b'')
+    for backend in claviger.backends(SERVER):
+        os.kill(backend, signal.SIGKILL)
+    TAP.ok(wait_until(lambda: lost() - before == 9, 30), 'the unsent events of a killed backend are counted', lost() - before)
+    client.close()
+    guess = Login('alice', 'guess')
+    wait_until_read()
+    TAP.equal(select.select([guess], [], [], 1)[0], [], 'a refusal waits for its event, and a successful login does not')
+    with open(os.open(pipe, os.O_RDWR)):
+        TAP.equal(guess.error(), FAILED, 'then it has its usual error')
+        TAP.equal(SERVER.stop(), 0, 'the server stops cleanly')
+
+
+def main():
+    faults.set_up_auth(SERVER)
+    with open(os.path.join(SERVER.data, 'claviger_hba.conf'), 'w') as file:
+        file.write('host root all password\nhost alice all password\nhost mallory all reject\n'
+                   'host all all auth_http url=%s timeout_ms=60000\n' % DIRECTORY.service.url)
+    test_fair_turns()
+    test_abandoned()
+    test_long_queue()
+    test_simultaneous()
+    test_names()
+    test_hang_up()
+    test_hang_up_early()
+    test_no_event()
+    test_backlog()
+    test_stuck_sink()
+    TAP.done()
+
+
+DIRECTORY = Directory()
+SERVER = console.Server(['--first-request-timeout=0']).start()
+main()

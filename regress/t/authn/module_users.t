@@ -1,0 +1,197 @@
+#!/usr/bin/python3
+"""Users whom a module names: they are never taken for stored users, and they may be in many groups."""
+import json
+import os
+import subprocess
+import sys
+import time
+import uuid
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import claviger
+import console
+import jsonclient
+from claviger import b64, error_of, wait_until
+from faults import auth, get, put, token_of
+from modulehost import path, write
+from watching import Stream
+from webservice import Service, openssl
+
+TAP = claviger.Tap()
+DENIED = 'etcdserver: permission denied'
+FAILED = 'etcdserver: authentication failed, invalid user ID or password'
+INVALID = 'etcdserver: invalid auth token'
+RULES = '''host +root,+barred all reject
+host all all auth_jwt jwks_file=%(jwks)s issuer=groups roles_claim=roles
+host all all auth_jwt jwks_file=%(jwks)s issuer=stored
+host /^web all auth_http url=%(url)s
+host all all naughty
+'''
+ENTRA = [str(uuid.UUID(int=i)) for i in range(200)]
+ACTIVE_DIRECTORY = ['CN=SG-Application-Platform-Team-%03d,OU=Security Groups,OU=Europe,DC=corp,DC=example,DC=com' % i
+                    for i in range(200)]
+
+
+def url64(data):
+    return b64(data).rstrip('=').replace('+', '-').replace('/', '_')
+
+
+def sign(user, *roles, issuer='groups'):
+    claims = {'iss': issuer, 'exp': int(time.time()) + 3600, 'sub': user, 'roles': roles}
+    head = url64(json.dumps({'alg': 'RS256'})) + '.' + url64(json.dumps(claims))
+    return head + '.' + url64(openssl('dgst', '-sha256', '-sign', path('key'), data=head.encode()))
+
+
+def text_of(call):
+    error = error_of(call)
+    return error and error[1]
+
+
+def answer_login(handler, body):
+    """The web service of auth_http."""
+    user = json.loads(body).get('user')
+    roles = {'web': ACTIVE_DIRECTORY + ['r'], 'webmaster': ['unwanted', 'r']}.get(user)
+    return (404, '') if roles is None else (200, json.dumps({'user': user, 'roles': roles}))
+
+
+def read_with(token, server=None):
+    """The error of a Range with the token in its metadata."""
+    client = claviger.Client(server or SERVER, token=token)
+    try:
+        return text_of(lambda: get(client, b'a'))
+    finally:
+        client.close()
+
+
+def set_rules(text, server=None):
+    server = server or SERVER
+    with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
+        file.write('local root trust\n' + text % {'jwks': path('jwks'), 'url': SERVICE.url})
+    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True,
+                   stdout=subprocess.DEVNULL)
+
+
+def check_refusal(what, token, reason):
+    """In the metadata and in a login."""
+    position = os.path.getsize(SERVER.log)
+    TAP.equal([read_with(token), text_of(lambda: token_of(SERVER, 'token', token))], [INVALID, FAILED], 'refused: ' + what)
+    TAP.ok(wait_until(lambda: claviger.log_since(SERVER, position).count(reason) == 2, 5), 'the log says: ' + reason,
+           claviger.log_since(SERVER, position))
+
+
+def test_stored_names():
+    check_refusal('root without roles', sign('root'), 'a stored user has this name')
+    check_refusal('the name of another stored user', sign('alice', 'r'), 'a stored user has this name')
+    TAP.equal(text_of(lambda: token_of(SERVER, 'alice', 'good')), FAILED, 'also after a password that a module has checked')
+    TAP.equal(read_with(sign('alice', issuer='stored')), None, 'a module may name the stored user as such')
+
+
+def test_user_added():
+    """The name becomes that of a stored user while the user of a module works with it."""
+    clients = [claviger.Client(SERVER, token=token) for token in (sign('eve', 'r'), token_of(SERVER, 'eve', 'good'))]
+    watches = [Stream(client) for client in clients]
+    TAP.ok(not any(watch.create(key=b'a').canceled for watch in watches), 'watches with a JWT and with the token of a login')
+    lease = clients[0].call('etcdserverpb.Lease/LeaseGrant', faults.E.LeaseGrantRequest(TTL=600), faults.E.LeaseGrantResponse)
+    clients[0].call('etcdserverpb.KV/Put', faults.E.PutRequest(key=b'a1', lease=lease.ID), faults.E.PutResponse)
+    TAP.equal(ROOT.ask('SELECT owner FROM leases'), [['eve']], 'and a lease')
+    ROOT.ask("CREATE USER eve PASSWORD 'eve'")
+    TAP.equal([text_of(lambda: call(client)) for client in clients for call in (lambda c: get(c, b'a'), lambda c: put(c, b'a', b''))],
+              [INVALID] * 4, 'a stored user of that name ends the tokens')
+    TAP.ok(all(wait_until(lambda: watch.is_over.is_set() or (not watch.answers.empty() and watch.get().canceled), 10)
+               for watch in watches), 'and the watches')
+    TAP.equal(ROOT.ask('SELECT owner FROM leases'), [[None]], 'and does not inherit the lease')
+
+
+def test_user_deleted():
+    ROOT.ask("CREATE USER bob PASSWORD 'bob' IN ROLE r")
+    put(claviger.Client(SERVER, token=sign('bob', issuer='stored')), b'a-secret', b'')
+    TAP.ok(wait_until(lambda: 'a-secret' in str(ROOT.ask('SUGGEST ROLE FOR USER bob'))), 'a stored user has used a key')
+    ROOT.ask('DROP USER bob')
+    bob = console.Client(SERVER, 'token', sign('bob', 'r', 'clav_console'))
+    TAP.equal(bob.error('SUGGEST ROLE FOR USER bob'), '42501', 'a later user of a module with that name does not learn which')
+    TAP.equal(bob.ask("SELECT * FROM memberships WHERE role = 'r'"), [['bob', 'r']], 'but sees the roles of the grant')
+    TAP.equal(bob.value('SELECT current_user'), 'bob', 'and is the user whom the module has named')
+
+
+def console_roles(token):
+    try:
+        return console.Client(SERVER, 'token', token).ask('SELECT role FROM memberships')
+    except (console.Refused, ConnectionError) as error:
+        return str(error)
+
+
+def test_many_groups():
+    for what, groups in (('Entra', ENTRA), ('Active Directory', ACTIVE_DIRECTORY)):
+        token = sign('carol', 'r', 'clav_console', 'clav_status', *groups)
+        gateway = jsonclient.JsonClient(SERVER, token=token)
+        TAP.equal([read_with(token), text_of(lambda: token_of(SERVER, 'token', token)), text_of(lambda: token_of(SERVER, token, 'x')),
+                   text_of(lambda: put(gateway, b'a', b''))], [None] * 4,
+                  '200 groups of %s, %d bytes: as metadata, password, user name and HTTP header' % (what, len(token)))
+        roles = console_roles(token)
+        TAP.ok(roles[-2:] == [['clav_status'], ['r']] and len(roles) <= 3, 'in the console, with stored and predefined roles only', roles)
+    run = subprocess.run(['etcdctl', '--endpoints', SERVER.endpoint, '--user', 'token:' + token, 'put', 'a', 'x'],
+                         env=claviger.etcdctl_environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    TAP.equal(run.stdout, 'OK\n', 'with etcdctl')
+    TAP.equal(text_of(lambda: get(claviger.Client(SERVER, token=token_of(SERVER, 'web', 'x')), b'a')), None, 'from auth_http')
+    check_refusal('a group that only a host rule names', sign('carol', 'r', 'barred', *ENTRA), 'host rule')
+
+
+def test_groups_that_become_roles():
+    """The server asks about a token again after a minute; these changes count sooner."""
+    client = claviger.Client(SERVER, token=sign('carol', 'r', 'late', 'unwanted', *ENTRA))
+    token = token_of(SERVER, 'webmaster', 'x')
+    TAP.equal(text_of(lambda: get(client, b'z')), DENIED, 'a group that is no role gives nothing')
+    ROOT.ask("CREATE ROLE late; GRANT READ ON KEY 'z' TO late")
+    TAP.ok(wait_until(lambda: text_of(lambda: get(client, b'z')) is None, 20), 'until the role is added')
+    set_rules('host +unwanted all reject\n' + RULES)
+    TAP.ok(wait_until(lambda: text_of(lambda: get(client, b'z')) == INVALID, 20), 'a new host rule for a group ends the token')
+    TAP.ok(wait_until(lambda: read_with(token) == INVALID, 20), 'also that of a password login with few groups')
+
+
+def test_rule_about_a_group():
+    """The server forgets a group that is no role, so a module cannot tell who is in it."""
+    write('abac', 'deny read key a for role contractors\n')
+    server = console.Server(['--modules=abac file=' + path('abac')]).start()
+    faults.set_up_auth(server)
+    set_rules(RULES, server)
+
+    def read(*groups):
+        return read_with(sign('carol', 'r', *groups), server)
+    TAP.ok(wait_until(lambda: read('contractors', *ENTRA[100:]) == DENIED), 'a deny rule about a group that is no role lets nobody in')
+    TAP.ok('"contractors", which does not exist' in claviger.log_since(server, 0), 'the log names the role')
+    console.Client(server, path=server.socket_path).ask('CREATE ROLE contractors')
+    TAP.equal([read('contractors'), read()], [DENIED, None], 'with the role it denies the group only')
+    server.stop()
+
+
+def test_permanent_refusals():
+    for role in ENTRA[:30]:
+        ROOT.ask('CREATE ROLE "%s"' % role)
+    check_refusal('too many stored roles', sign('carol', *ENTRA), 'more than 1024 bytes together')
+    check_refusal('a long name', sign('x' * 1025, 'r'), 'name has more than 1024 bytes')
+    check_refusal('a stored user who does not exist', sign('carol', issuer='stored'), 'no stored user has this name')
+    set_rules(RULES.replace('naughty', 'password'))
+    for what, token, reason in (('too long', 'x' * 33000, 'more than 32768 bytes'),
+                                ('of an unknown issuer', sign('carol', issuer='other'), 'neither the server nor a module knows it')):
+        position = os.path.getsize(SERVER.log)
+        TAP.ok(read_with(token) == INVALID and wait_until(lambda: reason in claviger.log_since(SERVER, position), 5),
+               'the log has the reason for a token that is ' + what, claviger.log_since(SERVER, position))
+
+
+openssl('genpkey', '-algorithm', 'RSA', '-out', path('key'))
+MODULUS = openssl('rsa', '-in', path('key'), '-noout', '-modulus').decode().strip().split('=')[1]
+write('jwks', json.dumps({'keys': [{'kty': 'RSA', 'n': url64(bytes.fromhex(MODULUS)), 'e': 'AQAB'}]}))
+SERVICE = Service(answer_login, certificate=None)
+SERVER = console.Server().start()
+faults.set_up_auth(SERVER)
+set_rules(RULES)
+ROOT = console.Client(SERVER, path=SERVER.socket_path)
+test_stored_names()
+test_user_added()
+test_user_deleted()
+test_many_groups()
+test_groups_that_become_roles()
+test_rule_about_a_group()
+test_permanent_refusals()
+TAP.done()

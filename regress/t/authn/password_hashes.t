@@ -1,0 +1,150 @@
+#!/usr/bin/python3
+"""Passwords whose hashes come from etcd (bcrypt) or were made at a lower cost: they work, and
+the next login gives the user a new hash, without a new password."""
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+import warnings
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+with warnings.catch_warnings():
+    warnings.simplefilter('ignore', DeprecationWarning)
+    import crypt
+import faults
+import claviger
+from claviger import error_of
+from faults import AU, E, token_of, token_works, wait_for
+
+TAP = claviger.Tap()
+
+
+def set_hash(root, name, hashed):
+    """What a tool does that moves users from etcd."""
+    return error_of(lambda: root.call(AU + 'UserChangePassword', E.AuthUserChangePasswordRequest(
+        name=name, hashedPassword=hashed), E.AuthUserChangePasswordResponse))
+
+
+def hash_of(server, name):
+    """As an administrator finds it in a snapshot."""
+    lines = subprocess.run([os.path.join(claviger.BINDIR, 'clav_dump'), '--endpoint', server.url, '--user', 'root:root',
+                            '--show-password-hashes'], stdout=subprocess.PIPE, check=True, text=True).stdout
+    users = [user for user in map(json.loads, lines.splitlines()) if user.get('name') == name and 'roles' in user]
+    return users[0]['password_hash']
+
+
+def configure(server, text):
+    """Write claviger.conf, and wait until the authenticator has it, too."""
+    with open(os.path.join(server.data, 'claviger.conf'), 'w') as conf:
+        conf.write(text)
+    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True,
+                   stdout=subprocess.DEVNULL)
+
+
+def check_rotation(server):
+    """Two passwords are valid for a while."""
+    log_in = lambda *passwords: [error_of(lambda: token_of(server, 'alice', p)) is None for p in passwords]
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    change = lambda password: faults.auth(root, 'UserChangePassword', name='alice', password=password)
+    configure(server, 'password_grace = 3;\n')
+    change('second')
+    TAP.equal(log_in('from etcd', 'second', 'third'), [True, True, False], 'password_grace: the earlier password works, too')
+    change('third')
+    TAP.equal(log_in('from etcd', 'second', 'third'), [False, True, True], 'but never three')
+    TAP.ok('\n' not in hash_of(server, 'alice'), 'a dump shows the present hash')
+    server.stop()
+    server.start()
+    TAP.ok(wait_for(lambda: log_in('second', 'third') == [False, True]), 'and it ends after its time')
+    root.close()
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    configure(server, '')
+    change('last')
+    TAP.equal(log_in('third', 'last'), [False, True], 'without the setting, a change is one at once')
+    root.close()
+
+
+def check_times(server):
+    """A cheap old hash does not tell that its user exists."""
+    configure(server, 'argon2_iterations = 1000;\n')
+
+    def fastest(name):
+        times = []
+        for _ in range(5):
+            begun = time.monotonic()
+            error_of(lambda: token_of(server, name, 'wrong'))
+            times.append(time.monotonic() - begun)
+        return min(times)
+
+    fastest('nobody')
+    alice, nobody = fastest('alice'), fastest('nobody')
+    print('# a wrong password for a user with a cheap hash %.0f ms, for nobody %.0f ms' % (alice * 1000, nobody * 1000))
+    TAP.ok(0.7 < alice / nobody < 1.5, 'a wrong password takes as long for a user with an old hash as for nobody',
+           '%.3f and %.3f s' % (alice, nobody))
+
+
+def check_first_guess(server):
+    """Nor does a hash that costs more than those of today, also if nobody has logged in yet."""
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    faults.auth(root, 'UserChangePassword', name='alice', password='dear')
+    root.close()
+    with open(os.path.join(server.data, 'claviger.conf'), 'w') as conf:
+        conf.write('argon2_iterations = 1;\n')
+    server.stop()
+    server.start()
+
+    def time_of(name):
+        begun = time.monotonic()
+        error_of(lambda: token_of(server, name, 'wrong'))
+        return time.monotonic() - begun
+
+    nobody, alice = min(time_of('nobody'), time_of('nobody')), time_of('alice')
+    print('# the first wrong password for a user with a dear hash %.0f ms, for nobody %.0f ms' % (alice * 1000, nobody * 1000))
+    TAP.ok(alice < 3 * nobody, 'the first wrong password takes as long for a user with a dear hash as for nobody',
+           '%.3f and %.3f s' % (alice, nobody))
+
+
+def main():
+    server = claviger.Server(args=['--argon2-memory=64']).start()
+    with open(os.path.join(server.data, 'claviger.conf'), 'w') as conf:
+        conf.write('argon2_iterations = 1;\n')
+    server.stop()
+    server.start()
+    faults.set_up_auth(server)
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+
+    bcrypt = crypt.crypt('from etcd', '$2b$05$abcdefghijklmnopqrstuu')
+    TAP.equal(set_hash(root, 'alice', bcrypt), None, 'a hash of bcrypt is taken')
+    TAP.equal(hash_of(server, 'alice'), bcrypt, 'and stored')
+    TAP.ok(set_hash(root, 'alice', bcrypt.replace('$05$', '$31$')) is not None, 'one that would take days is refused')
+    TAP.ok(error_of(lambda: token_of(server, 'alice', 'from Etcd')) is not None, 'a wrong password is refused')
+    TAP.equal(hash_of(server, 'alice'), bcrypt, 'and changes nothing')
+    first = token_of(server, 'alice', 'from etcd')
+    TAP.ok(wait_for(lambda: hash_of(server, 'alice').startswith('$argon2id$v=19$m=64,t=1,p=1$')),
+           'the right one gets a new hash', hash_of(server, 'alice'))
+    second = token_of(server, 'alice', 'from etcd')
+    TAP.equal([token_works(server, first), token_works(server, second)], [True, True], 'tokens from before and after are valid')
+
+    position = os.path.getsize(server.log)
+    with open(os.path.join(server.data, 'claviger.conf'), 'w') as conf:
+        conf.write('argon2_iterations = 3;\n')
+    os.kill(server.process.pid, signal.SIGHUP)
+    wait_for(lambda: 'reloaded' in faults.log_since(server, position))
+    TAP.ok(wait_for(lambda: token_of(server, 'alice', 'from etcd') and
+                    hash_of(server, 'alice').startswith('$argon2id$v=19$m=64,t=3,p=1$')),
+           'after a reload with a higher cost, the next login gets a new hash', hash_of(server, 'alice'))
+    TAP.ok(token_works(server, first), 'and the first token is still valid')
+    root.close()
+    server.stop()
+    server.start()
+    TAP.equal([error_of(lambda: token_of(server, 'alice', p)) is None for p in ('from etcd', 'alice')], [True, False],
+              'the password works after a restart')
+    check_rotation(server)
+    check_times(server)
+    check_first_guess(server)
+    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.done()
+
+
+main()

@@ -1,0 +1,96 @@
+#!/usr/bin/python3
+# check-long: no asan
+"""A client certificate that is revoked, or not trusted any more, ends its
+connections with the reload that says so; the others go on.  Their backends open no
+file for it."""
+import os
+import re
+import shutil
+import signal
+import sys
+import tempfile
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import certs
+import claviger
+import grpc
+from claviger import error_of
+
+TAP = claviger.Tap()
+
+
+def make_files(directory):
+    """Certificates of alice and bob, lists with and without alice, and another CA."""
+    authority = certs.Authority(directory)
+    for name in 'server', 'alice', 'bob':
+        authority.issue(name)
+    authority.crl('nobody.pem')
+    authority.revoke('alice')
+    authority.crl('alice.pem')
+    other = certs.Authority(name='another')
+    shutil.copy(other.ca, authority.file('other.crt'))
+
+
+def reload(server):
+    """Until the backends have been told, who look before they answer the next
+    request; what the log says."""
+    position = os.path.getsize(server.log)
+    server.process.send_signal(signal.SIGHUP)
+    if not claviger.wait_until(lambda: re.search('settings (not )?reloaded', claviger.log_since(server, position))):
+        raise RuntimeError('no reload: ' + claviger.log_since(server, position))
+    return claviger.log_since(server, position)
+
+
+def openers(record, position):
+    """Names of the processes that have opened files since the record had this size."""
+    with open(record) as file:
+        file.seek(position)
+        # a new backend writes this one before it reads from its client
+        return {line.split('\t')[0] for line in file if not line.endswith('/proc/self/oom_score_adj\n')}
+
+
+def main():
+    with tempfile.TemporaryDirectory() as directory:
+        make_files(directory)
+        at = lambda name: os.path.join(directory, name)
+        shutil.copy(at('nobody.pem'), at('crl.pem'))
+        shutil.copy(at('ca.crt'), at('trusted.crt'))
+        server = claviger.Server(args=['--cert-file', at('server.crt'), '--key-file', at('server.key'), '--client-cert-auth',
+                                       '--trusted-ca-file', at('trusted.crt'), '--client-crl-file', at('crl.pem'),
+                                       '--log-outputs', 'stderr,' + at('log')],
+                                 tls=True, env={
+                                     'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'opens.so'),
+                                     'OPENS_FILE': at('opens')}).start()
+        alice, bob = (claviger.Watcher(server, directory, name) for name in ('alice', 'bob'))
+
+        position = os.path.getsize(at('opens'))
+        reload(server)
+        alice.put(b'1')
+        TAP.equal([w.next_value() for w in (alice, bob)], [b'1'] * 2,
+                  'a reload that changes nothing ends nothing')
+        shutil.copy(at('alice.pem'), at('crl.pem'))
+        begun = time.monotonic()
+        reload(server)
+        TAP.equal(alice.end(), grpc.StatusCode.UNAVAILABLE, 'who was revoked is gone')
+        print('# revoked after %.0f ms' % ((time.monotonic() - begun) * 1000))
+        TAP.equal((error_of(lambda: alice.put(b'x')) or [None])[0], grpc.StatusCode.UNAVAILABLE, 'and does not come back')
+        bob.put(b'2')
+        TAP.equal(bob.next_value(), b'2', 'the other goes on')
+
+        # what cannot be loaded changes nothing
+        os.rename(at('trusted.crt'), at('kept.crt'))
+        TAP.ok('settings not reloaded' in reload(server), 'a reload without the file of the CA')
+        bob.put(b'3')
+        TAP.equal(bob.next_value(), b'3', 'the other goes on all the same')
+        shutil.copy(at('other.crt'), at('trusted.crt'))
+        reload(server)
+        TAP.equal(bob.end(), grpc.StatusCode.UNAVAILABLE, 'nobody is left when his CA is not trusted any more')
+        TAP.ok(claviger.wait_until(lambda: 'clav lessor' in openers(at('opens'), position)),
+               'other processes read the settings file again')
+        TAP.ok('clav backend' not in openers(at('opens'), position), 'no backend opened a file meanwhile')
+        TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.done()
+
+
+main()

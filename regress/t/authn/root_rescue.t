@@ -1,0 +1,85 @@
+#!/usr/bin/python3
+"""The password of root is lost: clav_ctl rescue, and a restart."""
+import json
+import os
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import claviger
+from claviger import error_of
+from faults import auth, put, token_of, wait_for
+
+TAP = claviger.Tap()
+
+
+def rescue(directory, password):
+    run = subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'rescue', '-D', directory], input=password + '\n',
+                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    return run.returncode, run.stdout
+
+
+def log_in(server, name, password):
+    return error_of(lambda: token_of(server, name, password)) is None
+
+
+def rescues(audit):
+    with open(audit) as file:
+        return [json.loads(line) for line in file if 'Control/Rescue' in line]
+
+
+def main():
+    audit = os.path.join(claviger._tmp, 'audit')
+    server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules', 'auth_delay attempts=1000 address_attempts=0; audit_log file=' + audit]).start()
+    file = os.path.join(server.data, 'claviger.rescue')
+    faults.set_up_auth(server)
+    server.stop()
+
+    TAP.equal(rescue(server.data, '')[0], 1, 'an empty password is refused')
+    status, text = rescue(server.data, 'new\r')
+    TAP.ok(status == 1 and 'carriage return' in text, 'so is a line from Windows, which root could not type', text)
+    TAP.equal(rescue(server.dir, 'new')[0], 1, 'and a directory without a server')
+    status, text = rescue(server.data, 'new')
+    TAP.ok(status == 0 and 'next time' in text, 'clav_ctl rescue says when it works', text)
+    with open(file) as request:
+        TAP.ok('new' not in request.read() and os.stat(file).st_mode & 0o777 == 0o600,
+               'the password is not in the file, and nobody else reads it')
+    position = os.path.getsize(server.log)
+    server.start()
+    TAP.ok(wait_for(lambda: log_in(server, 'root', 'new')), 'root logs in with the new password')
+    TAP.ok(wait_for(lambda: not os.path.exists(file)), 'the file is gone')
+    TAP.ok('root has a new password: clav_ctl rescue, uid %d' % os.getuid() in faults.log_since(server, position),
+           'the log tells it', faults.log_since(server, position))
+    TAP.equal([(e['class'], e['target_user'], 'uid %d' % os.getuid() in e['name']) for e in wait_for(lambda: rescues(audit))],
+              [('auth', 'root', True)], 'and so does the audit')
+    TAP.equal([log_in(server, 'root', 'root'), log_in(server, 'alice', 'alice')], [False, True],
+              'the old password is void, and those of others are not')
+    root = claviger.Client(server, token=token_of(server, 'root', 'new'))
+    TAP.equal(error_of(lambda: put(root, b'z', b'1')), None, 'root may do everything')
+
+    # without authentication even root may be gone, or a user like others
+    auth(root, 'AuthDisable')
+    auth(root, 'UserDelete', name='root')
+    root.close()
+    server.stop()
+    rescue(server.data, 'newer')
+    server.start()
+    TAP.ok(wait_for(lambda: not os.path.exists(file)), 'root is deleted: the rescue adds him')
+    client = claviger.Client(server)
+    TAP.equal(error_of(lambda: auth(client, 'AuthEnable')), None, 'with the role root')
+    TAP.ok(log_in(server, 'root', 'newer'), 'and the password')
+    client.close()
+
+    server.stop()
+    with open(file, 'w') as request:
+        request.write('x\ny\n')
+    position = os.path.getsize(server.log)
+    server.start()
+    TAP.ok(wait_for(lambda: 'was not written by clav_ctl rescue' in faults.log_since(server, position)) and
+           log_in(server, 'root', 'newer'), 'a file with something else is reported, and changes nothing')
+    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.done()
+
+
+main()

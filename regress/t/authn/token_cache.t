@@ -1,0 +1,353 @@
+#!/usr/bin/python3
+"""Backends find tokens in shared memory: reads on new connections go on while the authenticator is
+stopped, and each way in which a token ends takes effect meanwhile.
+
+A token that a backend does not find waits for the stopped authenticator.  So "is not served" means that
+a short deadline passes; the same token is refused once the authenticator runs again.
+"""
+import base64
+import contextlib
+import hashlib
+import hmac
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import claviger
+import console
+import grpc
+from claviger import error_of, metric
+from cluster import Cluster
+from clusterauth import Member, fingerprint
+from faults import E, KV, UNAUTHENTICATED, auth, get, put, token_of, wait_for
+from watching import Stream
+
+TAP = claviger.Tap()
+SHORT = 0.3                     # seconds for a request that must not be served
+KEY_FILE = os.path.join(claviger._tmp, 'key')
+KEY, OTHER_KEY = 'k' * 32, 'o' * 32
+JWT = ['--auth-token=jwt,sign-method=HS256,ttl=1h,priv-key=' + KEY_FILE]
+RULES = 'local all password\nhost +barred all reject\n%shost all all password\n'
+VERIFICATIONS = 'claviger_jwt_verifications_total'
+
+
+def write(path, text):
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), 'w') as file:
+        file.write(text)
+
+
+def reload(server):
+    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True,
+                   stdout=subprocess.DEVNULL)
+
+
+def authenticator(server):
+    return wait_for(lambda: claviger.auxiliary(server, 'authentica'))
+
+
+@contextlib.contextmanager
+def stopped(server):
+    pid = authenticator(server)
+    os.kill(pid, signal.SIGSTOP)
+    wait_for(lambda: faults.is_stopped(pid))
+    try:
+        yield pid
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGCONT)
+
+
+def on_new_connection(server, token, request):
+    client = claviger.Client(server, token=token)
+    try:
+        return error_of(lambda: request(client))
+    finally:
+        client.close()
+
+
+def read(server, token, timeout=60, **more):
+    return on_new_connection(server, token, lambda client: get(client, b'a', timeout, **more))
+
+
+def is_served(server, token, **more):
+    return read(server, token, SHORT, **more) is None
+
+
+def txn(client, operation, timeout=60):
+    return client.call(KV + 'Txn', E.TxnRequest(success=[operation]), E.TxnResponse, timeout)
+
+
+def sign(user, revision, seconds=3600, key=KEY):
+    def b64(data):
+        return base64.urlsafe_b64encode(data).rstrip(b'=')
+    claims = {'username': user, 'revision': revision, 'exp': int(time.time() + seconds)}
+    text = b64(b'{"alg":"HS256"}') + b'.' + b64(json.dumps(claims).encode())
+    return (text + b'.' + b64(hmac.new(key.encode(), text, hashlib.sha256).digest())).decode()
+
+
+def start(*args, env=None):
+    """The server, and a connection of root that has its session authorization."""
+    server = claviger.Server(args=list(args) + claviger.CHEAP_LOGINS, env=env)
+    server.rules = os.path.join(server.dir, 'rules')
+    server.console = os.path.join(server.dir, '.s.PGSQL.5432')
+    write(server.rules, RULES % '')
+    server.args += ['--hba-file=' + server.rules, '--listen-console=unix://' + server.console]
+    faults.set_up_auth(server.start())
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    auth(root, 'RoleAdd', name='barred')
+    return server, root
+
+
+def add_user(server, root, name):
+    auth(root, 'UserAdd', name=name, password=name)
+    auth(root, 'UserGrantRole', user=name, role='r')
+    return token_of(server, name, name)
+
+
+def watch(server, token):
+    stream = Stream(claviger.Client(server, token=token))
+    created = stream.create(key=b'a')
+    assert created and not created.canceled, (created, stream.error)
+    return stream
+
+
+def has_ended(stream):
+    return wait_for(lambda: stream.is_over.is_set() or (not stream.answers.empty() and stream.get().canceled), 20)
+
+
+def check_reads(kind, server, root):
+    token = add_user(server, root, 'reader')
+    alice = claviger.Client(server, token=token)
+    hits = metric(server, 'claviger_token_cache_hits_total')
+    with stopped(server):
+        TAP.equal(error_of(lambda: get(alice, b'a')), None, kind + ': Range on a new connection, without the authenticator')
+        TAP.equal(on_new_connection(server, token, lambda c: txn(c, E.RequestOp(request_range=E.RangeRequest(key=b'a')))),
+                  None, kind + ': a Txn that only reads')
+        stream = watch(server, token)
+        put(root, b'a', b'event')
+        TAP.equal(stream.get().events[0].kv.value, b'event', kind + ': a watch')
+        TAP.equal(metric(server, 'claviger_token_cache_hits_total') - hits, 3, kind + ': the hits are counted')
+        TAP.equal(error_of(lambda: get(alice, b'z'))[0], grpc.StatusCode.PERMISSION_DENIED, kind + ': permissions apply')
+        TAP.ok(not is_served(server, token[:5] + ('A' if token[5] != 'A' else 'B') + token[6:]),
+               kind + ': a token with another letter is not served')
+        writes = [lambda: put(alice, b'a', b'early', SHORT),
+                  lambda: txn(alice, E.RequestOp(request_put=E.PutRequest(key=b'a', value=b'early')), SHORT)]
+        TAP.equal([error_of(request)[0] for request in writes], [grpc.StatusCode.DEADLINE_EXCEEDED] * 2,
+                  kind + ': writes wait for the authenticator')
+    TAP.equal(error_of(lambda: put(alice, b'a', b'late')), None, kind + ': and work when it runs again')
+    TAP.equal(stream.get().events[0].kv.value, b'late', kind + ': the watch goes on')
+    session = console.Client(server, 'root', 'root', server.console)
+    TAP.ok(wait_for(lambda: session.error('SUGGEST ROLE FOR USER reader') is None), kind + ': the usage is known')
+    stream.close()
+    alice.close()
+
+
+def check_end(what, server, token, change, ends_watch=True):
+    with stopped(server):
+        stream = watch(server, token)
+        change()
+        TAP.ok(not is_served(server, token), what + ': the token is not served')
+        if ends_watch:
+            TAP.ok(has_ended(stream), what + ': its watch ends')
+    TAP.equal(read(server, token), UNAUTHENTICATED, what + ': the authenticator refuses it')
+    TAP.ok(ends_watch or has_ended(stream), what + ': no watch is left')
+    stream.close()
+
+
+def check_ends(kind, server, root):
+    def add_again():
+        auth(root, 'UserDelete', name='twice')
+        auth(root, 'UserAdd', name='twice', options=faults.A.UserAddOptions(no_password=True))
+        auth(root, 'UserGrantRole', user='twice', role='r')
+
+    def reject():
+        write(server.rules, RULES % 'host rejected 127.0.0.1/32 reject\n')
+        reload(server)
+
+    changes = {
+        'deleted': lambda: auth(root, 'UserDelete', name='deleted'),
+        'twice': add_again,
+        'promoted': lambda: auth(root, 'UserGrantRole', user='promoted', role='barred'),
+        'rejected': reject,
+    }
+    for name, change in changes.items():
+        check_end('%s, user %s' % (kind, name), server, add_user(server, root, name), change)
+
+
+def check_death(kind, server, root):
+    """Nobody could revoke a watch whose token the authenticator has never recorded."""
+    token = add_user(server, root, 'orphan')
+    with stopped(server) as pid:
+        stream = watch(server, token)
+        os.kill(pid, signal.SIGKILL)
+    wait_for(lambda: authenticator(server) != pid)
+    TAP.equal(read(server, token), None, kind + ': the token outlives the authenticator')
+    write(server.rules, RULES % 'host orphan all reject\n')
+    reload(server)
+    TAP.ok(has_ended(stream), kind + ': a watch from before its restart does not escape new rules')
+    stream.close()
+
+
+def check_simple():
+    server, root = start()
+    check_reads('simple', server, root)
+    check_ends('simple', server, root)
+    check_death('simple', server, root)
+
+    def off_and_on():
+        auth(root, 'AuthDisable')
+        auth(root, 'AuthEnable')
+    check_end('auth is disabled and enabled', server, token_of(server, 'alice', 'alice'), off_and_on)
+    TAP.equal(server.stop(), 0, 'the server stops in order')
+
+
+def check_idle_time():
+    ttl = 3
+    server, _ = start('--auth-token-ttl=%d' % ttl)
+    for _ in range(10):
+        last, longest = time.monotonic(), 0
+        used, idle = token_of(server, 'alice', 'alice'), token_of(server, 'alice', 'alice')
+        end, errors = time.monotonic() + ttl + 1, set()
+        while last < end:
+            begun = time.monotonic()
+            errors.add(read(server, used))
+            longest, last = max(longest, time.monotonic() - last), begun
+            time.sleep(0.2)
+        # Was it in use, or did the machine let it lie for too long?
+        if longest < 1:
+            break
+    TAP.equal(errors, {None}, 'one read on each of many connections keeps a simple token alive')
+    TAP.equal(read(server, idle), UNAUTHENTICATED, 'and no other token')
+    for _ in range(10):
+        used, begun = token_of(server, 'alice', 'alice'), time.monotonic()
+        time.sleep(ttl - 1)
+        with stopped(server):
+            read(server, used, 1)
+            time.sleep(0.3)
+        is_in_time = time.monotonic() - begun < ttl - 0.3
+        time.sleep(1.5)
+        error = read(server, used)
+        if is_in_time and time.monotonic() - begun < 2 * ttl - 1:
+            break
+    TAP.equal(error, None, 'a use counts even if the client has gone before the authenticator learns of it')
+    with stopped(server):
+        time.sleep(ttl + 1)
+        TAP.ok(not is_served(server, used), 'an idle token is not served, though nobody has removed it')
+    server.kill9()
+
+
+def check_jwt():
+    points = faults.Points([('tokencache-writing', 'stop')])
+    server, root = start(*JWT, env=points.env())
+    revision = auth(root, 'AuthStatus').authRevision
+    before = metric(server, VERIFICATIONS)
+    token = sign('alice', revision)
+    errors = {read(server, token) for _ in range(20)}
+    errors |= {on_new_connection(server, token, lambda c: put(c, b'a', b'')) for _ in range(5)}
+    TAP.equal((errors, metric(server, VERIFICATIONS) - before), ({None}, 1), 'one verification for 25 connections')
+    check_reads('JWT', server, root)
+
+    brief = sign('alice', revision, 3 * claviger.SLOW)
+    TAP.equal(read(server, brief), None, 'a JWT with a short life is verified')
+    check_end('a JWT expires', server, brief, lambda: time.sleep(3 * claviger.SLOW), ends_watch=False)
+    future = sign('alice', 10 ** 6)
+    read(server, future)
+    with stopped(server):
+        TAP.ok(not is_served(server, future), 'a JWT from the future of this member is left to the authenticator')
+
+    half = sign('alice', revision, 4000)
+    pid = authenticator(server)
+    points.arm('tokencache-writing', 'stop')
+    TAP.ok(not is_served(server, half) and wait_for(lambda: faults.is_stopped(pid)) and not is_served(server, half),
+           'an entry that the authenticator has not finished is not served')
+    TAP.equal(read(server, token), None, 'other entries are')
+    write(KEY_FILE, OTHER_KEY)
+    os.kill(pid, signal.SIGKILL)
+    wait_for(lambda: authenticator(server) != pid)
+    TAP.equal([read(server, sign('alice', revision, key=OTHER_KEY)), read(server, token), read(server, half)],
+              [None, UNAUTHENTICATED, UNAUTHENTICATED], 'a new authenticator with another key drops all entries')
+
+    def change_key():
+        write(KEY_FILE, KEY)
+        reload(server)
+    check_end('a reload removes the key', server, token_of(server, 'alice', 'alice'), change_key, ends_watch=False)
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    check_ends('JWT', server, root)
+    check_death('JWT', server, root)
+    TAP.equal(server.stop(), 0, 'the server stops in order')
+
+
+def check_connection_limit():
+    server, _ = start('--max-connections-per-user=2')
+    token = token_of(server, 'alice', 'alice')
+    wait_for(lambda: len(claviger.backends(server)) <= 1)
+    with stopped(server):
+        clients = [claviger.Client(server, token=token) for _ in range(3)]
+        errors = [error_of(lambda: get(client, b'a')) for client in clients]
+    TAP.ok(errors[:2] == [None, None] and 'too many connections' in str(errors[2]),
+           'a hit does not get round max_connections_per_user', errors)
+    server.kill9()
+
+
+def check_audit():
+    """An event names its user only after the authenticator has accepted the token."""
+    server, _ = start('--modules', 'naughty events=' + os.path.join(claviger._tmp, 'events'))
+    token = token_of(server, 'alice', 'alice')
+    with stopped(server):
+        TAP.ok(not is_served(server, token), 'with a module for audit or policy, every token waits for the authenticator')
+    server.kill9()
+
+
+def check_cluster(kind, args):
+    """Other members change what the member with the stopped authenticator must refuse."""
+    cluster = Cluster(3, args + claviger.CHEAP_LOGINS + ['--auth-max-staleness=2'], kind=Member)
+    cluster.start().enable_auth()
+    leader, member = cluster.leader(), cluster.followers()[0]
+    tokens = {name: leader.add_user(name) for name in ('changed', 'late', 'cut', 'revoked')}
+    cluster.wait_applied()
+    if kind == 'JWT':
+        before = metric(member, VERIFICATIONS)
+        errors = {read(member, token) for token in tokens.values() for _ in range(3)}
+        TAP.equal((errors, metric(member, VERIFICATIONS) - before), ({None}, len(tokens)),
+                  'each member verifies a JWT once')
+
+    def apply(change):
+        change()
+        cluster.wait_applied()
+    member.status()
+    check_end(kind + ', a new password at another member', member, tokens['changed'],
+              lambda: apply(lambda: leader.call('Auth/UserChangePassword', name='changed', password='new')))
+    if kind == 'simple':
+        check_end('REVOKE TOKEN at another member', member, tokens['revoked'],
+                  lambda: apply(lambda: leader.console().ask("REVOKE TOKEN '%s'" % fingerprint(tokens['revoked']))))
+    with stopped(member):
+        with member.lagging() as ask:
+            leader.call('Auth/UserDelete', name='late')
+            outcomes = ask({'read': lambda: get(claviger.Client(member, token=tokens['late']), b'a', 2)})
+        TAP.ok(outcomes['read'] is not None, kind + ': a linearizable read at a lagging member knows each revocation')
+        TAP.equal(read(member, tokens['cut'], serializable=True), None, kind + ': a follower serves a serializable read')
+        for other in cluster.others(member):
+            other.pause()
+        time.sleep(2.1)
+        TAP.ok(not is_served(member, tokens['cut'], serializable=True), kind + ': but not beyond auth_max_staleness')
+    cluster.kill9()
+
+
+def main():
+    write(KEY_FILE, KEY)
+    check_simple()
+    check_idle_time()
+    check_jwt()
+    check_connection_limit()
+    check_audit()
+    check_cluster('simple', [])
+    check_cluster('JWT', JWT)
+    TAP.done()
+
+
+main()

@@ -1,0 +1,295 @@
+#!/usr/bin/python3
+"""What modules for the audit are told, and that no request is answered without it if a setting says so."""
+import json
+import os
+import subprocess
+import sys
+import threading
+import urllib.request
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import claviger
+import console
+from claviger import error_of
+from faults import E, auth, get, put, token_of, wait_for
+from watching import Stream
+
+TAP = claviger.Tap()
+NOT_AUDITED = 'claviger: the audit is not available, and no request is answered without it'
+DIRECTORY = os.path.join(claviger._tmp, 'audit')
+FILE = os.path.join(DIRECTORY, 'events')
+SECRETS = ('hunter2', 'the value', os.urandom(32).hex())
+
+
+def text_of(call):
+    error = error_of(call)
+    return error and error[1]
+
+
+def events():
+    with open(FILE) as file:
+        return [json.loads(line) for line in file]
+
+
+def last(n, condition=lambda: True):
+    """The last events, without their time, as soon as the condition holds."""
+    wait_for(condition)
+    return [{k: v for k, v in e.items() if k != 'time'} for e in events()[-n:]]
+
+
+def reload(server, **settings):
+    with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
+        file.writelines('%s = %s;\n' % item for item in settings.items())
+    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True,
+                   stdout=subprocess.DEVNULL)
+
+
+def check_events(server):
+    count = lambda n: lambda: len(events()) >= n
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+    text_of(lambda: token_of(server, 'mallory', SECRETS[0]))
+    at = {'address': '127.0.0.1'}
+    TAP.equal(last(3, count(3)), [
+        dict(at, **{'class': 'logins', 'rpc': 'Auth/Authenticate', 'decision': decision, 'name': name})
+        for name, decision in (('root', 'permitted'), ('alice', 'permitted'), ('mallory', 'denied'))], 'logins')
+    who = {'user': 'alice', 'by': 'token', 'address': '127.0.0.1'}
+    put(alice, b'a"\n', SECRETS[1].encode())
+    get(alice, b'a0', range_end=b'a\xff')
+    text_of(lambda: put(alice, b'z\0', b'x'))
+    TAP.equal(last(3, count(6)), [
+        dict(who, **{'class': 'writes', 'rpc': 'KV/Put', 'decision': 'permitted',
+                     'keys': [{'access': 'write', 'key': 'a"\n', 'role': 'r'}]}),
+        dict(who, **{'class': 'reads', 'rpc': 'KV/Range', 'decision': 'permitted',
+                     'keys': [{'access': 'read', 'key': 'a0', 'range_end_base64': 'Yf8', 'role': 'r'}]}),
+        dict(who, **{'class': 'denied', 'rpc': 'KV/Put', 'decision': 'denied', 'error': 'etcdserver: permission denied',
+                     'keys': [{'access': 'write', 'key': 'z\0'}]})], 'a write, a read, and what is denied')
+    auth(root, 'UserAdd', name='bob', password=SECRETS[0])
+    auth(root, 'UserGrantRole', user='bob', role='r')
+    auth(root, 'RoleGrantPermission', name='r', perm=faults.A.Permission(permType=1, key=b'b', range_end=b'c'))
+    auth(root, 'RoleRevokePermission', role='r', key=b'b', range_end=b'c')
+    changes = last(4, count(10))
+    TAP.equal([e.pop('rpc') for e in changes],
+              ['Auth/UserAdd', 'Auth/UserGrantRole', 'Auth/RoleGrantPermission', 'Auth/RoleRevokePermission'],
+              'a change of users and roles is one event')
+    by_root = dict(at, **{'user': 'root', 'by': 'token', 'class': 'auth', 'decision': 'permitted'})
+    TAP.equal(changes, [dict(by_root, **more) for more in (
+        {'target_user': 'bob'}, {'target_user': 'bob', 'target_role': 'r'},
+        {'target_role': 'r', 'permission': 'write', 'key': 'b', 'range_end': 'c'},
+        {'target_role': 'r', 'key': 'b', 'range_end': 'c'})], 'and says what is changed')
+    alice.call('etcdserverpb.Lease/LeaseGrant', E.LeaseGrantRequest(TTL=60), E.LeaseGrantResponse)
+    text_of(lambda: root.call('etcdserverpb.Maintenance/HashKV', E.HashKVRequest(), E.HashKVResponse))
+    urllib.request.urlopen(server.url + '/health', timeout=10).close()
+    get(alice, b'a')
+    TAP.equal([(e['rpc'], e['class']) for e in last(3, count(13))],
+              [('Lease/LeaseGrant', 'writes'), ('Maintenance/HashKV', 'denied'), ('KV/Range', 'reads')],
+              'a lease is a write, the module denies keys of the hash, and /health is no event')
+    update = E.MemberUpdateRequest(ID=0xab, peerURLs=['http://a:1'])
+    text_of(lambda: root.call('etcdserverpb.Cluster/MemberUpdate', update, E.MemberUpdateResponse))
+    event = last(1, count(14))[0]
+    TAP.equal((event.get('target_member'), event.get('peer_urls')), ('ab', 'http://a:1'), 'a change of a member')
+    watch = Stream(alice)
+    watch.create(key=b'a')
+    TAP.equal(last(1, lambda: events()[-1]['rpc'] == 'Watch/Watch')[0].get('keys'),
+              [{'access': 'read', 'key': 'a', 'role': 'r'}], 'a watch')
+    text_of(lambda: get(claviger.Client(server), b'a'))
+    TAP.equal(last(1, lambda: events()[-1]['class'] == 'denied')[0].get('user'), None, 'nobody')
+    text_of(lambda: token_of(server, SECRETS[2], 'x'))
+    TAP.equal(last(1, lambda: events()[-1]['class'] == 'logins')[0]['name'], SECRETS[2][:8] + '...', 'a token as user name')
+    with open(FILE) as file, open(server.log) as log:
+        text = file.read() + log.read()
+    TAP.equal([s for s in SECRETS if s in text], [], 'no secret and no value is among it')
+    return alice
+
+
+def check_required(server, alice):
+    modules = '"naughty events=%s"' % FILE
+    os.rename(DIRECTORY, DIRECTORY + '.away')
+    TAP.equal(text_of(lambda: put(alice, b'a1', b'x')), None, 'the sink fails: by default, requests go on')
+    TAP.ok(wait_for(lambda: claviger.metric(server, 'claviger_audit_lost_total') > 0), 'and the loss is counted')
+    reload(server, modules=modules, audit_required='true')
+    TAP.equal([text_of(lambda: get(alice, b'a')), text_of(lambda: put(alice, b'a1', b'x')),
+               text_of(lambda: token_of(server, 'alice', 'alice'))], [NOT_AUDITED] * 3, 'audit_required: no answer')
+    watch = Stream(alice)
+    watch.send(create_request=E.WatchCreateRequest(key=b'a'))
+    TAP.ok(watch.ended(5), 'and no watch')
+    os.rename(DIRECTORY + '.away', DIRECTORY)
+    TAP.equal([text_of(lambda: get(alice, b'a')), text_of(lambda: put(alice, b'a1', b'x'))], [None, None], 'the sink works again')
+    before = len(events())
+    for i in range(200):
+        put(alice, b'a%d' % i, b'x')
+    TAP.equal(len(events()) - before, 200, 'each answer comes after its event')
+
+
+def check_padding(server, alice):
+    """With audit_required, so each event is there before its answer."""
+    def txn(client, **fields):
+        """Its error, its events, and their bytes."""
+        size, n = os.path.getsize(FILE), len(events())
+        error = text_of(lambda: client.call('etcdserverpb.KV/Txn', E.TxnRequest(**fields), E.TxnResponse))
+        return error, events()[n:], os.path.getsize(FILE) - size
+
+    write = lambda key: E.RequestOp(request_put=E.PutRequest(key=key.encode()))
+    compares = [E.Compare(key=b'a' * 500)] * 50
+    keys = ['a%0400d' % i for i in range(100)] + ['a-hidden']
+    error, found, _ = txn(alice, compare=compares, success=[write(key) for key in keys])
+    written = [k['key'] for e in found for k in e['keys'] if k['access'] == 'write']
+    TAP.equal((error, len(written), written == keys, {(e['user'], e['class']) for e in found}), (None, 101, True, {('alice', 'writes')}),
+              'neither compares nor other writes hide a write')
+    TAP.equal([e['keys'] for e in txn(alice, compare=compares, success=[write('z')])[1]] == [[{'access': 'write', 'key': 'z'}]], True,
+              'nor the reason for a refusal')
+    _, found, size = txn(claviger.Client(server), compare=[E.Compare(key=b'\1' * 20)] * 120)
+    TAP.ok(len(found) == 1 and size < 300, 'a request without a user writes little', size)
+
+
+def check_hashes(server):
+    """With a module that denies no keys."""
+    reload(server, modules='"audit_log file=%s.hashes"' % FILE, audit_required='true')
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    for name in ('Hash', 'HashKV'):
+        root.call('etcdserverpb.Maintenance/' + name, getattr(E, name + 'Request')(), getattr(E, name + 'Response'))
+    with open(FILE + '.hashes') as file:
+        TAP.equal([json.loads(line)['class'] for line in file][-2:], ['reads'] * 2, 'a hash is a read')
+
+
+def check_console(server):
+    """With audit_required, so each event is there before its answer."""
+    def event(client, statement, *members):
+        error = client.error(statement)
+        return [error] + [events()[-1].get(member) for member in members]
+
+    root = console.Client(server)
+    TAP.equal([console.sqlstate(lambda: console.Client(server, 'alice'))] + [events()[-1][member] for member in ('user', 'class')],
+              ['42501', 'alice', 'denied'], 'a login without the role clav_console')
+    root.ask('GRANT clav_console TO alice')
+    alice = console.Client(server, 'alice')
+    TAP.equal(event(alice, "GET PREFIX 'a1'", 'class', 'keys'),
+              [None, 'reads', [{'access': 'read', 'key': 'a1', 'range_end': 'a2', 'role': 'r'}]], 'GET in the console')
+    TAP.equal(event(alice, "GET 'z'", 'class', 'keys'), ['42501', 'denied', [{'access': 'read', 'key': 'z'}]],
+              'GET without the right')
+    for statement, want in (('SELECT count(*) FROM keys', ['SELECT', 'keys']), ('SELECT value FROM history', ['SELECT', 'keys']),
+                            ('SELECT * FROM users', ['SELECT', None]), ('KILL SESSION %d' % alice.pid, ['KILL SESSION', str(alice.pid)]),
+                            ('ALTER SYSTEM SET max_learners = 1', ['ALTER SYSTEM', 'max_learners'])):
+        TAP.equal(event(root, statement, 'statement', 'target'), [None] + want, statement)
+    TAP.equal([event(root, 'ALTER SYSTEM ' + rest, 'value') + ['value' in events()[-1]]
+               for rest in ('SET max_learners = 2', 'RESET max_learners', "SET modules = 'm password=%s'" % SECRETS[0],
+                            "SET max_learners = '%0200d'" % 3)],
+              [[None, '2', True], [None, None, True], ['22023', None, False], ['22023', '0' * 128, True]],
+              'ALTER SYSTEM names each value that it takes, and no secret')
+
+    def ranges(statement):
+        n = len(events())
+        root.ask(statement)
+        return [(k['key'], k.get('range_end')) for e in events()[n:] for k in e.get('keys', ())]
+
+    everything = ('', '\0')
+    TAP.equal([ranges("SELECT count(*) FROM keys WHERE key LIKE 'a1%'"), ranges("SELECT * FROM history WHERE key IN ('a1', 'a2')"),
+               ranges("BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys WHERE key >= 'a5'; FETCH 1 FROM c; FETCH 1 FROM c; COMMIT"),
+               ranges('SELECT * FROM lease_keys')],
+              [[('a1', 'a2')], [('a1', 'a1\0'), ('a2', 'a2\0')], [('a5', '\0')], [everything]], 'a SELECT names the ranges that it reads')
+    many = ranges('SELECT * FROM keys WHERE key IN (%s)' % ', '.join("'a%d'" % i for i in range(100)))
+    TAP.equal((len(many), many[-1:]), (17, [everything]), 'and all keys instead of many ranges')
+    root.close()
+
+
+def check_names(server):
+    """The name of a user stays in the audit, also if his proof is gone when the event is looked at."""
+    subprocess.run(['mkfifo', FILE + '.slow'], check=True)
+    with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
+        file.write('host root all password\nhost all all naughty\n')
+    reload(server, modules='"naughty events=%s.slow"' % FILE, module_timeout=60000)
+    eve = claviger.Client(server, token='naughty-token-of-eve')
+    # nobody reads: the sink waits, and so do the events
+    for i in range(3):
+        put(eve, b'a%d' % i, b'x')
+    for i in range(33):
+        eve.token = 'naughty-token-of-%d' % i
+        get(eve, b'a')
+    # for writing as well, or there would be an end after each event
+    with open(os.open(FILE + '.slow', os.O_RDWR)) as file:
+        found = [json.loads(file.readline()) for _ in range(3)]
+    TAP.equal([e.get('user') or e.get('unproved') for e in found], ['eve'] * 3, 'a client with many tokens has a name')
+
+
+def check_revocations(server):
+    """Tokens become void while clients write: no request and no event looks like an attack."""
+    modules = 'naughty events=%s' % FILE
+    outcomes = set()
+    is_over = threading.Event()
+
+    def write():
+        client = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+        while not is_over.is_set():
+            outcomes.add(text_of(lambda: put(client, b'a', b'x')))
+
+    writers = [threading.Thread(target=write) for _ in range(4)]
+    for writer in writers:
+        writer.start()
+    for i in range(8):
+        reload(server, modules='"%s%s"' % (modules, '; password_policy' if i % 2 else ''))
+    is_over.set()
+    for writer in writers:
+        writer.join()
+    TAP.ok(None in outcomes and outcomes <= {None, 'etcdserver: invalid auth token'}, 'a write with a void token', outcomes)
+    TAP.ok('makes no sense' not in faults.log_since(server, 0), 'is no surprise for the server')
+    TAP.equal([e for e in events() if 'unproved' in e], [], 'and all events have a user')
+
+
+def check_long_events(server):
+    """An event has a limit, whatever the names are, and the next ones are kept, too."""
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    role = '\x01' * 1000
+    auth(root, 'RoleAdd', name=role)
+    auth(root, 'RoleGrantPermission', name=role, perm=faults.A.Permission(permType=2, key=b'a', range_end=b'b'))
+    auth(root, 'UserRevokeRole', name='alice', role='r')
+    auth(root, 'UserGrantRole', user='alice', role=role)
+    alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+    ask = lambda n: E.RequestOp(request_range=E.RangeRequest(key=b'a' + b'\x01' * n, range_end=b'a' + b'\x02' * n))
+    TAP.equal(text_of(lambda: alice.call('etcdserverpb.KV/Txn', E.TxnRequest(success=[ask(511), ask(250), ask(511)]),
+                                         E.TxnResponse)), None, 'a transaction with long keys and roles')
+    put(alice, b'a-last', b'x')
+    TAP.ok(wait_for(lambda: any(k.get('key') == 'a-last' for e in events() for k in e.get('keys', ()))), 'what follows is kept')
+    TAP.equal([(e.get('continued'), len(e.get('keys', ()))) for e in events() if e['rpc'] == 'KV/Txn'][-3:], [(None, 1), (True, 1), (True, 1)],
+              'and what had no room is in further events')
+
+
+def check_full_queue(server):
+    """After check_long_events(), each need of alice with a long key is an event of its own."""
+    alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+    os.mkfifo(FILE + '.stuck')
+    reload(server, modules='"naughty events=%s.stuck"' % FILE, module_timeout=60000, audit_required='true')
+    inner = E.RequestOp(request_txn=E.TxnRequest(compare=[E.Compare(key=b'a' + b'\1' * 200)] * 60))
+    before = claviger.metric(server, 'etcd_debugging_mvcc_current_revision')
+    padded = E.TxnRequest(success=[inner] * 20, failure=[E.RequestOp(request_put=E.PutRequest(key=b'a'))])
+    padded.compare.add(key=b'a-none', target=E.Compare.VERSION, version=1)
+    waiting = threading.Thread(target=text_of, args=[lambda: alice.call('etcdserverpb.KV/Txn', padded, E.TxnResponse)], daemon=True)
+    waiting.start()
+    wait_for(lambda: claviger.metric(server, 'etcd_debugging_mvcc_current_revision') > before)
+    TAP.equal(text_of(lambda: put(alice, b'a-unseen', b'x')), NOT_AUDITED, 'audit_required: the queue of events is full')
+    alice.close()
+    reload(server, modules='"naughty events=%s"' % FILE)
+    TAP.equal(get(claviger.Client(server, token=token_of(server, 'alice', 'alice')), b'a-unseen').count, 0,
+              'and no write is made without its event')
+
+
+def main():
+    os.mkdir(DIRECTORY)
+    server = console.Server().start()
+    faults.set_up_auth(server)
+    reload(server, modules='"naughty events=%s"' % FILE)
+    alice = check_events(server)
+    check_required(server, alice)
+    check_padding(server, alice)
+    check_console(server)
+    check_revocations(server)
+    check_long_events(server)
+    check_full_queue(server)
+    check_hashes(server)
+    check_names(server)
+    TAP.ok(wait_for(lambda: 'events are missing in the audit' in faults.log_since(server, 0)), 'the log tells of lost events')
+    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.done()
+
+
+main()

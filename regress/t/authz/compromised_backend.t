@@ -1,0 +1,85 @@
+#!/usr/bin/python3
+# check-long: no asan
+"""A backend that an attacker has taken over tries to become more (regress/evil).
+
+The same attempts without the filter for system calls succeed in part, so they are
+real attempts.
+"""
+import os
+import re
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import claviger
+from claviger import error_of
+from cluster import call
+from faults import get, put, token_of, token_works, wait_for
+
+TAP = claviger.Tap()
+LAST = 'submit a login of root'
+
+
+def start(*args, env=None):
+    server = claviger.Server(args=list(args) + claviger.CHEAP_LOGINS, env=env)
+    server.popen = {'executable': os.path.join(claviger.BUILDDIR, 'evil', 'claviger')}
+    server.start()
+    faults.set_up_auth(server)
+    return server
+
+
+def attempt(server):
+    """{attempt: DONE or refused}"""
+    alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+    error_of(lambda: put(alice, b'a', b'be evil', timeout=20))
+    wait_for(lambda: LAST in open(server.log).read())
+    alice.close()
+    return dict(re.findall(r'evil: (.*): (DONE|refused)', open(server.log).read()))
+
+
+def main():
+    events = os.path.join(claviger._tmp, 'events')
+    server = start('--modules', 'naughty events=' + events)
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    bystander = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+    put(bystander, b'a', b'before')
+    found = attempt(server)
+    TAP.ok(len(found) >= 38, 'all attempts are made', found)
+    for name, result in sorted(found.items()):
+        TAP.equal(result, 'refused', 'refused: ' + name)
+    TAP.equal([error_of(lambda: put(bystander, b'a', b'after')), error_of(lambda: put(root, b'b', b'after'))],
+              [None, None], 'other clients go on')
+    TAP.ok(not get(root, b'evil').kvs, 'no operation in the name of another user is carried out')
+    # the log index of the login would be the second part of its token
+    TAP.ok(not any(token_works(server, 'A' * 22 + '.%d' % i, b'b') for i in range(1, 60)), 'and no login')
+    TAP.ok('evil' not in str(call(root, 'Cluster/MemberList')), 'and no change of members')
+    TAP.ok('forged' not in open(events).read(), 'the audit has only what was done')
+    for client in (root, bystander):
+        client.close()
+    TAP.equal(server.stop(), 0, 'the server stops in order')
+
+    key = os.path.join(claviger._tmp, 'key')
+    with open(os.open(key, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as file:
+        file.write('k' * 32)
+    server = start('--auth-token=jwt,sign-method=HS256,priv-key=' + key)
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    TAP.equal([name for name, result in attempt(server).items() if result != 'refused'], [],
+              'all are refused with a JWT of root in the token cache, too')
+    TAP.ok(not get(root, b'evil').kvs and not token_works(server, 'evil', b'b'), 'and have no effect')
+    server.kill9()
+
+    server = start(env={'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'largepages.so')})
+    TAP.equal(attempt(server), dict.fromkeys(found, 'refused'), 'all are refused with pages of 64 kB, too')
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    TAP.equal(error_of(lambda: put(root, b'b', b'large' * 100000)), None, 'and that server works')
+    server.kill9()
+
+    server = start('--backend-sandbox=false')
+    found = attempt(server)
+    TAP.equal([found.get(name) for name in ('open a file', 'run a program', 'unprotect another slot')], ['DONE'] * 3,
+              'without the filter these attempts work')
+    server.kill9()
+    TAP.done()
+
+
+main()

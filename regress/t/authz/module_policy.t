@@ -1,0 +1,189 @@
+#!/usr/bin/python3
+"""A module limits what users may do: for tokens and certificates, in transactions, watches and leases."""
+import os
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import claviger
+from claviger import error_of
+from faults import E, auth, get, put, token_of, wait_for
+from watching import Stream
+
+TAP = claviger.Tap()
+DENIED = 'etcdserver: permission denied'
+
+
+def text_of(call):
+    error = error_of(call)
+    return error and error[1]
+
+
+def reload(server, **settings):
+    with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
+        file.writelines('%s = %s;\n' % item for item in settings.items())
+    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True,
+                   stdout=subprocess.DEVNULL)
+
+
+def txn_of(client, **ops):
+    return client.call('etcdserverpb.KV/Txn', E.TxnRequest(success=[E.RequestOp(**ops)]), E.TxnResponse)
+
+
+def check_denials(client, who):
+    TAP.equal([text_of(lambda: get(client, b'a/open')), text_of(lambda: put(client, b'a/open', b'x'))], [None, None],
+              who + ': what no module denies')
+    TAP.equal([text_of(lambda: get(client, b'a/secret/x')), text_of(lambda: put(client, b'a/fixed/x', b'x')),
+               text_of(lambda: get(client, b'a/', range_end=b'a0')),
+               text_of(lambda: get(client, b'a', range_end=b'b', count_only=True)),
+               text_of(lambda: txn_of(client, request_range=E.RangeRequest(key=b'a/secret/x'))),
+               text_of(lambda: txn_of(client, request_put=E.PutRequest(key=b'a/fixed/x', value=b'')))], [DENIED] * 6,
+              who + ': what it denies, alone, in a range and in a transaction')
+    TAP.equal([text_of(lambda: get(client, b'a/fixed/x')), text_of(lambda: put(client, b'a/secret/x', b'x'))], [None, None],
+              who + ': each kind of access by itself')
+
+
+def check_tokens(server):
+    token = token_of(server, 'alice', 'alice')
+    alice = claviger.Client(server, token=token)
+    watch = Stream(alice)
+    TAP.ok(watch.create(key=b'a/secret/x').created, 'without the module, alice watches all of [a, b)')
+    reload(server, modules='"naughty"')
+    TAP.ok(watch.ended(5), 'the module comes: her streams end, so that she asks anew')
+    check_denials(alice, 'alice')
+    watch = Stream(alice)
+    TAP.ok(watch.create(key=b'a/secret/x').canceled, 'she gets no watch on what is denied')
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    TAP.equal(text_of(lambda: get(root, b'a/secret/x')), DENIED, 'nor does root')
+    auth(root, 'UserAdd', name='barred', password='barred')
+    auth(root, 'UserGrantRole', user='barred', role='r')
+    barred = claviger.Client(server, token=token_of(server, 'barred', 'barred'))
+    TAP.equal([text_of(lambda: get(barred, b'a')), text_of(lambda: put(barred, b'a', b'x'))], [DENIED, DENIED],
+              'a user whom the module refuses altogether')
+
+    lease = root.call('etcdserverpb.Lease/LeaseGrant', E.LeaseGrantRequest(TTL=100), E.LeaseGrantResponse).ID
+    root.call('etcdserverpb.KV/Put', E.PutRequest(key=b'a/secret/leased', lease=lease), E.PutResponse)
+    TAP.equal(text_of(lambda: alice.call('etcdserverpb.Lease/LeaseTimeToLive', E.LeaseTimeToLiveRequest(ID=lease, keys=True),
+                                         E.LeaseTimeToLiveResponse)), DENIED, 'the keys of a lease count')
+
+    auth(root, 'UserAdd', name='backup', password='backup')
+    auth(root, 'UserGrantRole', user='backup', role='clav_snapshot')
+    backup = claviger.Client(server, token=token_of(server, 'backup', 'backup'))
+    TAP.equal([text_of(lambda: c.stream('etcdserverpb.Maintenance/Snapshot', E.SnapshotRequest(), E.SnapshotResponse))
+               for c in (backup, root)], [DENIED, DENIED], 'a snapshot has all keys, also those that are denied')
+
+    reload(server, modules='"naughty"', rbac='false')
+    # clav_ctl does not wait for the authenticator
+    wait_for(lambda: text_of(lambda: put(alice, b'a/open', b'x')) == DENIED, 1)
+    TAP.equal([text_of(lambda: get(alice, b'a/open')), text_of(lambda: put(alice, b'a/open', b'x')),
+               text_of(lambda: get(alice, b'zz')), text_of(lambda: get(alice, b'a/secret/x'))], [None, DENIED, None, DENIED],
+              'rbac=false: what the module allows, and nothing else')
+    TAP.equal(text_of(lambda: put(root, b'a/open', b'x')), None, 'but administrators may write')
+    reload(server)
+    wait_for(lambda: text_of(lambda: get(alice, b'a/secret/x')) is None, 1)
+    TAP.equal([text_of(lambda: get(alice, b'a/secret/x')), text_of(lambda: put(alice, b'a/fixed/x', b'x'))], [None, None],
+              'the module goes, and so do its limits')
+
+
+def check_certificates():
+    directory = os.path.join(claviger._tmp, 'certificates')
+    os.mkdir(directory)
+    ca = claviger.make_certificates(directory, 'root', 'alice')
+    file = lambda name: os.path.join(directory, name)
+    server = claviger.Server(tls=True, args=claviger.CHEAP_LOGINS + [
+        '--cert-file', file('server.crt'), '--key-file', file('server.key'), '--trusted-ca-file', ca,
+        '--client-cert-auth', '--modules', 'naughty']).start()
+    client = lambda cn: claviger.Client(server, ca, file(cn + '.crt'), file(cn + '.key'))
+    root = client('root')
+    for name in ('root', 'r'):
+        auth(root, 'RoleAdd', name=name)
+    auth(root, 'RoleGrantPermission', name='r', perm=faults.A.Permission(permType=2, key=b'a', range_end=b'b'))
+    for name, role in (('root', 'root'), ('alice', 'r')):
+        auth(root, 'UserAdd', name=name, options=faults.A.UserAddOptions(no_password=True))
+        auth(root, 'UserGrantRole', user=name, role=role)
+    auth(root, 'AuthEnable')
+    alice = client('alice')
+    check_denials(alice, 'a certificate')
+    with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as rules:
+        rules.write('hostssl all all cert\n')
+    reload(server)
+    watch = Stream(client('alice'))
+    watch.create(key=b'a/open')
+    reload(server)
+    TAP.equal(watch.ended(1), None, 'a reload that changes nothing for the certificate ends no watch')
+    TAP.equal(server.stop(), 0, 'stops in order')
+
+
+def check_everything():
+    """Who is denied everything cannot get around that as an administrator."""
+    rules = os.path.join(claviger._tmp, 'rules')
+    with open(rules, 'w') as file:
+        file.write('deny read everything for user root unless address local\n')
+    server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
+    faults.set_up_auth(server)
+    reload(server, modules='"abac file=%s"' % rules)
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    TAP.equal([text_of(lambda: auth(root, 'AuthDisable')), text_of(lambda: auth(root, 'UserAdd', name='x', password='x')),
+               text_of(lambda: auth(root, 'UserChangePassword', name='alice', password='x'))], [DENIED] * 3,
+              'root, denied everything, does not administer the server')
+    server.kill9()
+
+
+def check_many():
+    """New rules reach all tokens at once, also if they are more than a module's queue takes."""
+    rules = os.path.join(claviger._tmp, 'many')
+    with open(rules, 'w') as file:
+        file.write('# none\n')
+    server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--module-processes=1']).start()
+    faults.set_up_auth(server)
+    with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
+        file.write('host root all password\nhost all all naughty\n')
+    reload(server, modules='"abac file=%s"' % rules)
+    clients = [claviger.Client(server) for _ in range(40)]
+    for i, client in enumerate(clients):
+        for k in range(32):
+            client.token = 'naughty-token-of-%d-%d' % (i, k)
+            get(client, b'a')
+    watches = [Stream(client) for client in clients]
+    TAP.ok(all(watch.create(key=b'a').created for watch in watches), '1280 tokens in use')
+    with open(rules + '.new', 'w') as file:
+        file.write('deny read everything for all\n')
+    os.rename(rules + '.new', rules)
+    TAP.ok(all(watch.ended(10) for watch in watches), 'all lose access soon after the rules change')
+    server.kill9()
+
+
+def check_huge_question():
+    """The names of a user's roles do not fit into a packet for the module."""
+    server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules=naughty']).start()
+    faults.set_up_auth(server)
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    for role in ('%d%s' % (i, 'r' * 1000) for i in range(66)):
+        auth(root, 'RoleAdd', name=role)
+        auth(root, 'UserGrantRole', user='alice', role=role)
+    position = os.path.getsize(server.log)
+    TAP.equal(text_of(lambda: get(claviger.Client(server, token=token_of(server, 'alice', 'alice')), b'a')),
+              'claviger: the credentials could not be checked, try again', 'a user with 66 kB of role names has no access')
+    log = faults.log_since(server, position)
+    TAP.ok('too large' in log and 'killed' not in log, "the log says why, and the module's process goes on", log)
+    server.kill9()
+
+
+def main():
+    server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
+    faults.set_up_auth(server)
+    check_tokens(server)
+    TAP.equal(server.stop(), 0, 'stops in order')
+    server.start()
+    TAP.ok(wait_for(lambda: error_of(lambda: token_of(server, 'alice', 'alice')) is None),
+           'a log with such entries is read again')
+    server.stop()
+    check_certificates()
+    check_everything()
+    check_many()
+    check_huge_question()
+    TAP.done()
+
+
+main()

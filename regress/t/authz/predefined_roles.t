@@ -1,0 +1,78 @@
+#!/usr/bin/python3
+"""Roles that exist without being added, for jobs that need one right of root."""
+import os
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import claviger
+import grpc
+from claviger import error_of
+from faults import E, KV, auth, put, token_of
+
+TAP = claviger.Tap()
+MA = 'etcdserverpb.Maintenance/'
+DENIED = (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied')
+ROLES = ['clav_snapshot', 'clav_compact', 'clav_status', 'clav_console']
+
+
+def snapshot(client):
+    stub = client.channel.unary_stream('/' + MA + 'Snapshot', request_serializer=lambda m: m.SerializeToString(),
+                                       response_deserializer=E.SnapshotResponse.FromString)
+    return b''.join(part.blob for part in stub(E.SnapshotRequest(), timeout=60, metadata=[('token', client.token)]))
+
+
+def calls(client, revision):
+    return {
+        'Snapshot': lambda: snapshot(client),
+        'Compact': lambda: client.call(KV + 'Compact', E.CompactionRequest(revision=revision), E.CompactionResponse),
+        'Defragment': lambda: client.call(MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse),
+        'Hash': lambda: client.call(MA + 'Hash', E.HashRequest(), E.HashResponse),
+        'HashKV': lambda: client.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse),
+        'Put': lambda: put(client, b'a', b'x'),
+        'UserList': lambda: auth(client, 'UserList'),
+        'RoleList': lambda: auth(client, 'RoleList'),
+    }
+
+
+MAY = {None: [], 'clav_snapshot': ['Snapshot'], 'clav_compact': ['Compact', 'Defragment'], 'clav_status': [],
+       'clav_console': []}
+
+
+def main():
+    server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
+    faults.set_up_auth(server)
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    auth(root, 'UserAdd', name='job', password='job')
+    job = claviger.Client(server, token=token_of(server, 'job', 'job'))
+    for role in [None] + ROLES:
+        if role:
+            TAP.equal(error_of(lambda: auth(root, 'UserGrantRole', user='job', role=role)), None, role + ' can be granted')
+        revision = put(root, b'z', b'x')
+        found = {name: error_of(call) for name, call in calls(job, revision).items()}
+        TAP.equal(found, {name: None if name in MAY[role] else DENIED for name in found},
+                  'it permits %s' % (' and '.join(MAY[role]) or 'nothing') if role else 'without a role nothing is permitted')
+        if role:
+            auth(root, 'UserRevokeRole', name='job', role=role)
+    TAP.ok(error_of(lambda: auth(root, 'UserGrantRole', user='job', role='clav_other')) is not None,
+           'other roles must be added first')
+    TAP.equal(list(auth(root, 'RoleList').roles), ['r', 'root'], 'the list of roles is as with etcd')
+    hashes = lambda: [error_of(calls(job, 0)[name]) for name in ('HashKV', 'Hash')]
+    for role in ('clav_status', 'r'):
+        auth(root, 'UserGrantRole', user='job', role=role)
+    TAP.equal(hashes(), [DENIED, DENIED], 'clav_status gives no hash of keys that the user may not read')
+    auth(root, 'RoleGrantPermission', name='r', perm=faults.A.Permission(permType=0, key=b'\0', range_end=b'\0'))
+    TAP.equal(hashes(), [None, DENIED], 'with READ on all keys it permits HashKV')
+    auth(root, 'UserGrantRole', user='job', role='clav_snapshot')
+    TAP.equal(hashes(), [None, None], 'and with clav_snapshot also Hash')
+    dump = subprocess.run([os.path.join(claviger.BINDIR, 'clav_dump'), '--endpoint', server.url, '--user', 'job:job',
+                           '--show-password-hashes'], stdout=subprocess.PIPE, text=True).stdout
+    TAP.equal(dump.count('"password_hash":"$argon2id$'), 3, 'a snapshot by such a user has the passwords of all users')
+    for client in (root, job):
+        client.close()
+    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.done()
+
+
+main()

@@ -1,0 +1,111 @@
+#!/usr/bin/python3
+"""Each way to lose a right ends a watch whose client sends nothing.  The test prints how long that takes.
+
+Without the revocation, these watches would go on for a minute or for ever.  So the limit is generous;
+doc/security.md has the times.  authn/modules.t removes a key of an issuer, and authn/revoked_certificates.t a certificate.
+"""
+import os
+import subprocess
+import sys
+import time
+import types
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import claviger
+from faults import auth, get, token_of
+from watching import Stream
+
+TAP = claviger.Tap()
+LIMIT_SECONDS = 10
+SOCKET = os.path.join(claviger._tmp, 'socket')
+RULES = '''host root    all password
+host +barred all reject
+host /^user  all password
+host all     all naughty
+local +barred    reject
+local trusted    trust
+'''
+
+
+def write(path, text):
+    with open(path, 'w') as file:
+        file.write(text)
+
+
+def reload(server):
+    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True,
+                   stdout=subprocess.DEVNULL)
+
+
+def add_user(root, name):
+    auth(root, 'UserAdd', name=name, password=name)
+    auth(root, 'UserGrantRole', user=name, role='r')
+
+
+def check_end(what, client, change):
+    watch = Stream(client)
+    answer = watch.create(key=b'a')
+    begun = time.monotonic()
+    change()
+    has_ended = claviger.wait_until(lambda: watch.is_over.is_set() or (not watch.answers.empty() and watch.get().canceled),
+                                    LIMIT_SECONDS, 0.002)
+    print('# %s: %.0f ms' % (what, (time.monotonic() - begun) * 1000))
+    TAP.ok(answer and not answer.canceled and has_ended, what, answer)
+    client.close()
+
+
+def check_stored_users(server, root):
+    changes = {
+        'the user is deleted': lambda name: auth(root, 'UserDelete', name=name),
+        'a new password': lambda name: auth(root, 'UserChangePassword', name=name, password='new'),
+        'the role is revoked': lambda name: auth(root, 'UserRevokeRole', name=name, role='r'),
+        'a role that a host rule refuses': lambda name: auth(root, 'UserGrantRole', user=name, role='barred'),
+        'a role that a module limits': lambda name: auth(root, 'UserGrantRole', user=name, role='limited'),
+    }
+    bystander = Stream(root)
+    bystander.create(key=b'a')
+    for i, (what, change) in enumerate(changes.items()):
+        name = 'user%d' % i
+        add_user(root, name)
+        check_end(what, claviger.Client(server, token=token_of(server, name, name)), lambda: change(name))
+    add_user(root, 'trusted')
+    local = claviger.Client(types.SimpleNamespace(endpoint='unix:' + SOCKET))
+    check_end('a host rule refuses the new role of a user without a token', local,
+              lambda: auth(root, 'UserGrantRole', user='trusted', role='barred'))
+    TAP.ok(not bystander.is_over.is_set() and bystander.answers.empty(), 'the watch of another user goes on', bystander.error)
+
+
+def check_grants(server):
+    """The backend has a token checked again when it is used after half of its time."""
+    def use_late(client):
+        time.sleep(2.1)
+        claviger.error_of(lambda: get(client, b'a'))
+
+    for user, what in (('flaky', 'a grant ends, though its module has failed at a renewal'),
+                       ('fickle', 'a renewal brings other roles')):
+        client = claviger.Client(server, token='naughty-token-of-' + user)
+        check_end(what, client, lambda: use_late(client))
+    check_end('the authenticator dies, and forgets which grants to check', claviger.Client(server, token='naughty-token-of-eve'),
+              lambda: os.kill(claviger.auxiliary(server, 'authentica'), 9))
+
+
+def main():
+    limits = os.path.join(claviger._tmp, 'limits')
+    write(limits, 'deny read prefix a for role limited\n')
+    # naughty counts its questions in a variable
+    server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules', 'abac file=' + limits, '--module-processes=1'])
+    server.url += ',unix://' + SOCKET
+    server.start()
+    faults.set_up_auth(server)
+    write(os.path.join(server.data, 'claviger_hba.conf'), RULES)
+    reload(server)
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    for role in ('barred', 'limited'):
+        auth(root, 'RoleAdd', name=role)
+    check_stored_users(server, root)
+    check_grants(server)
+    TAP.done()
+
+
+main()

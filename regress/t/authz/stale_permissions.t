@@ -1,0 +1,240 @@
+#!/usr/bin/python3
+"""A follower that has not applied a change of users or rights decides as the leader does.
+A member that is cut off serves by its old rights for a limited time.  Mission row C2."""
+import os
+import sys
+import types
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import claviger
+from cluster import ROOT_PASSWORD, Cluster, call as call_with, protos
+from clusterauth import BAD_LOGIN, BAD_TOKEN, DENIED, NO_LEADER, NO_USER, Member, outcome, reads
+
+TAP = claviger.Tap()
+LEASE = 7
+REVOKED = 'the token is void, log in again'
+
+
+def requests(member, token):
+    """One of each way to a decision."""
+    def call(method, **fields):
+        return lambda: member.call(method, token=token, **fields)
+    return {
+        'put': call('KV/Put', key=b'k', lease=LEASE),
+        'range': call('KV/Range', key=b'k'),
+        'lease': call('Lease/LeaseTimeToLive', ID=LEASE, keys=True),
+        'users': call('Auth/UserList'),
+        'password': call('Auth/UserChangePassword', name='spare', password='new'),
+        'hash': call('Maintenance/HashKV'),
+        'watch': lambda: member.watch(token).close(),
+        'snapshot': lambda: member.snapshot(token),
+        'keepalive': lambda: member.keep_alive(token, LEASE),
+    }
+
+
+def permitted(member, token):
+    """And those that a member may permit by itself, but must not refuse."""
+    return dict(requests(member, token),
+                serializable=lambda: member.get('k', token=token, serializable=True),
+                status=lambda: member.call('Maintenance/Status', token=token))
+
+
+def add_tls_port(member, directory):
+    member.tls_endpoint = '127.0.0.1:%d' % claviger.free_port()
+    member.args += ['--listen-client-urls=%s,https://%s' % (member.url, member.tls_endpoint), '--client-cert-auth',
+                    '--cert-file=%s/server.crt' % directory, '--key-file=%s/server.key' % directory,
+                    '--trusted-ca-file=%s/ca.crt' % directory]
+
+
+def put_by_certificate(member):
+    files = [os.path.join(member.cluster[0].dir, name) for name in ('ca.crt', 'root.crt', 'root.key')]
+    call_with(claviger.Client(types.SimpleNamespace(endpoint=member.tls_endpoint), *files), 'KV/Put', key=b'other')
+
+
+def expect(outcomes, wanted, name):
+    TAP.equal({request: text for request, text in outcomes.items() if text not in wanted}, {}, name)
+
+
+def check_switch(cluster, leader, slow):
+    leader.call('Auth/UserAdd', name='spare', password='spare')
+    with slow.lagging() as ask:
+        cluster.enable_auth()
+        leader.call('Lease/LeaseGrant', ID=LEASE, TTL=3600)
+        expect(ask(dict(permitted(slow, cluster.token), console=lambda: slow.console().ask('SELECT 1'),
+                        certificate=lambda: put_by_certificate(slow))),
+               [None], 'tokens and certificates work right after auth enable, and so does a new lease')
+    TAP.equal(outcome(lambda: leader.login('spare', 'new')), None, 'a handler that ran twice had the whole request')
+    with slow.lagging() as ask:
+        leader.call('Auth/AuthDisable')
+        expect(ask(permitted(slow, '')), [None], 'auth disable counts at once')
+    with slow.lagging() as ask:
+        leader.call('Auth/AuthEnable')
+        expect(ask(requests(slow, '')), [NO_USER], 'auth enable counts at once')
+    token = slow.login('root', ROOT_PASSWORD)
+    with slow.lagging() as ask:
+        leader.call('Auth/AuthDisable')
+        leader.call('Auth/AuthEnable')
+        expect(ask(requests(slow, token)), [BAD_TOKEN], 'both together end a token')
+
+
+def check_grants(leader, slow):
+    with slow.lagging() as ask:
+        token = leader.add_user('alice')
+        expect(ask(dict(permitted(slow, token), login=lambda: slow.login('alice', 'alice'))),
+               [None], 'a new user and her token')
+    leader.call('Auth/UserGrantRole', user='alice', role='clav_console')
+    session = slow.console('alice', 'alice')
+    with slow.lagging() as ask:
+        leader.call('Auth/UserRevokeRole', name='alice', role='root')
+        expect(ask(dict(requests(slow, token), console=lambda: session.ask('RELOAD'),
+                        defragment=lambda: slow.call('Maintenance/Defragment', token=token))),
+               [DENIED], 'a revoked role')
+    with slow.lagging() as ask:
+        leader.call('Auth/UserGrantRole', user='alice', role='root')
+        expect(ask(permitted(slow, token)), [None], 'a granted role')
+    TAP.equal(session.value("SELECT count(*) FROM denials WHERE reason LIKE '%leader%'"), '0',
+              'a refusal that was taken back is not recorded')
+    with slow.lagging() as ask:
+        leader.call('Auth/UserChangePassword', name='alice', password='other')
+        expect(ask(dict(requests(slow, token), statement=lambda: session.ask('SELECT 1'),
+                        login=lambda: slow.login('alice', 'alice'), console=lambda: slow.console('alice', 'alice'))),
+               [BAD_TOKEN, BAD_LOGIN, 'password authentication failed for user "alice"'], 'a changed password')
+
+
+def check_revocations(leader, slow):
+    token, other = leader.add_user('bob'), leader.login('bob', 'bob')
+    ended, going_on = slow.watch(token), slow.watch(other)
+    with slow.lagging() as ask:
+        leader.revoke(token)
+        leader.put('k', 'secret', lease=LEASE)
+        expect(ask(requests(slow, token)), [BAD_TOKEN, REVOKED], 'a revoked token')
+    TAP.equal((ended.ended()[1], ended.answers.qsize()), ('claviger: ' + REVOKED, 0), 'its watch gets no later event')
+    TAP.equal(going_on.get().events[0].kv.value, b'secret', 'a watch with another token of the user does')
+    with slow.lagging() as ask:
+        leader.call('Auth/UserDelete', name='bob')
+        leader.put('k', 'later', lease=LEASE)
+        expect(ask(requests(slow, other)), [BAD_TOKEN], 'a deleted user')
+    answer = going_on.get()
+    TAP.equal((answer.canceled, len(answer.events)), (True, 0), 'his watch gets no later event')
+    going_on.close()
+    TAP.equal(reads([slow], 'A' * 22 + '.999999', serializable=True), [BAD_TOKEN], 'nothing waits for a huge index')
+
+
+def check_watches(leader, slow):
+    """The follower applies all changes of a scene in one batch, so its backend sees no state between them."""
+    def permission(verb, role, key=b'k'):
+        return (('Auth/RoleGrantPermission', dict(name=role, perm=dict(key=key))) if verb == 'grant' else
+                ('Auth/RoleRevokePermission', dict(role=role, key=key)))
+
+    def role(verb, name):
+        return (('Auth/UserGrantRole', dict(user='watcher', role=name)) if verb == 'grant' else
+                ('Auth/UserRevokeRole', dict(name='watcher', role=name)))
+    put = ('KV/Put', dict(key=b'k', value=b'between'))
+    for name in ('first', 'second', 'third'):
+        leader.call('Auth/RoleAdd', name=name)
+    for name, key in (('first', b'k'), ('first', b'other'), ('second', b'k')):
+        method, fields = permission('grant', name, key)
+        leader.call(method, **fields)
+    token = leader.add_user('watcher', 'first')
+    for name, goes_on, changes in (
+            ('its role', False, [role('revoke', 'first'), put, role('grant', 'first')]),
+            ('its permission', False, [permission('revoke', 'first'), put, permission('grant', 'first')]),
+            ('one role, and another later', False, [role('revoke', 'first'), put, role('grant', 'second')]),
+            ('one role after it got another', True, [role('grant', 'first'), role('revoke', 'second'), put]),
+            ('another permission', True, [permission('revoke', 'first', b'other'), put, permission('grant', 'first', b'other')]),
+            ('another role', True, [role('grant', 'third'), role('revoke', 'third'), put, role('grant', 'third')])):
+        stream = slow.watch(token)
+        with slow.lagging():
+            # apply takes this entry by itself, and waits with it
+            leader.put('held', '')
+            for method, fields in changes:
+                leader.call(method, **fields)
+            index = leader.status().raftIndex
+            leader.cluster.wait(lambda: slow.status().raftIndex >= index, 'the entries')
+        answer = stream.get()
+        TAP.equal(([event.kv.value for event in answer.events], DENIED in answer.cancel_reason),
+                  ([b'between'], False) if goes_on else ([], True),
+                  'a watch %s whose user has lost %s' % ('goes on' if goes_on else 'ends', name))
+        stream.close()
+
+
+def check_alarm(leader, slow):
+    leader.call('Maintenance/Alarm', action='ACTIVATE', alarm='NOSPACE', memberID=leader.id)
+    with slow.lagging() as ask:
+        leader.call('Maintenance/Alarm', action='DEACTIVATE', alarm='NOSPACE', memberID=leader.id)
+        expect(ask({'put': lambda: slow.put('other', '')}), [None], 'a disarmed alarm')
+
+
+def set_staleness(member, session, seconds):
+    def is_set():
+        return session.value('SHOW auth_max_staleness').rstrip('s ') == str(seconds)
+    with open(os.path.join(member.data, 'claviger.conf'), 'w') as file:
+        file.write('auth_max_staleness = %d;\n' % seconds)
+    session.ask('RELOAD')
+    assert claviger.wait_until(is_set)
+
+
+def check_staleness(cluster, leader, slow):
+    permission = protos['authpb'].Permission(key=b'k')
+    leader.call('Auth/RoleAdd', name='reader')
+    leader.call('Auth/RoleGrantPermission', name='reader', perm=permission)
+    token, session = leader.add_user('carol', 'reader'), slow.console()
+    keys = {'serializable': lambda: slow.get('k', token=token, serializable=True),
+            'watch': lambda: slow.watch(token).close()}
+    set_staleness(slow, session, 0)
+    with slow.lagging() as ask:
+        leader.call('Auth/RoleRevokePermission', role='reader', key=b'k')
+        expect(ask(keys), [DENIED], 'with auth_max_staleness 0, a serializable read knows each revocation')
+    slow.call('Auth/RoleGrantPermission', name='reader', perm=permission)
+
+    def now(wanted):
+        return {name: outcome(request) for name, request in wanted.items()}
+    set_staleness(slow, session, 3599)
+    cluster.isolate(slow)
+    leader.call('Auth/RoleDelete', role='reader')
+    cluster.wait(lambda: slow.status().leader == 0, 'the loss of the leader')
+    expect(now(keys), [None], 'a member that is cut off serves keys by its old rights')
+    TAP.equal(reads([slow], leader.login('root', ROOT_PASSWORD), serializable=True), [NO_LEADER],
+              'it sends a newer token to other members')
+    set_staleness(slow, session, 1)
+    TAP.ok(claviger.wait_until(lambda: set(now(keys).values()) == {NO_LEADER}), 'after auth_max_staleness it serves no keys')
+    expect(now({'status': lambda: slow.call('Maintenance/Status'), 'members': lambda: slow.call('Cluster/MemberList'),
+                'snapshot': lambda: slow.snapshot(cluster.token), 'console': lambda: session.ask('SELECT * FROM members')}),
+           [None], 'but still what an operator needs')
+    cluster.heal()
+    cluster.leader()
+    expect(now(keys), [DENIED], 'and it knows the revocation when it is back')
+
+
+def check_majority(cluster):
+    leader = cluster.leader()
+    first, second = cluster.others(leader)
+    first.kill9()
+    token = second.add_user('dave')
+    TAP.equal(reads([leader, second], token), [None] * 2, 'C2: two of three members change users')
+    second.kill9()
+    TAP.ok(outcome(lambda: leader.call('Auth/UserDelete', 1, name='dave')), 'C2: one does not')
+    TAP.equal(outcome(lambda: leader.call('Maintenance/Status', token=token)), None, 'C2: and has applied nothing')
+
+
+def main():
+    cluster = Cluster(3, links=True, kind=Member)
+    claviger.make_certificates(cluster[0].dir, 'root')
+    for member in cluster:
+        add_tls_port(member, cluster[0].dir)
+    leader = cluster.start().leader()
+    slow = cluster.others(leader)[0]
+    check_switch(cluster, leader, slow)
+    check_grants(leader, slow)
+    check_revocations(leader, slow)
+    check_watches(leader, slow)
+    check_alarm(leader, slow)
+    check_staleness(cluster, leader, slow)
+    check_majority(cluster)
+    TAP.equal([member for member in cluster if 'terminated by signal' in member.log_text()], [], 'no process has crashed')
+    cluster.kill9()
+    TAP.done()
+
+
+main()

@@ -1,0 +1,230 @@
+#!/usr/bin/python3
+"""Writes whose clients have given up do not undo what was acknowledged later."""
+import concurrent.futures
+import os
+import signal
+import socket
+import sys
+import threading
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
+import claviger
+import faults
+import jsonclient
+import rawhttp2
+from cluster import Cluster, call, pb
+from clusterauth import Member, outcome
+
+TAP = claviger.Tap()
+# A request lives for 5 s and two election timeouts, and each scene must end within that time.
+FLAGS = ['--heartbeat-interval=50', '--election-timeout=700']
+# gives the raft worker time to take a record before the backend can withdraw it
+SLOW_SUBMIT = ('ring-before-wake', 'sleep:300')
+STOP_IN_SUBMIT = ('ring-before-head', 'stop')
+SLOW_APPLY = ('apply-before-batch', 'sleep:200')
+USERS = ('deadline', 'cancel', 'json', 'waiting', 'paused', 'delayed')
+
+
+def roles(member, user):
+    return list(member.call('Auth/UserGet', name=user).roles)
+
+
+def wait_taken(member, count, send):
+    """Call send(), and wait until the raft worker of the member has taken so many proposals."""
+    def taken():
+        return claviger.metric(member, 'claviger_proposals_total')
+    before = taken()
+    result = send()
+    member.cluster.wait(lambda: taken() >= before + count, 'the proposals')
+    return result
+
+
+def revoke(member, *users):
+    for user in users:
+        member.call('Auth/UserRevokeRole', name=user, role='app')
+
+
+def settle(member):
+    """A member keeps the order of its proposals, so the earlier ones are decided after this."""
+    member.cluster.wait(lambda: outcome(lambda: member.put('settled', '')) is None, 'a write at %s' % member)
+
+
+def begin_grant(member, user):
+    connection = faults.Raw(member, member.cluster.token)
+    connection.send('etcdserverpb.KV/Range', pb.RangeRequest(key=b'k'))
+    connection.wait(connection.stream)
+    return connection, lambda: connection.send('etcdserverpb.Auth/UserGrantRole',
+                                               pb.AuthUserGrantRoleRequest(user=user, role='app'))
+
+
+def leader_is_cut_off(cluster):
+    old = cluster.leader()
+    client = claviger.Client(old, token=cluster.token)
+    call(client, 'KV/Range', key=b'k')
+    raw, grant = begin_grant(old, 'cancel')
+    http = jsonclient.Connection(old).open()
+    cluster.isolate(old)
+
+    def send():
+        grant()
+        raw.send('etcdserverpb.KV/Put', pb.PutRequest(key=b'cancelled', value=b'old'))
+        raw.send('etcdserverpb.KV/Put', pb.PutRequest(key=b'awaited', value=b'once'))
+        http.request('POST', '/v3/auth/user/grant', '{"user":"json","role":"app"}', {'Authorization': cluster.token})
+        outcome(lambda: call(client, 'KV/Put', 0.2, key=b'k', value=b'old'))
+        outcome(lambda: call(client, 'Auth/UserGrantRole', 0.2, user='deadline', role='app'))
+    wait_taken(old, 4, send)
+    for stream in (raw.stream - 4, raw.stream - 2):
+        raw.socket.sendall(rawhttp2.frame(rawhttp2.RST, 0, stream, b'\0\0\0\x08'))
+    http.close()
+    new = cluster.leader(cluster.others(old))
+    new.put('k', 'new')
+    new.put('cancelled', 'new')
+    revoke(new, 'deadline', 'cancel', 'json')
+    cluster.heal()
+    raw.wait(raw.stream)
+    settle(old)
+    TAP.equal([new.get('k'), new.get('cancelled')], [b'new', b'new'], 'an old leader drops the puts that no client waits for')
+    for user in ('deadline', 'cancel', 'json'):
+        TAP.equal(roles(new, user), [], 'and a grant that was given up: ' + user)
+    TAP.equal([kv.version for kv in new.call('KV/Range', key=b'awaited').kvs], [1],
+              'a put that is still awaited on the same connection is made once')
+
+
+def follower_has_no_leader(cluster):
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    raw, grant = begin_grant(follower, 'waiting')
+    cluster.isolate(follower)
+    cluster.wait(lambda: follower.status().leader == 0, 'the loss of the leader')
+    wait_taken(follower, 2, lambda: (grant(), raw.send('etcdserverpb.KV/Put', pb.PutRequest(key=b'k', value=b'old'))))
+    backend = claviger.backend_of(follower, raw.socket)
+    raw.close()
+    claviger.are_gone(follower, [backend])
+    leader.put('k', 'newer')
+    revoke(leader, 'waiting')
+    cluster.heal()
+    settle(follower)
+    TAP.equal((leader.get('k'), roles(leader, 'waiting')), (b'newer', []), 'a follower drops what waited for a leader')
+
+
+def forward_is_delayed(cluster):
+    """The follower cannot take the grant back, so the leader has to refuse it."""
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    raw, grant = begin_grant(follower, 'delayed')
+    awaited, grant_awaited = begin_grant(follower, 'paused')
+    cluster.cut(follower, leader, both=False)
+    wait_taken(follower, 2, lambda: (grant(), grant_awaited()))
+    raw.close()
+    revoke(leader, 'delayed', 'paused')
+    cluster.heal()
+    awaited.wait(awaited.stream)
+    settle(follower)
+    TAP.equal(roles(leader, 'delayed'), [], 'the leader refuses a grant that a revocation has overtaken')
+    TAP.equal(roles(leader, 'paused'), ['app'], 'such a grant is made if its client still waits')
+
+
+def backend_is_paused(cluster):
+    """The backend reads the request, and its end, when the member has applied the revocation."""
+    member = cluster.leader()
+    for how in ('reset', 'close'):
+        member.call('Auth/UserGrantRole', user='paused', role='app')
+        raw, grant = begin_grant(member, 'paused')
+        backend = claviger.backend_of(member, raw.socket)
+        os.kill(backend, signal.SIGSTOP)
+        cluster.wait(lambda: faults.is_stopped(backend), 'the stop')
+        stream = grant()
+        if how == 'reset':
+            raw.socket.sendall(rawhttp2.frame(rawhttp2.RST, 0, stream, b'\0\0\0\x08'))
+        raw.socket.shutdown(socket.SHUT_WR)
+        revoke(member, 'paused')
+        member.points.arm(*SLOW_SUBMIT, backend)
+        os.kill(backend, signal.SIGCONT)
+        claviger.are_gone(member, [backend])
+        settle(member)
+        TAP.equal(roles(member, 'paused'), [], 'a grant that waited in a socket is dropped: ' + how)
+
+
+def backend_is_paused_before_it_submits(cluster):
+    member = cluster.leader()
+    raw, grant = begin_grant(member, 'paused')
+    backend = claviger.backend_of(member, raw.socket)
+    member.points.arm(*STOP_IN_SUBMIT, backend)
+    grant()
+    cluster.wait(lambda: faults.is_stopped(backend), 'the stop')
+    raw.close()
+    outcome(lambda: revoke(member, 'paused'))
+    member.points.arm(*SLOW_SUBMIT, backend)
+    os.kill(backend, signal.SIGCONT)
+    claviger.are_gone(member, [backend])
+    settle(member)
+    TAP.equal(roles(member, 'paused'), [], 'a grant does not follow a later revocation at its own member')
+
+
+def cancellation_is_not_read(cluster):
+    """The backend reads only a part of the pipelined input while a request waits."""
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    http = jsonclient.Connection(follower).open()
+    headers = {'Authorization': cluster.token}
+    http.request('POST', '/v3/kv/range', '{"key":"aw=="}', headers)
+    http.getresponse().read()
+    backend = claviger.backend_of(follower, http.sock)
+    cluster.cut(follower, leader, both=False)
+    wait_taken(follower, 1, lambda: http.request('POST', '/v3/auth/user/grant', '{"user":"json","role":"app"}', headers))
+    http.sock.sendall(b'POST /v3/kv/range HTTP/1.1\r\nContent-Length: 200000\r\n\r\n' + b' ' * 180000)
+    http.close()
+    outcome(lambda: revoke(leader, 'json'))
+    cluster.heal()
+    claviger.are_gone(follower, [backend])
+    settle(follower)
+    TAP.equal(roles(leader, 'json'), [], 'a dropped grant is not proposed again while input is unread')
+
+
+def revocation_beside_a_script(cluster):
+    """The leader always has a change of the role that the follower has not applied."""
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    leader.call('Auth/RoleAdd', name='busy')
+    leader.call('Auth/UserGrantRole', user='json', role='busy')
+    is_over, changes = threading.Event(), []
+
+    def script():
+        while not is_over.is_set():
+            changes.append(leader.call('Auth/RoleGrantPermission', name='busy', perm=dict(key=b'k')))
+            open(follower.points.path(*SLOW_APPLY), 'w').close()
+    with concurrent.futures.ThreadPoolExecutor(3) as pool:
+        scripts = [pool.submit(script) for _ in range(3)]
+        claviger.wait_until(lambda: len(changes) > 30, 30)
+        result = outcome(lambda: follower.call('Auth/UserRevokeRole', name='json', role='busy'))
+        is_over.set()
+    TAP.equal((result, [script.exception() for script in scripts]), (None, [None] * 3),
+              'a stream of changes does not starve a revocation at another member')
+
+
+def changes_at_all_members(cluster):
+    def grant(number):
+        return outcome(lambda: cluster[number % 3].call('Auth/RoleGrantPermission', name='app',
+                                                        perm=dict(key=b'%d' % number)))
+    with concurrent.futures.ThreadPoolExecutor(12) as pool:
+        TAP.equal(set(pool.map(grant, range(120))), {None}, 'changes of one role at all members at once succeed')
+    TAP.equal(len(cluster[0].call('Auth/RoleGet', role='app').perm), 120, 'and are all made')
+
+
+def main():
+    cluster = Cluster(3, FLAGS, links=True, kind=Member)
+    for member in cluster:
+        member.points.pairs += [SLOW_SUBMIT, STOP_IN_SUBMIT, SLOW_APPLY]
+        member.env.update(member.points.env())
+    cluster.start()
+    cluster.enable_auth()
+    cluster[0].call('Auth/RoleAdd', name='app')
+    for user in USERS:
+        cluster[0].call('Auth/UserAdd', name=user, options=dict(no_password=True))
+        cluster[0].call('Auth/UserGrantRole', user=user, role='app')
+    for test in (leader_is_cut_off, follower_has_no_leader, forward_is_delayed, backend_is_paused,
+                 backend_is_paused_before_it_submits, cancellation_is_not_read, revocation_beside_a_script,
+                 changes_at_all_members):
+        test(cluster)
+    TAP.equal(len(cluster.hashes()), 1, 'the members agree')
+    TAP.done()
+
+
+main()

@@ -1,0 +1,76 @@
+#!/usr/bin/python3
+"""A new cluster forms only of members that agree."""
+import os
+import signal
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+from cluster import Cluster
+from lagging import FLAGS, ctl, is_refused, launch, wait_log
+
+TAP = claviger.Tap()
+
+
+def wait_waiting(*members):
+    return members[0].cluster.wait(lambda: all(m.state() == 'waiting' for m in members), 'members that wait')
+
+
+def test_refusals():
+    m = Cluster(1, FLAGS)[0]
+    for listed, text in (('zz=URL', "couldn't find local name"),
+                         ('m1=http://a:1', 'has m1=http://a:1 but missing from --initial-advertise-peer-urls'),
+                         ('m1=URL,m1=http://a:1', 'but missing from'),
+                         ('m1=URL,m2=URL', 'has duplicate url')):
+        m.initial_cluster = listed.replace('URL', m.peer_url)
+        TAP.ok(is_refused(launch(m), text), '%s: %s' % (listed, text), m.log_text())
+
+
+def test_first_member(cluster):
+    try:
+        for command in 'start', 'status':
+            status, text = ctl(command, cluster[0])
+            TAP.ok(status == 0 and 'waits for other members' in text, 'clav_ctl %s: the first member waits' % command, text)
+    finally:
+        ctl('stop', cluster[0])
+    log = cluster[0].log_text()
+    TAP.ok('claviger has stopped' in log and 'ERROR' not in log, 'and stops cleanly', log)
+
+
+def test_disagreements(cluster):
+    m1, m2, m3 = cluster
+    m3.args.append('--initial-cluster-token=other')
+    wait_waiting(launch(m3))
+    TAP.ok(wait_waiting(launch(m1), launch(m2)), 'beside a member with another token, the others elect no leader')
+    TAP.ok(wait_log(m1, 'cluster ID mismatch'), 'and say why')
+    TAP.equal([m1.stop(), m2.stop(signal.SIGINT)], [0, 0], 'they can be stopped')
+    m3.wipe()
+    m3.args.pop()
+    m3.initial_cluster = 'm3=' + m3.peer_url
+    m3.start()
+    TAP.ok(wait_waiting(launch(m1), launch(m2)), 'nor beside a member that lists only itself')
+    m3.wipe()
+    m3.initial_cluster = None
+    cluster.start()
+    TAP.equal(len({m.status().header.cluster_id for m in cluster}), 1, 'the cluster forms when it is mended')
+
+
+def test_restarts(cluster):
+    m1, m2, m3 = cluster
+    m2.args += ['--name=other', '--initial-cluster=x=http://a:1', '--initial-cluster-state=existing']
+    m2.restart()
+    TAP.equal(sorted(m.name for m in m2.call('Cluster/MemberList').members), ['m1', 'm3', 'other'],
+              'a member with data ignores the initial settings, and takes a new name')
+    for m3.initial_state in 'new', 'existing':
+        m3.wipe()
+        TAP.ok(is_refused(launch(m3), 'has already been bootstrapped'),
+               'a member that has lost its data is refused as ' + m3.initial_state, m3.log_text())
+
+
+test_refusals()
+three = Cluster(3, FLAGS)
+test_first_member(three)
+test_disagreements(three)
+test_restarts(three)
+three.kill9()
+TAP.done()

@@ -1,0 +1,265 @@
+#!/usr/bin/python3
+"""Members compare their state.  One that differs from the majority is repaired, and without a
+majority the alarm CORRUPT stops writes.  Equal members never look different (mission row C4).
+
+A member is made to differ by an injection point at which it skips the next entry of a client.
+"""
+import os
+import re
+import subprocess
+import sys
+import threading
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import grpc
+import lagging
+from claviger import error_of
+from cluster import ROOT_PASSWORD, Cluster, pb, protos
+
+TAP = claviger.Tap()
+CORRUPT = (grpc.StatusCode.DATA_LOSS, 'etcdserver: corrupt cluster')
+POINTS = {'skip': 'apply-skip-entry?%s=error:5', 'slow': 'compare-before-hash?%s=hold',
+          'stay': 'repair-before-fetch?%s=hold', 'full': 'repair-before-mark?%s=error:28'}
+ARGS = ['--corrupt-check-time=200ms', '--heartbeat-interval=50', '--election-timeout=500',
+        '--snapshot-catchup-entries=50', '--strict-reconfig-check=false']
+
+
+def prepare(member):
+    member.args.append('--listen-console=unix://%s/.s.PGSQL.2378' % member.dir)
+    member.env['CLAVIGER_INJECT'] = ','.join(point % os.path.join(member.dir, name) for name, point in POINTS.items())
+    return member
+
+
+def arm(member, name):
+    open(os.path.join(member.dir, name), 'w').close()
+
+
+def disarm(member, name):
+    os.unlink(os.path.join(member.dir, name))
+
+
+def sql(member, query, user='root', password=ROOT_PASSWORD):
+    return subprocess.run(['psql', '-XAt', '-h', member.dir, '-p', '2378', '-U', user, '-c', query, 'claviger'],
+                          env=dict(os.environ, PGPASSWORD=password), stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT, text=True).stdout.splitlines()
+
+
+def whole_log(member):
+    return claviger.log_since(member, 0)
+
+
+def alarms(member):
+    return [(alarm.memberID, alarm.alarm) for alarm in member.call('Maintenance/Alarm').alarms]
+
+
+def wait_equal(cluster):
+    """Wait for a new comparison in which all running members have the same hashes."""
+    leader = cluster.leader()
+    index = cluster.wait(leader.status, 'a status').raftIndex
+    query = "SELECT count(*) FROM comparisons WHERE is_latest AND result = 'equal' AND log_index > %d" % index
+    return cluster.wait(lambda: sql(leader, query) == [str(8 * len(cluster.running()))], 'equal members')
+
+
+def miss(cluster, victim, change):
+    """The victim does not apply the change, which is made through another member."""
+    victim.get('applied so far')
+    victim.log_start = os.path.getsize(victim.log)
+    arm(victim, 'skip')
+    change(next(member for member in cluster.running() if member is not victim))
+
+
+def wait_out_of_service(cluster, member):
+    cluster.wait(lambda: 'repair-before-fetch' in member.log_text(), 'the repair of %s' % member)
+
+
+def serves(member):
+    return error_of(lambda: member.get('k', serializable=True, timeout=0.5)) is None
+
+
+def churn(member, stop):
+    n = 0
+    while not stop.wait(0.02):
+        n += 1
+        try:
+            lease = member.call('Lease/LeaseGrant', TTL=2).ID if n % 4 == 0 else 0
+            revision = member.put('load%d' % (n % 7), str(n), lease=lease).header.revision
+            member.call('KV/DeleteRange', key=b'load%d' % (n % 5))
+            if n % 6 == 0:
+                member.call('KV/Compact', revision=revision)
+                member.login('alice', 'alice')
+        except grpc.RpcError:
+            pass                        # the leader has changed
+
+
+def test_no_false_alarm(cluster):
+    steady, (second, third) = cluster.leader(), cluster.followers()
+    stop = threading.Event()
+    load = threading.Thread(target=churn, args=(steady, stop), daemon=True)
+    load.start()
+    TAP.ok(wait_equal(cluster), 'members are equal under writes, leases, logins and compactions')
+
+    arm(second, 'slow')
+    cluster.wait(lambda: 'compare-before-hash' in second.log_text(), 'a held version')
+    revision = second.put('k', 'later').header.revision
+    error_of(lambda: second.call('KV/Compact', revision=revision))
+    disarm(second, 'slow')
+    TAP.ok(wait_equal(cluster), 'and if one hashes only after later writes and a compaction')
+
+    second.kill9()
+    second.start()
+    TAP.ok(wait_equal(cluster), 'and after a crash')
+
+    third.stop()
+    wait_equal(cluster)
+    TAP.equal(sql(steady, "SELECT DISTINCT result FROM comparisons WHERE name = '%s'" % third), ['missing'],
+              'a member that is down is missing')
+    for n in range(60):
+        steady.put('k', str(n))
+    lagging.forget_log([steady, second])
+    third.start()
+    TAP.ok(wait_equal(cluster) and 'fetched the state' in third.log_text(), 'it is equal after a snapshot')
+
+    cluster.remove(third)
+    third.kill9()
+    prepare(cluster.add()).start()
+    TAP.ok(wait_equal(cluster), 'and so is its replacement')
+    stop.set()
+    load.join()
+    cluster.wait(lambda: not steady.call('Lease/LeaseLeases').leases, 'the end of the leases')
+    TAP.equal([m for m in cluster.all_members if re.search('(the|no) majority', whole_log(m))] + alarms(steady), [],
+              'no member has ever seen a difference')
+    TAP.ok(claviger.metric(steady, 'claviger_comparisons_total') >= 5, 'comparisons are counted')
+    TAP.equal(sql(steady, 'SELECT count(*) FROM comparisons', 'alice', 'alice'), ['0'], 'a plain user sees no hashes')
+    shown = []
+    for role in ('clav_status', 'clav_snapshot'):
+        steady.call('Auth/UserGrantRole', user='alice', role=role)
+        shown += sql(steady, 'SELECT count(*) > 0, count(hash) > 0 FROM comparisons', 'alice', 'alice')
+    TAP.equal(shown, ['t|f', 't|t'], 'clav_status shows the results, and the hashes only together with clav_snapshot')
+
+
+def test_follower(cluster):
+    leader, (victim, other) = cluster.leader(), cluster.followers()
+    arm(victim, 'stay')
+    cluster.cut(victim, other)
+    miss(cluster, victim, lambda member: member.put('k', 'missed'))
+    wait_out_of_service(cluster, victim)
+    cluster.heal()
+    TAP.ok(not serves(victim), 'a follower that has missed a put stops serving, though it hears only the leader')
+    line = r'member %x \(%s\) differs from the majority at index \d+: keys\b(?! \w{16})' % (victim.id, victim)
+    TAP.ok(cluster.wait(lambda: all(re.search(line, whole_log(m)) for m in cluster), line), 'all logs name it')
+    leader.put('meanwhile', 'written')
+
+    victim.kill9()
+    victim.launch()
+    wait_out_of_service(cluster, victim)
+    TAP.ok(not serves(victim), 'a restart does not make it serve')
+    disarm(victim, 'stay')
+    wait_equal(cluster)
+    TAP.equal([victim.get(key, serializable=True) for key in ('k', 'meanwhile')], [b'missed', b'written'],
+              'it comes back with the state of the others, which went on')
+    TAP.equal(sql(leader, "SELECT name, table_name, is_latest FROM comparisons WHERE result = 'differs'"),
+              ['%s|keys|f' % victim], 'the console still names member and table')
+    TAP.ok(os.path.exists(victim.data + '/tables.differed/differs'), 'its old tables are kept')
+    TAP.ok(claviger.metric(leader, 'claviger_comparisons_different_total') >= 1, 'the difference is counted')
+
+
+def test_leader(cluster):
+    victim, other = cluster.leader(), cluster.followers()[0]
+    token = victim.login('alice', 'alice')
+    victim.put('k', 'by alice', token=token)
+    arm(victim, 'stay')
+    miss(cluster, victim, lambda member: grant(member, 'READ'))
+    wait_out_of_service(cluster, victim)
+    TAP.ok(cluster.leader(cluster.others(victim)).put('k', 'by root'), 'a leader with other rights gives way')
+    TAP.equal(sql(other, "SELECT name, table_name FROM comparisons WHERE result = 'differs'"),
+              ['%s|auth' % victim, '%s|roles' % victim], 'the tables are named')
+    disarm(victim, 'stay')
+    wait_equal(cluster)
+    TAP.equal(error_of(lambda: victim.put('k', 'by alice', token=token))[0], grpc.StatusCode.PERMISSION_DENIED,
+              'after the repair it enforces the rights of the others')
+    TAP.equal([m for m in cluster if 'CORRUPT' in whole_log(m)] + alarms(other), [], 'no alarm was needed')
+
+
+def test_hindered_repair(cluster):
+    victim = cluster.followers()[0]
+    arm(victim, 'full')
+    miss(cluster, victim, lambda member: member.put('hindered', 'v'))
+    victim.wait_exit()
+    TAP.ok('so the server stops' in victim.log_text(), 'a member that cannot mark its tables stops')
+
+    open(victim.data + '/tables/differs', 'w').close()
+    cluster.isolate(victim)
+    victim.launch()
+    cluster.wait(lambda: 'fetching the state' in victim.log_text(), 'a fetch')
+    TAP.equal(victim.stop(), 0, 'one that waits for a state can be stopped')
+    cluster.heal()
+    TAP.equal(victim.start().get('hindered'), b'v', 'an operator can mark the tables with an empty file')
+    wait_equal(cluster)
+
+
+def test_no_majority(cluster):
+    leader, (victim, absent) = cluster.leader(), cluster.followers()
+    absent.stop()
+    miss(cluster, victim, lambda member: member.put('k', 'disputed'))
+    TAP.equal(cluster.wait(lambda: alarms(leader), 'the alarm'), [(0, pb.CORRUPT)],
+              'two members differ while the third is down: CORRUPT')
+    TAP.equal([error_of(lambda: m.put('k', 'v')) for m in (leader, victim)], [CORRUPT] * 2, 'both refuse writes')
+    TAP.equal([m.get('k') for m in (leader, victim)], [b'disputed', b'by root'], 'both keep their state, and serve reads')
+    TAP.ok(cluster.wait(lambda: '(%s) has no majority' % victim in leader.log_text(), 'a line'), 'the log names them')
+    TAP.ok(leader.call('Maintenance/Alarm', action='DEACTIVATE', alarm='CORRUPT').alarms and
+           cluster.wait(lambda: alarms(leader), 'the alarm'), 'a cleared alarm comes back')
+
+    absent.start()
+    wait_equal(cluster)
+    TAP.equal(victim.get('k'), b'disputed', 'the third member decides the dispute')
+    TAP.equal(error_of(lambda: leader.put('k', 'v')), CORRUPT, 'the alarm waits for the operator')
+    cluster.etcdctl('alarm', 'disarm')
+    TAP.ok(wait_equal(cluster) and victim.put('k', 'v'), 'etcdctl clears it')
+
+
+def test_after_start(cluster):
+    """The interval is the default, so only the start of a member compares."""
+    TAP.equal(cluster.stop(), [0] * 3, 'members that compare stop in order')
+    for member in cluster:
+        member.args.remove(ARGS[0])
+    cluster.start()
+    leader, (second, third) = cluster.leader(), cluster.followers()
+    for member in second, third:
+        miss(cluster, member, lambda _: leader.put('not on', member.name))
+    third.get('applied so far')
+    third.restart()
+    cluster.wait(lambda: alarms(leader), 'the alarm')
+    TAP.equal([error_of(lambda: m.put('k', 'v')) for m in cluster], [CORRUPT] * 3,
+              'three different states are found when a member starts: no member writes')
+
+    # "After the alarm CORRUPT" in doc/cluster.md
+    second.stop()
+    with open(second.data + '/tables/differs', 'w') as mark:
+        mark.write('%x\n' % leader.id)
+    second.launch()
+    lagging.wait_log(third, 'tables that differed')
+    cluster.start().etcdctl('alarm', 'disarm')
+    TAP.ok(third.put('k', 'v') and lagging.are_equal(cluster), 'the operator chooses a state, and all members get it')
+
+
+def grant(member, kind):
+    member.call('Auth/RoleGrantPermission', name='app', perm=protos['authpb'].Permission(permType=kind, key=b'k'))
+
+
+def main():
+    cluster = Cluster(3, args=ARGS, links=True)
+    for member in cluster:
+        prepare(member)
+    cluster.start().enable_auth()
+    cluster[0].call('Auth/UserAdd', name='alice', password='alice')
+    cluster[0].call('Auth/RoleAdd', name='app')
+    for role in ('app', 'clav_console'):
+        cluster[0].call('Auth/UserGrantRole', user='alice', role=role)
+    grant(cluster[0], 'READWRITE')
+    for test in test_no_false_alarm, test_follower, test_leader, test_hindered_repair, test_no_majority, test_after_start:
+        test(cluster)
+    TAP.done()
+
+
+main()

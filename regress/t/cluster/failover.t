@@ -1,0 +1,118 @@
+#!/usr/bin/python3
+"""Every member serves clients: through a change of leader, after a time away, and without a quorum."""
+import concurrent.futures
+import os
+import sys
+import threading
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import grpc
+from claviger import error_of
+from cluster import Cluster
+
+TAP = claviger.Tap()
+POOL = concurrent.futures.ThreadPoolExecutor(8)
+TIMED_OUT = (grpc.StatusCode.UNAVAILABLE, 'etcdserver: request timed out')
+
+
+def version(member, key):
+    return member.call('KV/Range', key=key).kvs[0].version
+
+
+def all_members_serve(cluster):
+    stale = []
+    for n in range(30):
+        writer = cluster[n % 3]
+        header = writer.put('k', str(n)).header
+        stale += [(n, reader) for reader in cluster.others(writer) if reader.get('k') != b'%d' % n]
+    TAP.equal(stale, [], 'each member reads at once what another one has acknowledged')
+    TAP.equal((header.member_id, header.revision), (writer.id, 31), 'the answer comes from the member that was asked')
+    TAP.equal(cluster.followers()[0].put('k', 'last', prev_kv=True).prev_kv.value, b'29',
+              'a forwarded write has its whole answer')
+
+
+def writes_during(cluster, key, event):
+    """Clients of both followers write while something happens to the leader.  An error ends the test."""
+    leader, followers = cluster.leader(), cluster.followers()
+    is_over = threading.Event()
+
+    def write(member):
+        count = 0
+        while not is_over.wait(0.005):
+            member.put(key, 'x')
+            member.get(key)
+            count += 1
+        return count
+
+    writers = [POOL.submit(write, member) for member in followers * 2]
+    try:
+        cluster.wait(lambda: leader.get(key), 'the first write')
+        event(leader)
+        cluster.leader(followers)
+    finally:
+        is_over.set()
+    acknowledged = sum(writer.result() for writer in writers)
+    TAP.equal(version(followers[0], key), acknowledged,
+              'the leader is %s: no request fails, and each write counts once' % key.decode())
+    return leader
+
+
+def change_of_leader(cluster):
+    writes_during(cluster, b'killed', lambda leader: leader.kill9()).start()
+    old = writes_during(cluster, b'stopped', lambda leader: leader.stop())
+    TAP.ok('no longer leads' in old.log_text(), 'a leader hands over before it stops', old.log_text())
+    old.start()
+
+    # the log of the old leader has the write, and the new leader replaces it
+    old = cluster.leader()
+    cluster.isolate(old)
+    write = POOL.submit(old.put, 'deposed', 'x')
+    cluster.leader(cluster.others(old)).put('k', 'after the cut')
+    read = POOL.submit(old.get, 'k')
+    cluster.links.reset(old)
+    cluster.heal()
+    write.result()
+    TAP.equal(version(old, b'deposed'), 1, 'a write at a deposed leader goes to the next one')
+    TAP.equal(read.result(), b'after the cut', 'a deposed leader serves no stale read')
+
+
+def time_away(cluster):
+    away, other = cluster.followers()
+    away.kill9()
+    for n in range(30):
+        other.put('large%d' % n, b'v' * (1200000 if n % 10 == 0 else 100000))
+    away.start()
+    TAP.ok(away.get('large29', serializable=True), 'a member serves only after it has caught up, from the log on disk')
+    cluster.kill9()
+    cluster.start()
+    TAP.ok(cluster[0].get('large29') and len(cluster.hashes()) == 1, 'all members are killed, and come back equal')
+
+
+def no_quorum(cluster):
+    last = cluster.leader()
+    cluster.isolate(last)
+    in_log = POOL.submit(error_of, lambda: last.put('in doubt', 'x'))
+    cluster.wait(lambda: last.status().leader == 0, 'the resignation')
+    held_back = POOL.submit(error_of, lambda: last.put('refused', 'x'))
+    TAP.equal(last.get('k', serializable=True), b'after the cut', 'without a quorum serializable reads go on')
+    TAP.equal(error_of(lambda: last.get('k')), TIMED_OUT, 'a linearizable read times out')
+    TAP.equal(in_log.result(), TIMED_OUT, 'so does a write that the last leader took')
+    TAP.equal(held_back.result(), (grpc.StatusCode.DEADLINE_EXCEEDED, 'context deadline exceeded'),
+              'a write that found no leader has the error that etcd gives')
+    cluster.heal()
+    last.put('k', 'healed')
+    TAP.equal(last.get('refused'), None, 'that write is not made after the healing')
+
+
+def main():
+    cluster = Cluster(3, peer_tls=True, links=True).start()
+    all_members_serve(cluster)
+    change_of_leader(cluster)
+    time_away(cluster)
+    no_quorum(cluster)
+    TAP.equal(cluster.stop(), [0, 0, 0], 'all members stop in order')
+    TAP.done()
+
+
+main()

@@ -1,0 +1,138 @@
+#!/usr/bin/python3
+"""Leases, locks and elections through changes of the leader."""
+import concurrent.futures
+import os
+import signal
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+from claviger import error_of
+from cluster import Cluster, pb
+
+TAP = claviger.Tap()
+POOL = concurrent.futures.ThreadPoolExecutor(8)
+LONG = 1000
+
+
+def grant(member, seconds):
+    return member.call('Lease/LeaseGrant', TTL=seconds).ID
+
+
+def keep_alive(member, lease):
+    return claviger.Client(member).first('etcdserverpb.Lease/LeaseKeepAlive', pb.LeaseKeepAliveRequest(ID=lease),
+                                         pb.LeaseKeepAliveResponse, True).TTL
+
+
+def time_to_live(member, lease):
+    return member.call('Lease/LeaseTimeToLive', ID=lease).TTL
+
+
+def hold_file(member):
+    return os.path.join(member.dir, 'hold-apply')
+
+
+def test_renewal_before_expiry(cluster):
+    """The leader's apply stands still, so its clock runs out while a follower answers keepalives."""
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    lease = grant(leader, 3)
+    open(hold_file(leader), 'w').close()
+    end = time.monotonic() + 4.5
+    promised = 0
+    while time.monotonic() < end:
+        began = time.monotonic()
+        if keep_alive(follower, lease) > 0:
+            promised = began + 3
+        time.sleep(0.5)
+    os.unlink(hold_file(leader))
+    cluster.wait(lambda: time_to_live(follower, lease) == -1, 'the end of the lease')
+    TAP.ok(time.monotonic() >= promised, 'a lease lasts as long as a follower has promised, and then ends')
+    TAP.equal(keep_alive(follower, lease), 0, 'an ended lease is not renewed')
+
+
+def test_time_is_kept(cluster, idle, renewed):
+    """Both leases are some seconds old."""
+    before = max(time_to_live(member, idle) for member in cluster)
+    began = time.monotonic()
+    keep_alive(cluster.followers()[0], renewed)
+    leader = cluster.move_leader(cluster.followers()[1])
+    TAP.ok(0 < time_to_live(leader, idle) <= before < LONG - 3, 'a new leader gives a lease no new time')
+    for member in cluster:
+        member.restart()
+        other = cluster.others(member)[0]
+        TAP.ok(claviger.wait_until(lambda: time_to_live(member, idle) <= time_to_live(other, idle) + 3, step=0.1),
+               '%s learns the remaining time after its restart' % member)
+    TAP.ok(all(time_to_live(member, renewed) + 1 >= LONG - (time.monotonic() - began) for member in cluster),
+           'no member has lost the keepalive')
+
+
+class Contender:
+    """etcdctl lock or elect with all endpoints.  It prints when it has won."""
+
+    def __init__(self, cluster, place, command, *arguments):
+        self.path = os.path.join(cluster[0].dir, '%s-%d' % (command, place))
+        with open(self.path, 'w') as output:
+            self.process = subprocess.Popen(
+                ['etcdctl', '--endpoints=' + ','.join(m.url for m in cluster), command, command, *arguments],
+                env=claviger.etcdctl_environment(), stdout=output, stderr=subprocess.DEVNULL)
+        keys = {'key': command.encode() + b'/', 'range_end': command.encode() + b'0'}
+        cluster.wait(lambda: cluster[0].call('KV/Range', **keys).count == place, 'the key of ' + command)
+
+    def has_won(self):
+        return os.path.getsize(self.path) > 0
+
+
+def test_death_of_leader(cluster, idle):
+    pairs = {command: [Contender(cluster, place, command, argument) for place in (1, 2)]
+             for command, argument in (('lock', '--ttl=60'), ('elect', 'me'))}
+    try:
+        cluster.wait(lambda: all(first.has_won() for first, _ in pairs.values()), 'the winners')
+        old = cluster.leader()
+        before = max(time_to_live(member, idle) for member in cluster)
+        short = grant(old, 2)
+        old.kill9()
+        new = cluster.leader()
+        TAP.ok(0 < time_to_live(new, idle) <= before, 'the death of the leader gives a lease no new time')
+        TAP.ok(claviger.wait_until(lambda: time_to_live(new, short) == -1, step=0.1), 'the new leader ends leases')
+        for command, (first, second) in pairs.items():
+            TAP.ok(first.process.poll() is None and not second.has_won(), 'etcdctl %s: the winner stays' % command)
+            first.process.send_signal(signal.SIGINT)
+            TAP.ok(claviger.wait_until(second.has_won, 90), 'etcdctl %s: the next one follows' % command)
+    finally:
+        for contender in sum(pairs.values(), []):
+            contender.process.kill()
+
+
+def test_without_quorum(cluster, lease):
+    last = cluster.leader()
+    cluster.followers()[0].pause()
+    as_leader = POOL.submit(error_of, lambda: keep_alive(last, lease))
+    cluster.wait(lambda: getattr(last.status(), 'errors', None) == ['etcdserver: no leader'], 'the error in Status')
+    calls = {'KeepAlive': lambda: keep_alive(last, lease), 'TimeToLive': lambda: time_to_live(last, lease),
+             'MemberPromote': lambda: last.call('Cluster/MemberPromote', ID=1)}
+    errors = POOL.map(error_of, calls.values())
+    TAP.ok(lease in [found.ID for found in last.call('Lease/LeaseLeases').leases], 'without a quorum: LeaseLeases')
+    TAP.equal(error_of(lambda: last.call('Cluster/MemberAdd', peerURLs=['http://127.0.0.1:1']))[1],
+              'etcdserver: unhealthy cluster', 'without a quorum: MemberAdd')
+    for name, error in zip(calls, errors):
+        TAP.equal(error and error[1], 'etcdserver: no leader', 'without a quorum: ' + name)
+    TAP.ok(as_leader.result(), 'a leader that has just lost its majority renews no lease')
+
+
+def main():
+    cluster = Cluster(3)
+    for member in cluster:
+        member.env['CLAVIGER_INJECT'] = 'apply-before-batch?%s=hold' % hold_file(member)
+    cluster.start()
+    idle, renewed = grant(cluster[0], LONG), grant(cluster[1], LONG)
+    test_renewal_before_expiry(cluster)
+    test_time_is_kept(cluster, idle, renewed)
+    test_death_of_leader(cluster, idle)
+    test_without_quorum(cluster, renewed)
+    cluster.kill9()
+    TAP.done()
+
+
+main()

@@ -1,0 +1,58 @@
+#!/usr/bin/python3
+"""Compaction, the quota and alarms with three members."""
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+from claviger import error_of
+from cluster import Cluster, pb
+
+TAP = claviger.Tap()
+RETENTION = 5
+
+
+def compacted(cluster):
+    return {claviger.metric(member, 'etcd_debugging_mvcc_compact_revision') for member in cluster}
+
+
+def test_automatic_compaction(cluster):
+    for leader in cluster[:2]:
+        cluster.move_leader(leader)
+        revision = [cluster[2].put('a', '1') for _ in range(2 * RETENTION)][-1].header.revision
+        TAP.ok(claviger.wait_until(lambda: compacted(cluster) == {revision - RETENTION}, step=0.2),
+               'all members are compacted while %s leads' % leader)
+
+
+def test_quota(cluster):
+    small = cluster[2]
+    for i in range(30):
+        error_of(lambda: small.put('big%d' % i, 'x' * 50000))
+    for member in cluster:
+        error = error_of(lambda: member.put('a', '2'))
+        TAP.ok(error and 'space exceeded' in error[1], "a follower's quota stops writes at %s" % member, error)
+    TAP.equal([(alarm.memberID, alarm.alarm) for alarm in cluster[0].call('Maintenance/Alarm').alarms],
+              [(small.id, pb.NOSPACE)], 'the alarm names that follower')
+
+    revision = cluster[0].call('KV/DeleteRange', key=b'big', range_end=b'bih').header.revision
+    small.call('KV/Compact', revision=revision, physical=True)
+    TAP.ok(small.status().dbSizeInUse < 50000, 'a physical compaction at a follower has freed its memory')
+    for command in ('defrag', '--cluster'), ('alarm', 'disarm'):
+        TAP.equal(cluster.etcdctl(*command).returncode, 0, 'etcdctl ' + ' '.join(command))
+    cluster.wait_applied()
+    TAP.ok(all(member.put('a', '3') for member in cluster), 'all members write again')
+    TAP.equal(len(cluster.hashes()), 1, 'and have the same keys')
+
+
+def main():
+    cluster = Cluster(3, args=['--auto-compaction-mode=revision', '--auto-compaction-retention=%d' % RETENTION,
+                               '--auto-compaction-interval=200'])
+    cluster[2].args.append('--quota-backend-bytes=1048576')
+    cluster.start()
+    test_automatic_compaction(cluster)
+    test_quota(cluster)
+    TAP.equal(cluster.stop(), [0, 0, 0], 'all stop in order')
+    TAP.done()
+
+
+main()

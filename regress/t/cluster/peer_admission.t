@@ -1,0 +1,123 @@
+#!/usr/bin/python3
+"""The peer port with strangers, with silent members, and with members of another cluster."""
+import os
+import random
+import subprocess
+import sys
+import urllib.request
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
+import claviger
+import peerwire
+import promcheck
+from claviger import wait_until
+from cluster import Cluster
+
+TAP = claviger.Tap()
+
+
+def logs(member, text, name):
+    TAP.ok(wait_until(lambda: text in member.log_text(), 60), name, member.log_text()[-3000:])
+
+
+def can_write(member):
+    return wait_until(lambda: claviger.error_of(lambda: member.put('a', '1')) is None, 60)
+
+
+def ends(sock):
+    try:
+        return sock.recv(100) == b''
+    except ConnectionError:
+        return True
+
+
+def garbage(m1):
+    chance = random.Random(1)
+    texts = [b'GET /members HTTP/1.1\r\n\r\n', b'\x01\x10\0\0\x80', b'\0\0\0\0\x01', b'\x04\0\0\0\x80CLVP']
+    ended = 0
+    for text in texts + [chance.randbytes(200) for _ in range(96)]:
+        with peerwire.connect(m1) as sock:
+            sock.sendall(text)
+            ended += ends(sock)
+    TAP.equal(ended, 100, 'garbage ends its connection')
+    TAP.ok(claviger.metric(m1, 'claviger_peer_failed_handshakes_total') >= 100, 'and is counted')
+    TAP.ok(1 <= m1.log_text().count('refused a peer connection') <= 6, 'but seldom logged', m1.log_text())
+    TAP.equal(peerwire.greet(peerwire.connect(m1), (1, 9), b'new field'), 'accepted', 'a later release is accepted')
+    TAP.equal(peerwire.greet(peerwire.connect(m1), (8, 9)), 'other version', 'unless it has dropped this version')
+
+
+def silence(cluster, m1, m2):
+    slow = peerwire.connect(m1)
+    silent = [peerwire.connect(m1, '127.0.0.2') for _ in range(100)]
+    TAP.ok(all(map(ends, silent[:30])), 'the oldest silent connections make room')
+    TAP.equal(peerwire.greet(slow), 'accepted', 'but not an older one of another host')
+    m2.pause()
+    logs(m1, 'stream to member %x: the member is silent' % m2.id, 'a stopped member is noticed')
+    m2.resume()
+    TAP.ok(can_write(m2), 'and comes back while strangers hold the port')
+    before = m1.log_text().count('the member is silent')
+    cluster.cut(m2, m1, both=False)
+    TAP.ok(wait_until(lambda: m1.log_text().count('the member is silent') > before, 60),
+           'a partition in one direction is noticed')
+    cluster.heal()
+    TAP.ok(can_write(m2), 'and its end')
+    return silent
+
+
+def metrics(m1, m2):
+    m2.put('large', bytes(5 << 20))
+    page = urllib.request.urlopen(m1.url + '/metrics').read().decode()
+    TAP.ok(claviger.metric(m1, 'etcd_network_peer_received_bytes_total{From="%x"}' % m2.id) > 5 << 20,
+           'an entry above its own max_request_bytes reaches a member, and is counted')
+    TAP.equal(promcheck.check(page)[0], [], '/metrics is well formed')
+
+
+def partial_list():
+    cluster = Cluster(2)
+    lone, other = cluster
+    lone.initial_cluster = 'm1=' + lone.peer_url
+    lone.start()
+    TAP.equal(peerwire.greet(peerwire.connect(lone)), 'alone', 'a member that is alone accepts no call')
+    TAP.equal(list(lone.status().errors), [], 'and has no error')
+    other.launch()
+    for member in cluster:
+        logs(member, '--initial-cluster-token', 'with different lists, %s says which flags to compare' % member)
+    TAP.ok('cluster ID mismatch' in str(lone.status().errors), 'the dialled member shows it in its status')
+    other.kill9()
+    return lone
+
+
+def wrong_settings():
+    member = Cluster(2)[0]
+    member.listen_peer_url = member.peer_url.replace('127.0.0.1', '0.0.0.0')
+    for flags in ['--check'], []:
+        done = subprocess.run(member.command() + flags, capture_output=True, text=True, timeout=60 * claviger.SLOW)
+        TAP.ok(done.returncode == 1 and 'peer_allow_unauthenticated' in done.stderr,
+               '%s refuses http for other hosts' % (flags or ['the start'])[0], done.stderr)
+    member = Cluster(1)[0]
+    member.listen_peer_url = member.peer_url.replace('http:', 'https:')
+    logs(member.start(), 'needs peer_cert_file', 'a member that is alone starts with wrong peer settings')
+    error = claviger.error_of(lambda: member.call('Cluster/MemberAdd', peerURLs=['http://127.0.0.1:1']))
+    TAP.ok('cannot listen for other members' in str(error), 'and adds no member, with which it could not start again', str(error))
+
+
+def main():
+    lone = partial_list()
+    cluster = Cluster(2, links=True)
+    m1, m2 = cluster
+    m2.args += ['--max-request-bytes=%d' % (6 << 20)]
+    cluster.start()
+    logs(m1, 'are not authenticated', 'http on loopback gives a warning')
+    metrics(m1, m2)
+    garbage(m1)
+    silent = silence(cluster, m1, m2)
+    wrong_settings()
+    TAP.ok(all(map(ends, silent)), 'all silent connections end in time')
+    TAP.ok(wait_until(lambda: not lone.status().errors, 60, 0.2), 'the error of the status ends with the other cluster')
+    with peerwire.connect(m1), peerwire.connect(m1) as call:
+        peerwire.greet(call)
+        TAP.equal(m1.stop(seconds=40), 0, 'a handshake and a call do not hold up the stop')
+    TAP.done()
+
+
+main()

@@ -1,0 +1,197 @@
+#!/usr/bin/python3
+"""Which certificates make a member, in both directions, and what a reload changes."""
+import os
+import shutil
+import socket
+import ssl
+import struct
+import subprocess
+import sys
+import tempfile
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
+import certs
+import claviger
+import peerwire
+from claviger import wait_until
+from cluster import Cluster
+from keytrace import has_key
+
+TAP = claviger.Tap()
+DIR = tempfile.mkdtemp(prefix='peer-tls-')
+
+
+def at(name):
+    return os.path.join(DIR, name)
+
+
+def make_files():
+    authority, other = certs.Authority(DIR), certs.Authority()
+    for name in 'first', 'second':
+        authority.issue(name, cn='member')
+    authority.issue('named', cn='member2', san='DNS:localhost')
+    authority.issue('elsewhere', cn='member', san='IP:192.0.2.1')
+    authority.issue('hostless', san='email:a@b')
+    authority.issue('client', usage='clientAuth')
+    authority.issue('expired', expired=True)
+    for path in other.issue('foreign', cn='member'):
+        shutil.copy(path, DIR)
+    authority.crl('list.crl')
+    authority.revoke('second')
+    authority.crl('second.crl')
+    set_clock(0)
+
+
+def set_clock(seconds):
+    fd = os.open(at('clock'), os.O_WRONLY | os.O_CREAT)
+    os.write(fd, struct.pack('=q', seconds))
+    os.close(fd)
+
+
+def install(source, target):
+    shutil.copy(at(source), at('new'))
+    os.rename(at('new'), at(target))
+
+
+def give(member, name):
+    for ending in '.key', '.crt':
+        install(name + ending, member.name + ending)
+
+
+def configure(member, **changes):
+    settings = dict(peer_cert_file=at(member.name + '.crt'), peer_key_file=at(member.name + '.key'),
+                    peer_trusted_ca_file=at('ca.crt'), peer_crl_file=at('list.crl'))
+    with open(at(member.name + '.conf'), 'w') as file:
+        for name, value in dict(settings, **changes).items():
+            file.write('%s = %s;\n' % (name, 'true' if value is True else '"%s"' % value))
+
+
+def ctl_reload(member):
+    return subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', member.data],
+                          capture_output=True, text=True)
+
+
+def reload(member, **changes):
+    before = member.log_text().count('peer certificates reloaded')
+    configure(member, **changes)
+    ctl_reload(member)
+    member.cluster.wait(lambda: member.log_text().count('peer certificates reloaded') > before, 'the reload')
+
+
+def logs(member, text, name):
+    TAP.ok(wait_until(lambda: text in member.log_text(), 60), name, member.log_text()[-3000:])
+
+
+def admitted(member, *names):
+    """Those certificates with which the member accepts a call."""
+    def is_admitted(name):
+        context = ssl.create_default_context(cafile=at('ca.crt'))
+        if name:
+            context.load_cert_chain(at(name + '.crt'), at(name + '.key'))
+        with context.wrap_socket(peerwire.connect(member), server_hostname='127.0.0.1') as sock:
+            return peerwire.greet(sock) == 'accepted'
+    return [name for name in names if is_admitted(name)]
+
+
+def name_of_dialler(listener, name):
+    """Answer the next connection with this certificate.  None if the member that dials refuses it."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(at(name + '.crt'), at(name + '.key'))
+    context.load_verify_locations(at('ca.crt'))
+    context.verify_mode = ssl.CERT_REQUIRED
+    try:
+        with context.wrap_socket(listener.accept()[0], server_side=True) as sock:
+            return sock.getpeercert()['subject'][0][0][1]
+    except (ssl.SSLError, ConnectionError):
+        return None
+
+
+def accepting(m1):
+    TAP.equal(admitted(m1, 'first', 'named', 'hostless', 'client', None, 'foreign', 'expired', 'elsewhere'),
+              ['first', 'named', 'hostless', 'client'], 'a member needs a valid certificate of the CA, for its address')
+    logs(m1, 'certificate has expired', 'the log has the reason')
+    logs(m1, 'peer-skip-client-san-verification', 'and a hint for the wrong address')
+    TAP.equal(peerwire.greet(peerwire.connect(m1)), None, 'a hello without TLS gets no answer')
+    reload(m1, peer_cert_allowed_cn='x, member', peer_skip_client_san_verification=True)
+    TAP.equal(admitted(m1, 'first', 'elsewhere', 'named', 'foreign'), ['first', 'elsewhere'],
+              'allowed common names, from any address')
+    reload(m1, peer_cert_allowed_hostname='127.0.0.1')
+    TAP.equal(admitted(m1, 'first', 'named', 'hostless'), ['first'], 'allowed host names')
+    TAP.ok('same CA' not in m1.log_text(), 'no warning while members have their own CA')
+    reload(m1, trusted_ca_file=at('ca.crt'))
+    logs(m1, 'clients and members have the same CA', 'a warning if clients have it too')
+    TAP.equal(admitted(m1, 'first', 'hostless', 'client'), ['first'], 'and usual certificates of clients are refused')
+
+
+def dialling(m1, m2):
+    reload(m1, peer_client_cert_file=at('client.crt'), peer_client_key_file=at('client.key'))
+    m2.kill9()
+    with socket.create_server(('127.0.0.1', m2.peer_port)) as listener:
+        listener.settimeout(60 * claviger.SLOW)
+        TAP.equal(name_of_dialler(listener, 'first'), 'client', 'a member dials with peer_client_cert_file')
+        for name, what in (('foreign', 'of another CA'), ('elsewhere', 'of another host'),
+                           ('client', 'for clients only'), ('second', 'that is revoked')):
+            TAP.equal(name_of_dialler(listener, name), None, 'and refuses a certificate ' + what)
+    logs(m1, 'server certificate refused: IP address mismatch', 'with the reason in its log')
+
+
+def broken_reloads(m1):
+    configure(m1, peer_key_file=at('second.key'))
+    for what, done in (('clav_ctl reload', ctl_reload(m1)),
+                       ('--check', subprocess.run(m1.command() + ['--check'], capture_output=True, text=True))):
+        TAP.ok(done.returncode == 1 and 'peer_key_file' in done.stderr, what + ' finds a wrong key', done.stderr)
+    configure(m1, peer_trusted_ca_file='', peer_crl_file='')
+    done = ctl_reload(m1)
+    TAP.ok(done.returncode == 1 and 'only by a restart' in done.stderr, 'a reload cannot switch the checks off', done.stderr)
+    install('first.crt', 'list.crl')
+    logs(m1, 'peer certificates not reloaded: peer_crl_file', 'a broken file is noticed')
+    TAP.equal(admitted(m1, 'first', 'foreign'), ['first'], 'the old files stay in force')
+
+
+def revocation_and_expiry(m1, m2):
+    def can_write():
+        return claviger.error_of(lambda: m2.put('a', '1', timeout=5)) is None
+
+    install('second.crl', 'list.crl')
+    for way in 'to', 'from':
+        logs(m1, 'stream %s member %x: its certificate is no longer accepted' % (way, m2.id),
+             'a revocation ends the stream %s the member' % way)
+    logs(m2, 'certificate revoked', 'which learns the reason')
+    give(m2, 'first')
+    TAP.ok(wait_until(can_write, 60), 'with new files it is back, without a signal')
+    if claviger.SANITIZER:
+        return
+    set_clock(31 * 86400)
+    logs(m1, 'member %x: its certificate has expired' % m2.id, 'expiry ends a stream')
+    set_clock(0)
+
+
+def main():
+    make_files()
+    cluster = Cluster(2)
+    m1, m2 = cluster
+    for member, name in zip(cluster, ('first', 'second')):
+        member.peer_url = member.listen_peer_url = member.peer_url.replace('http:', 'https:')
+        member.args += ['--config-file=' + at(member.name + '.conf')]
+        give(member, name)
+        configure(member)
+    if not claviger.SANITIZER:
+        m1.env.update(LD_PRELOAD=os.path.join(claviger.BUILDDIR, 'fault', 'clockjump.so'), CLOCKJUMP_CONTROL=at('clock'))
+    cluster.start()
+    accepting(m1)
+    left = claviger.metric(m1, 'claviger_peer_certificate_expiry_time_seconds') - time.time()
+    TAP.equal(round(left / 86400), 30, '/metrics says when the certificates expire')
+    if not claviger.SANITIZER:
+        with claviger.open_connection(m1) as sock:
+            sock.sendall(b'P')
+            TAP.equal([has_key(pid, at('first.key')) for pid in (m1.process.pid, claviger.backend_of(m1, sock))],
+                      [False, False], 'neither the postmaster nor a backend has the private key')
+    broken_reloads(m1)
+    revocation_and_expiry(m1, m2)
+    dialling(m1, m2)
+    TAP.equal(m1.stop(), 0, 'the member stops in order')
+    TAP.done()
+
+
+main()

@@ -1,0 +1,90 @@
+#!/usr/bin/python3
+"""A leader whose disk or apply hangs hands over, while clients write through the other members.  A follower
+whose disk hangs answers keepalives."""
+import concurrent.futures
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+from cluster import Cluster, pb
+
+TAP = claviger.Tap()
+LOG, APPLY = 'logthread-before-append', 'apply-before-batch'
+
+
+def hold(member, point):
+    open(os.path.join(member.dir, point), 'w').close()
+
+
+def release(member, point):
+    os.remove(os.path.join(member.dir, point))
+
+
+def log_hangs(cluster):
+    slow, other = cluster.leader(), cluster.followers()[0]
+    hold(slow, LOG)
+    lease = other.call('Lease/LeaseGrant', TTL=2).ID
+    TAP.ok(claviger.wait_until(lambda: other.call('Lease/LeaseTimeToLive', ID=lease).TTL == -1, step=0.2),
+           'leases expire although the log of the leader hangs', slow.log_text())
+    release(slow, LOG)
+
+
+def apply_hangs(cluster):
+    slow, other = cluster.leader(), cluster.followers()[0]
+    hold(slow, APPLY)
+    # large entries that cost the tables nothing
+    for _ in range(130):
+        other.call('KV/DeleteRange', key=b'k' * 1000000)
+        if other.status().leader != slow.id:
+            break
+    TAP.ok(other.status().leader != slow.id, 'a leader does not gather unapplied entries without end')
+    release(slow, APPLY)
+
+
+def keep_alive(member, leases, token):
+    """The times that the leases get."""
+    stub = claviger.Client(member).channel.stream_stream('/etcdserverpb.Lease/LeaseKeepAlive')
+    requests = (pb.LeaseKeepAliveRequest(ID=lease).SerializeToString() for lease in leases)
+    return [pb.LeaseKeepAliveResponse.FromString(answer).TTL for answer in stub(requests, metadata=[('token', token)])]
+
+
+def follower_hangs(cluster):
+    cluster.enable_auth()
+    leader, slow = cluster.leader(), cluster.followers()[0]
+    kept, revoked = (slow.call('Lease/LeaseGrant', TTL=60).ID for _ in range(2))
+    hold(slow, LOG)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        put = pool.submit(claviger.error_of, lambda: slow.put('waits', 'x'))
+        cluster.wait(lambda: leader.get('waits'), 'the put')
+        leader.call('Lease/LeaseRevoke', ID=revoked)
+        new = leader.call('Lease/LeaseGrant', TTL=90).ID
+        TAP.equal(keep_alive(slow, [kept, revoked, new] + [kept] * 100, cluster.token), [60, 0, 90] + [60] * 100,
+                  'a follower whose log hangs answers keepalives, as the leader has applied them')
+        TAP.ok(not put.done(), 'a put waits for the disk')
+        release(slow, LOG)
+    TAP.equal(put.result(), None, 'and then succeeds')
+
+    hold(slow, LOG)
+    stub = claviger.Client(leader).channel.unary_unary('/etcdserverpb.KV/Put')
+    request = pb.PutRequest(key=b'k').SerializeToString()
+    for _ in range(55):
+        for call in [stub.future(request, metadata=[('token', cluster.token)]) for _ in range(200)]:
+            call.result()
+    TAP.equal(keep_alive(slow, [new], cluster.token), [90], 'keepalives go on while many entries of the leader wait for the disk')
+    release(slow, LOG)
+
+
+def main():
+    cluster = Cluster(3, ['--raft-log-segment-bytes=8388608'])
+    for member in cluster:
+        member.env['CLAVIGER_INJECT'] = ','.join('%s?%s/%s=hold' % (p, member.dir, p) for p in (LOG, APPLY))
+    cluster.start()
+    for test in (log_hangs, apply_hangs, follower_hangs):
+        test(cluster)
+        TAP.equal(len(cluster.hashes()), 1, 'the slow member catches up')
+    cluster.kill9()
+    TAP.done()
+
+
+main()

@@ -1,0 +1,97 @@
+#!/usr/bin/python3
+"""The test speaks snapshot/statewire.h: as a caller that may not have the state, and as a sender of bad ones."""
+import os
+import socket
+import struct
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+from cluster import Cluster
+from lagging import FLAGS, launch, table_dirs, wait_log
+
+TAP = claviger.Tap()
+HELLO, ANSWER, CALL = 128, 129, 131
+ASK_MEMBERS, MEMBERS, ASK_STATE, HEAD, RECORDS, DONE, WAIT, GONE, REFUSED = range(1, 10)
+
+
+def seal(data):
+    crc = 0xffffffff
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x82f63b78 if crc & 1 else 0)
+    return data + struct.pack('<I', crc ^ 0xffffffff)
+
+
+def send(sock, body, kind=CALL):
+    sock.sendall(struct.pack('<IB', len(body), kind) + body)
+
+
+def receive(sock):
+    return sock.recv(struct.unpack('<IB', sock.recv(5, socket.MSG_WAITALL))[0], socket.MSG_WAITALL)
+
+
+def ask(caller, kind=ASK_STATE, ticket=1, position=0, index=0):
+    """The frames of the answer.  All numbers here fit into one byte."""
+    with socket.create_connection(('127.0.0.1', first.peer_port)) as sock:
+        send(sock, b'CLVP' + struct.pack('<HHBQQQB', 3, 3, 1, cluster_id if caller else 0, caller, 0, 0), HELLO)
+        receive(sock)
+        send(sock, seal(bytes([kind, 0, 0, ticket, position, index]) + bytes(5)))
+        frame = receive(sock)
+        return [frame, receive(sock)] if frame[0] == HEAD else [frame]
+
+
+def kind_of(*args, **more):
+    return ask(*args, **more)[0][0]
+
+
+def answer(listener, *frames):
+    with listener.accept()[0] as sock:
+        receive(sock)
+        send(sock, b'CLVP' + struct.pack('<BHQQ', 0, 1, cluster_id, first.id), ANSWER)
+        receive(sock)
+        for frame in frames:
+            send(sock, frame)
+
+
+def test_callers():
+    TAP.equal([kind_of(0), kind_of(12345)], [REFUSED] * 2, 'only members get the state')
+    TAP.equal(kind_of(a.id, DONE), REFUSED, 'a frame that is no question')
+    TAP.equal(kind_of(a.id, index=127), WAIT, 'no state is older than asked for')
+    TAP.equal(kind_of(a.id, ticket=2, position=1), GONE, 'no other state is resumed')
+    TAP.equal([kind_of(b.id), kind_of(c.id)], [HEAD, WAIT], 'two states at a time')
+
+
+def test_senders():
+    members, = ask(0, ASK_MEMBERS)
+    head, records = ask(a.id)
+    first.stop()
+    on_off = b'\1\x0bauthEnabled\1\0'
+    for text, frames in (
+            ('a frame is damaged', [head, records.replace(b'value', b'VALUE')]),
+            ('a frame is out of place', [records]),
+            ('the record is not a user', [head, seal(records[:-4].replace(b'alice', b'mally'))]),
+            ('a record cannot be decoded', [head, seal(records[:-5])]),
+            ('whether authentication is on', [seal(head[:10] + bytes([head[10] - 1]) + head[11:-4]),
+                                              seal(records[:-4].replace(on_off, b''))])):
+        with socket.create_server(('127.0.0.1', first.peer_port)) as listener:
+            listener.settimeout(60 * claviger.SLOW)
+            launch(a)
+            answer(listener, members)
+            answer(listener, *frames)
+        wait_log(a, text)
+        TAP.ok('tables.new' not in table_dirs(a), 'not taken: ' + text)
+        a.wipe()
+
+
+cluster = Cluster(1, FLAGS).start()
+first = cluster[0]
+cluster_id = first.put('key', 'value').header.cluster_id
+first.call('Auth/UserAdd', name='alice', password='secret')
+a, b, c = (cluster.add(args=['--election-timeout=20000']) for _ in range(3))
+cluster.wait(lambda: b'so far' in ask(c.id, index=127)[0] and kind_of(a.id) == kind_of(b.id) == HEAD,
+             'the new members in the configuration')
+test_callers()
+test_senders()
+TAP.done()

@@ -1,0 +1,142 @@
+#!/usr/bin/python3
+"""clavsql in scripts: how answers look, exit statuses, where it connects.  The
+examples of doc/clavsql.md do what the page says."""
+import json
+import os
+import re
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+
+TAP = claviger.Tap()
+CLAVSQL = os.path.join(claviger.BINDIR, 'clavsql')
+EVIL_KEY = '/evil/\x1b]0;title\x07\u202e'
+
+
+def run(*args, stdin='', env=None, server=None):
+    """(status, stdout, stderr)"""
+    environment = dict(os.environ, HOME=server.dir if server else '/nowhere', CLAVIGER_DATA_DIR=server.data if server else '')
+    environment.update(env or {})
+    done = subprocess.run([CLAVSQL, *args], input=stdin, capture_output=True, text=True, env=environment,
+                          timeout=60 * claviger.SLOW)
+    return done.returncode, done.stdout, done.stderr
+
+
+server = claviger.Server(claviger.CHEAP_LOGINS).start()
+
+
+def sql(*args, **more):
+    return run(*args, server=server, **more)
+
+
+# ---- several ways to give statements ----
+TAP.equal(sql('-c', "PUT '/a' 'it''s;'", '-c', "PUT '/b' 'x'; PUT '/c' '2'")[0], 0, 'several -c, several statements in one')
+TAP.equal(sql('-At', stdin="SELECT value -- ;\nFROM keys\nWHERE key = '/a';"), (0, "it's;\n", ''), 'statements from stdin')
+script = os.path.join(server.dir, 'script.sql')
+with open(script, 'w') as file:
+    file.write("PUT '/d' '4';\n\n-- a comment\nSELECT nothing\nFROM keys;\nPUT '/e' '5';\n")
+status, out, error = sql('-f', script)
+TAP.equal(status, 1, 'a failed statement: status 1')
+TAP.ok(error.startswith(script + ':4: ERROR:') and 'nothing' in error, 'with file and line', error)
+TAP.equal(sql('-At', '-c', "SELECT key FROM keys WHERE key >= '/d'"), (0, '/d\n', ''), 'and the script has ended there')
+TAP.equal(sql('-k', '-f', script)[0], 1, '--keep-going: status 1, too')
+TAP.equal(sql('-At', '-c', "SELECT key FROM keys WHERE key >= '/d'"), (0, '/d\n/e\n', ''), 'but the rest of the script has run')
+
+# ---- how answers look ----
+query = "SELECT key, version, lease = 0 AS free FROM keys WHERE key < '/c'"
+TAP.equal(sql('-c', query)[1], ' key | version | free\n-----+---------+------\n /a  |       1 | t\n /b  |       1 | t\n(2 rows)\n\n', 'a table')
+TAP.equal(json.loads(sql('--json', '-c', query)[1]),
+          [{'key': '/a', 'version': 1, 'free': True}, {'key': '/b', 'version': 1, 'free': True}], '--json')
+TAP.equal(sql('--csv', '-c', query)[1], 'key,version,free\n/a,1,t\n/b,1,t\n', '--csv')
+TAP.equal(sql('-x', '-t', '-c', query + ' LIMIT 1')[1], 'key     | /a\nversion | 1\nfree    | t\n', '-x')
+output = os.path.join(server.dir, 'output')
+TAP.equal((sql('-At', '-o', output, '-c', query)[1], open(output).read()), ('', '/a|1|t\n/b|1|t\n'), '-o')
+
+# ---- a key that would harm a terminal ----
+sql('-f', '-', stdin="PUT '%s' 'x';" % EVIL_KEY)
+query = "SELECT key FROM keys WHERE key LIKE '/evil/%'"
+TAP.ok('/evil/\\x1b]0;title\\x07\\u202e' in sql('-c', query)[1], 'control characters are escaped', sql('-c', query))
+TAP.equal(json.loads(sql('--json', '-c', query)[1]), [{'key': EVIL_KEY}], 'and come whole in JSON')
+
+# ---- wrong usage, and no server ----
+TAP.equal([sql('--wrong')[0], sql('-c')[0], sql('words')[0]], [3, 3, 3], 'wrong usage: status 3')
+status, out, error = run('-D', server.dir, '-c', 'SELECT 1')
+TAP.ok(status == 2 and 'no server listens' in error, 'a data directory without a server: status 2', error)
+status, out, error = run('-h', '127.0.0.1', '-p', str(claviger.free_port()), '-c', 'SELECT 1')
+TAP.equal(status, 2, 'no server at an address: status 2')
+
+# ---- with authentication ----
+TAP.equal(sql('-U', 'root', '-c', "CREATE USER root PASSWORD 'secret'", '-c', 'CREATE ROLE root', '-c', 'GRANT root TO root',
+              '-c', 'AUTH ENABLE')[0], 0, 'authentication is switched on')
+status, out, error = sql('-w', '-U', 'alice', '-c', 'SELECT 1')
+TAP.ok(status == 2 and 'CLAVIGER_PASSWORD' in error, 'without a password: status 2, and a hint', error)
+TAP.equal(sql('-U', 'root', '-At', '-c', 'SELECT current_user', env={'CLAVIGER_PASSWORD': 'secret'}), (0, 'root\n', ''),
+          'the password from the environment')
+TAP.equal(sql('-U', 'root', '-c', '\\! echo "[$CLAVIGER_PASSWORD]"', env={'CLAVIGER_PASSWORD': 'secret'})[1], '[]\n',
+          'which other programs do not get')
+password = os.path.join(server.dir, 'password')
+with open(password, 'w') as file:
+    file.write('secret\n')
+TAP.equal(sql('-U', 'root', '--password-file', password, '-At', '-c', 'SELECT current_user'), (0, 'root\n', ''), 'from a file')
+TAP.equal(run('postgresql://root:secret@/?host=' + server.data, '-At', '-c', 'SELECT current_user',
+              env={'CLAVIGER_USER': 'alice', 'CLAVIGER_PASSWORD': 'wrong'}), (0, 'root\n', ''), 'from a URI, which counts more')
+TAP.equal(sql('-w', '-U', 'root', '-c', 'SELECT 1', env={'CLAVIGER_PASSWORD': 'wrong'})[0], 2, 'a wrong password: status 2')
+
+# ---- the examples of the page ----
+
+
+def examples(path):
+    """(command, what it should print)"""
+    found = []
+    for block in re.findall(r'```console\n(.*?)```', open(path).read(), re.S):
+        for line in block.splitlines():
+            if line.startswith('$ '):
+                found.append([line[2:], ''])
+            else:
+                found[-1][1] += line + '\n'
+    return found
+
+
+sql('-U', 'root', '-c', 'DELETE ALL KEYS', '-c', "PUT '/app/color' 'blue'", '-c', "PUT '/app/size' '4'", '-c', "PUT '/app/size' '5'",
+    env={'CLAVIGER_PASSWORD': 'secret'})
+commands = examples(os.path.join(claviger.TOP, 'doc', 'clavsql.md'))
+TAP.ok(len(commands) > 10, '%d examples' % len(commands))
+environment = dict(os.environ, HOME=server.dir, CLAVIGER_USER='root', CLAVIGER_PASSWORD='secret',
+                   PATH='%s:%s' % (claviger.BINDIR, os.environ['PATH']))
+for command, want in commands:
+    if command.startswith('export CLAVIGER_DATA_DIR='):
+        environment['CLAVIGER_DATA_DIR'] = server.data
+        continue
+    got = subprocess.run(['bash', '-c', command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=environment,
+                         timeout=60 * claviger.SLOW).stdout.replace(server.data, '/var/lib/claviger')
+    pattern = '.*'.join(re.escape(part) for part in want.rstrip('\n').split('...'))
+    TAP.ok(re.fullmatch(pattern, got.rstrip('\n'), re.S), '$ ' + command.replace('#', ' '), 'got:\n%s\nwant:\n%s' % (got, want))
+
+# ---- what \h teaches is what the server understands ----
+as_root = {'CLAVIGER_USER': 'root', 'CLAVIGER_PASSWORD': 'secret'}
+names = re.findall(r'^  ([A-Z][A-Z ]*[A-Z])  ', sql('-c', '\\h', env=as_root)[1], re.M)
+pages = sql(*[word for name in names for word in ('-c', '\\h ' + name)], env=as_root)[1]
+examples_of_help = re.findall(r'Example:\n    (.*)', pages)
+errors = sql('-k', *[word for example in examples_of_help for word in ('-c', example)], env=as_root)[2]
+TAP.ok(len(examples_of_help) > 20 and not re.search('syntax error|not supported', errors),
+       'examples of %d statements' % len(names), errors)
+TAP.equal(server.stop(), 0, 'stops in order')
+
+# ---- over TCP with TLS ----
+server = claviger.Server(tls=True)
+ca = claviger.make_certificates(server.dir, 'app')
+port = claviger.free_port()
+path = lambda name: os.path.join(server.dir, name)
+server.args += ['--cert-file', path('server.crt'), '--key-file', path('server.key'), '--trusted-ca-file', ca,
+                '--listen-console', 'postgresql://127.0.0.1:%d' % port]
+os.chmod(path('app.key'), 0o600)
+server.start()
+address = ['-h', '127.0.0.1', '-p', str(port), '-U', 'app', '--cert', path('app.crt'), '--key', path('app.key'),
+           '--sslmode', 'verify-full', '--cacert', ca]
+status, out, error = run(*address, '-c', '\\conninfo')
+TAP.ok('TLSv1.3' in out, 'TLS, and the certificate of the server is checked', out + error)
+TAP.equal(run(*address[:-1], path('app.crt'), '-c', 'SELECT 1')[0], 2, 'a server of another CA: status 2')
+TAP.equal(server.stop(), 0, 'stops in order')
+TAP.done()

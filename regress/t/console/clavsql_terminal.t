@@ -1,0 +1,87 @@
+#!/usr/bin/python3
+"""clavsql at a terminal: lines, the Tab key, history, Ctrl-C, passwords without echo."""
+import os
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+from terminal import Terminal
+
+TAP = claviger.Tap()
+CLAVSQL = os.path.join(claviger.BINDIR, 'clavsql')
+PROMPT = 'root@local> '
+ENDLESS = 'WITH RECURSIVE t(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM t) SELECT count(*) FROM t;'
+
+server = claviger.Server().start()
+arguments = [CLAVSQL, '-D', server.data, '-U', 'root']
+environment = {'HOME': server.dir, 'PAGER': 'cat', 'CLAVIGER_PASSWORD': ''}
+del os.environ['HOME']
+keys = ''.join("PUT '/registry/%s/%d' 'x';\n" % (kind, i) for kind in ('pods', 'nodes') for i in range(60)) + "PUT '/run/leader' 'me';"
+subprocess.run(arguments, input=keys, stdout=subprocess.DEVNULL, text=True, env=environment, check=True)
+
+
+def see(terminal, keys, text, name):
+    """Type the keys; then this text must be shown."""
+    terminal.type(keys)
+    shown = terminal.wait_for(text)
+    return TAP.ok(shown is not None, name, 'shown: ' + repr(terminal.raw[-1000:])) and shown
+
+
+terminal = Terminal(arguments, environment)
+TAP.ok(terminal.wait_for(PROMPT), 'a prompt', terminal.raw)
+
+# ---- statements ----
+see(terminal, "SELECT 'a;\n", "'> ", 'another prompt within a string')
+see(terminal, "b', 2;\n", 'a;\\nb', 'a statement ends at a semicolon that is in no string')
+terminal.wait_for(PROMPT)
+see(terminal, ENDLESS + '\n', '\n', 'a query without end')
+# the echo comes before the statement is sent, and until then Ctrl-C drops the line
+time.sleep(claviger.SLOW)
+see(terminal, '\x03', 'ERROR:', 'is cancelled by Ctrl-C')
+terminal.wait_for(PROMPT)
+see(terminal, 'SELECT (\n\x03', PROMPT, 'a statement that is being typed is dropped by it')
+see(terminal, '\\wacth\n', 'did you mean \\watch?', 'an unknown command gives the nearest name')
+terminal.wait_for(PROMPT)
+
+# ---- the Tab key ----
+see(terminal, 'sel\t', 'select ', 'Tab completes a statement')
+see(terminal, 'val\t', 'value ', 'a column')
+see(terminal, 'from ke\t', 'keys ', 'a table')
+see(terminal, "where key like '/re\t", '/registry/', 'keys up to the next /')
+see(terminal, '\t', "'/registry/nodes/  '/registry/pods/", 'and shows what comes next')
+see(terminal, "pods/7\t;\n", '(1 row)', 'and the whole key')
+terminal.wait_for(PROMPT)
+
+# ---- passwords ----
+see(terminal, "CREATE USER alice PASSWORD 'first secret';\n", 'CREATE ROLE', 'a password in a statement')
+see(terminal, '\\password al\t\n', 'New password for alice: ', '\\password asks')
+see(terminal, 'second secret\n', 'The same again: ', 'twice')
+shown = see(terminal, 'second secret\n', 'ALTER ROLE', 'and sends it')
+TAP.ok('second secret' not in terminal.raw, 'but does not show it')
+terminal.wait_for(PROMPT)
+see(terminal, '\x04', '\n', 'Ctrl-D')
+TAP.equal(terminal.end(), 0, 'ends the program')
+
+# ---- history ----
+history = os.path.join(server.dir, '.clavsql_history')
+text = open(history).read()
+TAP.ok("SELECT 'a;\\nb', 2;" in text, 'the history has a line for each statement', text)
+TAP.ok('secret' not in text, 'and no password')
+TAP.equal(os.stat(history).st_mode & 0o777, 0o600, 'and nobody else can read it')
+terminal = Terminal(arguments, environment, rows=10)
+terminal.wait_for(PROMPT)
+see(terminal, '\x1b[A', 'registry/pods/7', 'the next session has it')
+see(terminal, '\n', '(1 row)', 'and runs a statement again')
+terminal.wait_for(PROMPT)
+
+# ---- a lost connection ----
+server.stop()
+server.start()
+see(terminal, 'SELECT 1;\n', 'connects again', 'a restart of the server ends the connection')
+see(terminal, 'SELECT 12345;\n', '(1 row)', 'and the next statement makes a new one')
+terminal.type('\\q\n')
+TAP.equal(terminal.end(), 0, '\\q')
+TAP.equal(server.stop(), 0, 'stops in order')
+TAP.done()

@@ -1,0 +1,148 @@
+#!/usr/bin/python3
+"""Who may use the console and how much of it, and that a session sees nothing of others or of rights that it has lost."""
+import os
+import pwd
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import claviger
+import console
+from claviger import wait_until
+from watching import Stream
+
+TAP = claviger.Tap()
+
+
+def login(server, user, **more):
+    """The SQLSTATE with which the login fails, or None."""
+    return console.sqlstate(lambda: console.Client(server, user, **more).close())
+
+
+def clav_ctl(server, command, *arguments):
+    return subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), command, '-D', server.data, *arguments], check=True,
+                          stdout=subprocess.PIPE, text=True).stdout
+
+
+def reload(server, name, text):
+    with open(os.path.join(server.data, name), 'w') as file:
+        file.write(text)
+    clav_ctl(server, 'reload')
+
+
+def test_role(server, root, anonymous):
+    TAP.equal(anonymous.error('SELECT nonsense FROM'), '28000', 'a session from before AUTH ENABLE parses nothing')
+    root.ask("CREATE USER nobody PASSWORD 'nobody'")
+    TAP.equal([login(server, 'nobody'), login(server, 'nobody', password='wrong'), login(server, 'alice')],
+              ['42501', '28P01', None], 'a login needs the role clav_console')
+    simple, extended, prepared = (console.Client(server, 'alice') for _ in range(3))
+    prepared.extended((b'P', b's\0SELECT 1\0\0\0'))
+    root.ask('REVOKE clav_console FROM alice')
+    TAP.equal([simple.error('SELECT nonsense FROM'),
+               console.sqlstate(lambda: extended.extended((b'P', b'\0SELECT nonsense FROM\0\0\0'))),
+               console.sqlstate(lambda: prepared.extended((b'D', b'Ss\0')))], ['42501'] * 3,
+              'without the role, an open session parses and describes nothing')
+    TAP.ok(claviger.are_gone(server, [simple.pid, extended.pid, prepared.pid], 10), 'and ends')
+    root.ask("GRANT clav_console TO alice; CREATE USER brief PASSWORD 'brief' IN ROLE root")
+    TAP.equal(console.Client(server, 'brief').error('REVOKE root FROM brief; SELECT nonsense FROM'), '42501',
+              'each statement of a text is checked')
+
+
+def test_slots(server):
+    for path, share in ((None, 32), (server.socket_path, 8)):
+        held = [console.Client(server, 'bob', path=path) for _ in range(share)]
+        TAP.equal([login(server, 'bob', path=path), login(server, 'alice', path=path)], ['53300', None],
+                  'one user gets %d slots, and others get in' % share)
+        held.pop().close()
+        TAP.ok(wait_until(lambda: login(server, 'bob', path=path) is None), 'a closed session gives its slot back')
+        for client in held:
+            client.close()
+
+
+def test_host_rules(server):
+    reload(server, 'claviger_ident.conf', 'os %s bob\n' % pwd.getpwuid(os.getuid()).pw_name)
+    reload(server, 'claviger_hba.conf', 'console bob local peer map=os\nconsole root 127.0.0.1 password\n'
+           'console all all reject\nhost root all reject\nhost all all password\nlocal all password\n')
+    wait_until(lambda: login(server, 'alice'))
+    TAP.equal([login(server, 'root'), login(server, 'alice'), login(server, 'bob')], [None, '28P01', '28P01'],
+              'rules of the type console decide at its port')
+    TAP.equal([login(server, user, path=server.socket_path) for user in ('root', 'alice')] +
+              [login(server, 'bob', password='wrong', path=server.socket_path)], ['28P01', '28P01', None], 'and at its socket')
+    TAP.equal([claviger.error_of(lambda: faults.token_of(server, user, user)) is None for user in ('root', 'alice')],
+              [False, True], "but not for etcd's clients")
+    TAP.ok('console: claviger_hba.conf line 3' in clav_ctl(server, 'hba-check', 'alice', '10.0.0.1'), 'hba-check shows them')
+    reload(server, 'claviger_hba.conf', 'local all password\nhost all all password\n')
+    TAP.ok(wait_until(lambda: login(server, 'alice') is None), 'the other types fit the console too')
+
+
+def test_client_that_never_logs_in(server):
+    """The rule gives each connection a user before its login, as a certificate does."""
+    reload(server, 'claviger_hba.conf', 'local nobody trust\nlocal all password\nhost all all password\n')
+    idle = [console.connect(server, server.socket_path) for _ in range(16)]
+    for sock in idle:
+        sock.sendall(b'\0')
+    root = console.Client(server)
+    wait_until(lambda: root.value("SELECT count(*) FROM sessions WHERE address = 'unix' AND protocol = 'console'") == '16')
+    TAP.equal([login(server, 'alice', path=server.socket_path), claviger.metric(server, 'claviger_connections_dismissed_total') > 0],
+              [None, True], 'clients that do not log in are evicted')
+    for sock in idle:
+        sock.close()
+    reload(server, 'claviger_hba.conf', 'local all password\nhost all all password\n')
+
+
+def test_long_names(server, root):
+    short, long = 'n' * 63, 'n' * 63 + '-other'
+    for name in (short, long):
+        root.ask("CREATE USER '%s' PASSWORD '%s' IN ROLE app, clav_console" % (name, name))
+    other = claviger.Client(server, token=faults.token_of(server, long, long))
+    watch = Stream(other)
+    watch.create(key=b'/app/watched')
+    claviger.error_of(lambda: faults.put(other, b'/refused', b''))
+    query = "SELECT keys FROM watches UNION ALL SELECT keys FROM denials WHERE keys LIKE '%refused%'"
+    TAP.equal([console.Client(server, short).ask(query), root.ask(query)], [[], [["KEY '/app/watched'"], ["KEY '/refused'"]]],
+              'a name that was cut is not taken for that of another user')
+    other.close()
+
+
+def test_cursors(server):
+    rules = os.path.join(server.data, 'rules')
+    reload(server, 'rules', '# none\n')
+    reload(server, 'claviger.conf', 'modules = "abac file=%s";\n' % rules)
+    cursor, portal, report = (console.Client(server, 'alice') for _ in range(3))
+    one_more = (b'E', b'p\0\0\0\0\1')
+    cursor.ask('BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys')
+    rows = [cursor.ask('FETCH 1 FROM c')]
+    for client, text in ((portal, b'SELECT key FROM keys'), (report, b"EXPLAIN ACCESS alice READ KEY '/app/2'")):
+        client.ask('BEGIN')
+        rows.append(client.extended((b'P', b'\0%s\0\0\0' % text), (b'B', b'p\0\0' + 6 * b'\0'), one_more))
+    TAP.equal([len(some) for some in rows], [1, 1, 1], 'a cursor and two portals are suspended')
+    position = os.path.getsize(server.log)
+    reload(server, 'rules', 'deny read key /app/2 for user alice\n')
+    wait_until(lambda: claviger.log_since(server, position).count('a token of user alice is void') >= 3)
+    # the authenticator logs before it tells a backend, but checks a new login only after that
+    login(server, 'bob')
+    TAP.equal([cursor.error('FETCH 1 FROM c')] + [console.sqlstate(lambda: client.extended(one_more)) for client in (portal, report)],
+              ['40001'] * 3, 'a new deny rule ends them')
+    TAP.equal(cursor.ask('ROLLBACK; SELECT key FROM keys'), [['/app/1']], 'and the session goes on with its new rights')
+
+
+def main():
+    server = console.Server(['--snapshot-max-age=600s']).start()
+    anonymous = console.Client(server)
+    server.set_up()
+    root = console.Client(server)
+    root.ask("CREATE ROLE app; GRANT ALL ON PREFIX '/app/' TO app; PUT '/app/1' 'x'; PUT '/app/2' 'x'")
+    for name in ('alice', 'bob'):
+        root.ask("CREATE USER %s PASSWORD '%s' IN ROLE app, clav_console" % (name, name))
+    test_role(server, root, anonymous)
+    test_long_names(server, root)
+    test_slots(server)
+    test_client_that_never_logs_in(server)
+    test_host_rules(server)
+    test_cursors(server)
+    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.done()
+
+
+main()

@@ -1,0 +1,196 @@
+#!/usr/bin/python3
+"""The console when something goes wrong, or is refused: endless queries, clients that do not read, ended
+sessions, taken ports, and a restart of the raft worker."""
+import os
+import signal
+import socket
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import claviger
+import console
+import faults
+from claviger import wait_until
+from watching import Stream
+
+TAP = claviger.Tap()
+ENDLESS = "WITH RECURSIVE t(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM t) SELECT %s FROM t"
+LONG_TEXT = "'%s'" % ('x' * 1000)
+
+
+def cpu_ticks(pid):
+    with open('/proc/%d/stat' % pid) as file:
+        return int(file.read().rsplit(')', 1)[1].split()[11])
+
+
+def test_endless_queries(server):
+    psql = server.begin_psql('-A', '-t', '-c', 'SELECT pg_backend_pid()', '-c', ENDLESS % 'count(*)')
+    backend = int(psql.stdout.readline())
+    TAP.ok(wait_until(lambda: cpu_ticks(backend) > 20), 'a query without end works')
+    began = time.monotonic()
+    psql.send_signal(signal.SIGINT)
+    TAP.ok('canceling statement due to user request' in psql.communicate()[0], 'Ctrl-C in psql cancels it')
+    took = time.monotonic() - began
+    TAP.ok(took < 1 * claviger.SLOW, 'within a second', '%.2f s' % took)
+
+    client = console.Client(server, statement_timeout='100ms')
+    TAP.equal(client.error(ENDLESS % 'count(*)'), '57014', 'statement_timeout ends it')
+    TAP.equal(client.error("SELECT '%s' ~ '[a-z]*[0-9]'" % ('a' * 900000)), '57014', 'also within a regular expression')
+    TAP.equal(client.value('SELECT 1'), '1', 'and the session goes on')
+    client.close()
+
+
+def test_client_that_does_not_read(server):
+    greedy = console.Client(server)
+    greedy.send(ENDLESS % LONG_TEXT)
+    used = []
+
+    def has_settled():
+        used.append(cpu_ticks(greedy.pid))
+        return len(used) > 5 and used[-1] == used[-5]
+    TAP.ok(wait_until(has_settled, 60, 0.05), 'the server waits for a client that does not read')
+    TAP.ok(faults.private_kb(greedy.pid) < 32 * 1024 * claviger.SLOW, 'and keeps little for it',
+           '%d kB' % faults.private_kb(greedy.pid))
+    other = console.Client(server)
+    TAP.equal(other.value('SELECT state FROM sessions WHERE pid = %d' % greedy.pid), 'active', 'others are served, and see it')
+    began = time.monotonic()
+    other.ask('KILL SESSION %d' % greedy.pid)
+    TAP.ok(claviger.are_gone(server, [greedy.pid]) and time.monotonic() - began < 3 * claviger.SLOW, 'KILL SESSION ends it at once')
+    other.close()
+    greedy.close()
+
+
+def test_old_versions(server):
+    """A version that a query reads takes memory, as long as others change keys."""
+    idle, greedy, other = (console.Client(server) for _ in range(3))
+    other.ask('; '.join("PUT 'row/%d' 'x'" % i for i in range(9)) + "; ALTER SYSTEM SET snapshot_max_age = 300; RELOAD")
+    wait_until(lambda: other.value('SHOW snapshot_max_age') == '300')
+    TAP.equal(len(idle.ask('BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys; FETCH 5 FROM c')), 5, 'a cursor waits')
+    greedy.send(ENDLESS % LONG_TEXT)
+    reading = 'SELECT count(*) FROM processes WHERE reading IS NOT NULL AND pid IN (%d, %d)' % (idle.pid, greedy.pid)
+    TAP.ok(wait_until(lambda: other.value(reading) == '0'), 'after snapshot_max_age nobody reads an old version')
+    TAP.equal(idle.error('FETCH 5 FROM c'), '72000', 'the cursor is told so')
+    try:
+        TAP.equal(greedy.rows(), None, 'a query without end')
+    except console.Refused as refused:
+        TAP.equal(refused.code, '72000', 'and a query whose client did not read')
+    other.ask('ALTER SYSTEM RESET snapshot_max_age; RELOAD')
+    wait_until(lambda: other.value('SHOW snapshot_max_age') == '10000')
+    for client in (idle, greedy, other):
+        client.close()
+
+
+def test_ended_sessions(server):
+    root, alice = console.Client(server), console.Client(server, 'alice')
+    root.ask('KILL SESSION %d' % alice.pid)
+    try:
+        TAP.equal(alice.rows(), None, 'a killed session')
+    except console.Refused as refused:
+        TAP.equal(refused.code, '57P01', 'a killed session is told so')
+    check_revocation(server, root, restarts=False)
+    check_revocation(server, root, restarts=True)
+    root.close()
+
+
+def check_revocation(server, root, restarts):
+    token = faults.token_of(server, 'alice', 'alice')
+    watch = Stream(claviger.Client(server, token=token))
+    TAP.ok(watch.create(key=b'a').created, 'alice watches a key')
+    # apply wakes only the backends that have a watch; the authenticator must wake this one
+    idle = Stream(claviger.Client(server, token=token))
+    TAP.ok(idle.create(key=b'forbidden').canceled, 'and has a stream without a watch')
+    (fingerprint,), = root.ask("SELECT fingerprint FROM tokens WHERE username = 'alice' AND source = 'password' "
+                               'ORDER BY login_index DESC LIMIT 1')
+    if restarts:
+        old = claviger.auxiliary(server, 'authentica')
+        os.kill(old, signal.SIGKILL)
+        TAP.ok(wait_until(lambda: claviger.auxiliary(server, 'authentica') not in (None, old)),
+               'the authenticator restarts while the watch is idle')
+    root.ask("REVOKE TOKEN '%s'" % fingerprint)
+    TAP.ok(watch.ended(), 'REVOKE TOKEN ends the watch')
+    TAP.ok(idle.ended(), 'and the other stream')
+    TAP.ok(not faults.token_works(server, token), 'and the token')
+
+
+def test_port_is_full(server):
+    """Clients that never log in take all places for as long as a login may last."""
+    silent = [socket.create_connection(('127.0.0.1', server.console_port)) for _ in range(70)]
+    for sock in silent:
+        sock.sendall(b'\0')
+    local = console.Client(server, path=server.socket_path)
+    TAP.ok(wait_until(lambda: int(local.value('SELECT count(*) FROM sessions')) > 60), 'when the port is full, the Unix socket answers')
+    late = console.Client(server)
+    TAP.equal(late.value('SELECT 1'), '1', 'and the port makes room')
+    TAP.ok(os.getpriority(os.PRIO_PROCESS, local.pid) > os.getpriority(os.PRIO_PROCESS, 0),
+           "the console leaves the processor to etcd's clients")
+    TAP.equal(open('/proc/%d/oom_score_adj' % local.pid).read(), '%d\n' % min(1000, int(open('/proc/self/oom_score_adj').read()) + 1000), 'and ends first if there is no memory')
+    for client in silent + [local, late]:
+        client.close()
+
+
+def test_restart_of_raft_worker(server):
+    """The server starts over from disk, and all connections end: a client must notice, not wait for ever."""
+    client = console.Client(server)
+    client.ask("PUT 'kept' '1'")
+    client.send(ENDLESS % 'count(*)')
+    position = os.path.getsize(server.log)
+    os.kill(claviger.raft_worker(server), signal.SIGKILL)
+    try:
+        TAP.equal(client.rows(), None, 'a query during a restart of the raft worker')
+    except OSError:
+        TAP.ok(True, 'a restart of the raft worker ends the connection')
+    TAP.ok(claviger.wait_restart(server, position), 'the server starts again')
+    client = console.Client(server)
+    TAP.equal(client.ask("GET 'kept'"), [['kept', '1']], 'and a new session finds everything')
+    client.close()
+
+
+def test_addresses():
+    """The usual port is taken, by this test or by somebody else."""
+    taken = []
+    for family, address in ((socket.AF_INET, '127.0.0.1'), (socket.AF_INET6, '::1')):
+        try:
+            taken.append(socket.create_server((address, 2378), family=family))
+        except OSError:
+            pass
+    server = claviger.Server(['--max-connections', '2']).start()
+    log = open(server.log).read()
+    TAP.ok('could not listen on postgresql://localhost:2378' in log, 'a taken port is in the log, and the server starts', log)
+    for listener in taken:
+        listener.close()
+
+    clients = [claviger.Client(server) for _ in range(3)]
+    for client in clients[:2]:
+        faults.put(client, b'a', b'x')
+    TAP.ok(claviger.error_of(lambda: faults.put(clients[2], b'a', b'x')), 'max_connections are used up')
+    path = os.path.join(server.data, '.s.PGSQL.2378')
+    TAP.equal(console.Client(server, path=path).value('SELECT count(*) > 2 FROM sessions'), 't',
+              'the console answers nevertheless')
+    for client in clients:
+        client.close()
+    TAP.equal(server.stop(), 0, 'stops in order')
+
+
+def too_many_rows():
+    server = console.Server(['--console-max-rows=100']).start()
+    client = console.Client(server)
+    TAP.equal(client.error(ENDLESS % 'x'), '54000', 'console_max_rows ends a query without end')
+    TAP.equal(len(client.ask(ENDLESS % 'x' + ' LIMIT 100')), 100, 'so many rows are permitted')
+    server.kill9()
+
+
+too_many_rows()
+server = console.Server().start()
+server.set_up()
+console.Client(server).ask("CREATE ROLE r; GRANT READWRITE ON KEY 'a' TO r; CREATE USER alice PASSWORD 'alice' IN ROLE r, clav_console")
+test_endless_queries(server)
+test_client_that_does_not_read(server)
+test_old_versions(server)
+test_ended_sessions(server)
+test_port_is_full(server)
+test_restart_of_raft_worker(server)
+TAP.equal(server.stop(), 0, 'stops in order')
+test_addresses()
+TAP.done()

@@ -1,0 +1,169 @@
+#!/usr/bin/python3
+"""Who gets into the console, by TLS, certificates, the Unix socket and host rules; what stays secret; settings
+that the console has changed."""
+import os
+import pwd
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import console
+from console import sqlstate as refusal
+from claviger import wait_until
+
+TAP = claviger.Tap()
+DIRECTORY = os.path.join(claviger._tmp, 'certificates')
+AUDIT = os.path.join(DIRECTORY, 'audit')
+SECRET = 'Tr0ub4dor'
+
+
+def file(name):
+    return os.path.join(DIRECTORY, name)
+
+
+def login(server, *options, **more):
+    """The user that psql is afterwards, or its complaint."""
+    return server.psql('', '-w', '-A', '-t', '-c', 'SELECT current_user', *options, **more).strip()
+
+
+def test_tls():
+    ca = "sslrootcert='%s' " % file('ca.crt')
+    server = console.Server(['--cert-file', file('server.crt'), '--key-file', file('server.key')], tls=True).start()
+    server.set_up()
+    TAP.equal(login(server, settings='sslmode=require'), 'root', 'TLS and a password')
+    TAP.equal(login(server, settings='sslmode=verify-full ' + ca), 'root', 'the server proves who it is')
+    TAP.equal(login(server, settings='sslmode=disable'), 'root', 'on this machine, the password may come in clear')
+    server.stop()
+    usual = server.args[-1]
+    server.args[-1] = usual.replace('postgresql:', 'postgresqls:')
+    server.start()
+    TAP.equal(login(server, settings='sslmode=require'), 'root', 'postgresqls:// with TLS')
+    TAP.ok('the server demands TLS' in login(server), 'without TLS it refuses a client')
+    server.stop()
+
+    server.args[-1] = usual
+    server.args += ['--client-cert-auth', '--trusted-ca-file', file('ca.crt')]
+    server.start()
+    certificate = ca + "sslcert='%s' sslkey='%s' sslmode=verify-full" % (file('alice.crt'), file('alice.key'))
+    console.Client(server, path=server.socket_path).ask("CREATE USER alice PASSWORD 'alice' IN ROLE clav_console")
+    TAP.equal(login(server, settings=certificate, user='alice', password='wrong'), 'alice',
+              'a certificate instead of a password')
+    TAP.equal(login(server, settings=certificate), 'root', 'with the certificate of another, the password counts')
+    TAP.ok('password authentication failed' in login(server, settings=certificate, password='wrong'), 'and must be right')
+    TAP.ok('certificate required' in login(server, settings='sslmode=require'), 'no certificate: refused')
+    console.Client(server, path=server.socket_path).ask('AUTH DISABLE')
+    TAP.ok('the server demands a certificate' in login(server), 'nor does a client in clear come in, when there are no users')
+    TAP.equal(login(server, settings=certificate), 'root', 'but one with a certificate')
+    TAP.equal(login(server, host=server.dir), 'root', 'and one on the Unix socket')
+    server.kill9()
+
+
+def test_unix_sockets_only():
+    server = claviger.Server()
+    server.url = 'unix://' + os.path.join(server.dir, 'clients')
+    server.start()
+    log = open(server.log).read()
+    TAP.ok('console on %s/' % server.data in log and ':2378' not in log,
+           'no port for the console, if the permissions of sockets decide who comes in', log)
+    server.kill9()
+
+
+def test_host_rules(server):
+    me = pwd.getpwuid(os.getuid()).pw_name
+    local = lambda user: refusal(lambda: console.Client(server, user, 'wrong', server.socket_path))
+    with open(os.path.join(server.data, 'claviger_ident.conf'), 'w') as file:
+        file.write('os %s root\n' % me)
+    with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
+        file.write('local root peer map=os\nhost alice all password\nhost all all reject\n')
+    console.Client(server).ask('RELOAD')
+    TAP.ok(wait_until(lambda: refusal(lambda: console.Client(server)) == '28P01'), 'a rule keeps root out of the port')
+    TAP.equal(refusal(lambda: console.Client(server, 'alice')), None, 'but not alice')
+    TAP.equal(local('root'), None, 'on the Unix socket, the operating system says that this is root')
+    TAP.equal(local('alice'), '28P01', 'and not alice')
+    root = console.Client(server, path=server.socket_path)
+    TAP.equal(len(root.ask('SELECT * FROM host_rules')), 3, 'the rules are a table')
+    os.remove(os.path.join(server.data, 'claviger_hba.conf'))
+    root.ask('RELOAD')
+    TAP.ok(wait_until(lambda: refusal(lambda: console.Client(server)) is None), 'without rules, root gets in')
+
+
+def test_secrets(server):
+    """A password is in no table, log or audit event, also if its statement is wrong."""
+    root, witness = console.Client(server), console.Client(server)
+    root.ask("ALTER SYSTEM SET log_level = 'debug'; RELOAD")
+    wait_until(lambda: witness.value('SHOW log_level') == 'debug')
+    statements = ["ALTER USER alice PASSWORD '%s'", "CREATE USER bob PASSWORD '%s' IN ROLE none", "ALTER USER none PASSWORD '%s'",
+                  "CREATE USER carol PASSWORD '%s' NOLOGIN", "ALTER USER alice PASSWORD '%s", 'ALTER USER alice PASSWORD %s']
+    TAP.equal([root.error(statement % SECRET) for statement in statements],
+              [None, '42704', '42704', '42601', '42601', '42601'], 'statements with passwords')
+    TAP.equal(refusal(lambda: console.Client(server, 'alice', SECRET + 'x')), '28P01', 'a wrong password')
+    TAP.equal(refusal(lambda: console.Client(server, 'alice', SECRET)), None, 'the new password is good')
+    tables = [name for name, in witness.ask("SELECT relname FROM pg_class WHERE relkind = 'v' AND relnamespace = 'public'::regnamespace")]
+    TAP.ok(len(tables) > 15, '%d tables' % len(tables))
+    TAP.equal([name for name in tables if SECRET in str(witness.ask('SELECT * FROM ' + name))], [], 'have no password')
+    TAP.ok('ALTER' not in open(server.log).read() and SECRET not in open(server.log).read(), 'nor has the log')
+    with open(AUDIT) as events:
+        text = events.read()
+    TAP.ok('UserChangePassword' in text and SECRET not in text, 'nor has the audit', text)
+
+
+def test_end_of_login():
+    """A login lasts as long as its connection, and the connection as long as its login: then clients connect again."""
+    server = console.Server(['--auth-token-ttl', '1']).start()
+    server.set_up()
+    root = console.Client(server)
+    root.ask("CREATE USER alice PASSWORD 'alice' IN ROLE clav_console")
+    alice = console.Client(server, 'alice')
+    time.sleep(4)
+    TAP.equal(alice.value('SELECT count(*) FROM users'), '1', 'a session that was idle for longer than auth_token_ttl')
+    root.ask("ALTER USER alice PASSWORD 'other'")
+    TAP.equal(alice.error('SELECT count(*) FROM users'), '28000', 'a new password ends the login')
+    TAP.equal(alice.stream.read(), b'', 'and the connection')
+    server.kill9()
+
+
+def test_settings(server):
+    root = console.Client(server)
+    root.ask('ALTER SYSTEM SET max_connections = 77')
+    TAP.ok('next start' in str(root.notices), 'a setting that needs a restart')
+    TAP.equal(root.error("ALTER SYSTEM SET log_level = '%s'" % ('x' * 40000)), '54000', 'a value larger than a mailbox')
+    root.ask("ALTER SYSTEM SET log_level = 'error'; RELOAD")
+    TAP.ok(wait_until(lambda: root.value('SHOW log_level') == 'error'), 'another one needs a reload only')
+    TAP.equal(server.stop(), 0, 'stops in order')
+    server.start()
+    root = console.Client(server)
+    TAP.equal([root.value('SHOW max_connections'), root.value('SHOW log_level')], ['77', 'error'], 'both outlive a restart')
+
+    path = os.path.join(server.data, 'claviger.auto.conf')
+    with open(path, 'a') as file:
+        file.write('nonsense = ;\n')
+    where = '%s:%d: syntax error' % (path, len(open(path).readlines()))
+    position = os.path.getsize(server.log)
+    root.ask('RELOAD')
+    TAP.ok(wait_until(lambda: where in claviger.log_since(server, position)), 'RELOAD leaves a broken file alone, and says where it is',
+           where + '\n' + claviger.log_since(server, position))
+    TAP.equal(root.value('SHOW log_level'), 'error', 'nothing changes')
+    TAP.equal(root.error('ALTER SYSTEM SET max_connections = 78'), '22023', 'nor does ALTER SYSTEM write into it')
+    server.stop()
+    position = os.path.getsize(server.log)
+    try:
+        server.start()
+    except RuntimeError:
+        pass
+    TAP.ok(where in claviger.log_since(server, position), 'a start fails for the same reason')
+
+
+os.mkdir(DIRECTORY)
+claviger.make_certificates(DIRECTORY, 'alice')
+os.chmod(file('alice.key'), 0o600)
+test_tls()
+test_unix_sockets_only()
+test_end_of_login()
+server = console.Server(['--modules', 'audit_log file=%s' % AUDIT]).start()
+server.set_up()
+console.Client(server).ask("CREATE USER alice PASSWORD 'alice' IN ROLE clav_console")
+test_host_rules(server)
+test_secrets(server)
+test_settings(server)
+TAP.done()

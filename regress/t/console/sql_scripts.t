@@ -1,0 +1,53 @@
+#!/usr/bin/python3
+"""What psql prints for the scripts in regress/console/sql, in the manner of PostgreSQL's pg_regress.
+
+Each script has a server of its own, and runs with the simple and with the extended protocol.  Both must
+give the text in regress/console/expected.  CONSOLE_ACCEPT=1 writes that text anew: read the difference.
+"""
+import concurrent.futures
+import difflib
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import console
+
+TAP = claviger.Tap()
+DIRECTORY = os.path.join(claviger.TOP, 'regress', 'console')
+ONLY = os.environ.get('CONSOLE_ONLY', '').split()
+ACCEPT = 'CONSOLE_ACCEPT' in os.environ
+
+
+def read(*path):
+    try:
+        with open(os.path.join(DIRECTORY, *path)) as file:
+            return file.read()
+    except FileNotFoundError:
+        return ''
+
+
+def run(name, is_extended):
+    server = console.Server().start()
+    server.set_up()
+    door = console.ExtendedProtocol(server.console_port) if is_extended else None
+    printed = server.psql(read('sql', name + '.sql'), '-a', '-q', port=door and door.port)
+    if door:
+        door.close()
+    server.kill9()
+    return console.steady(printed)
+
+
+names = ONLY or sorted(name[:-4] for name in os.listdir(os.path.join(DIRECTORY, 'sql')) if name.endswith('.sql'))
+with concurrent.futures.ThreadPoolExecutor(3) as pool:
+    runs = [(name, protocol, pool.submit(run, name, protocol == 'extended'))
+            for name in names for protocol in ('simple', 'extended')]
+    for name, protocol, printed in runs:
+        if ACCEPT and protocol == 'simple':
+            with open(os.path.join(DIRECTORY, 'expected', name + '.out'), 'w') as file:
+                file.write(printed.result())
+        expected = read('expected', name + '.out')
+        difference = difflib.unified_diff(expected.splitlines(), printed.result().splitlines(), 'expected', protocol,
+                                          lineterm='')
+        TAP.ok(printed.result() == expected, '%s, %s protocol' % (name, protocol), '\n'.join(difference))
+TAP.done()

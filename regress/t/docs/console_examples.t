@@ -1,0 +1,85 @@
+#!/usr/bin/python3
+"""The examples of doc/console.md print what the page says, and its list of tables is complete.
+
+CONSOLE_ACCEPT=1 writes both into the page: read the difference.
+"""
+import difflib
+import os
+import re
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import claviger
+import console
+import faults
+from claviger import wait_until
+from watching import Stream
+
+TAP = claviger.Tap()
+PAGE = os.path.join(claviger.TOP, 'doc', 'console.md')
+BLOCK = re.compile(r'(?<=```console\n)(.*?)(?=```)', re.S)
+TABLES = re.compile(r'(?<=<!-- tables: made by docs/console_examples.t -->\n)(.*?)(?=<!-- end -->)', re.S)
+PROMPT = re.compile(r'^claviger=\*?# ', re.M)
+DESCRIPTIONS = """SELECT c.relname, obj_description(c.oid) FROM pg_class c
+    WHERE c.relkind = 'v' AND c.relnamespace = 'public'::regnamespace ORDER BY 1"""
+
+
+def prepare(server):
+    """Two users at work; one of them is refused something."""
+    server.set_up()
+    server.psql("""
+        CREATE ROLE reader, accounting;
+        GRANT READ ON PREFIX '/billing/' TO reader;
+        GRANT ALL ON PREFIX '/billing/' TO accounting;
+        CREATE USER alice PASSWORD 'alice' IN ROLE reader;
+        CREATE USER bob PASSWORD 'bob' IN ROLE accounting;
+        CREATE USER billing PASSWORD 'billing' IN ROLE root""")
+    billing = claviger.Client(server, token=faults.token_of(server, 'billing', 'billing'))
+    faults.put(billing, b'/billing/rates', b'1.5')
+    faults.get(billing, b'/billing/', range_end=b'/billing0')
+    watch = Stream(billing)
+    watch.create(key=b'/config/billing')
+    alice = claviger.Client(server, token=faults.token_of(server, 'alice', 'alice'))
+    claviger.error_of(lambda: faults.put(alice, b'/billing/rates', b'0'))
+    # the logins had connections of their own
+    root = console.Client(server, path=server.socket_path)
+    wait_until(lambda: root.value('SELECT count(*) FROM sessions') == '3')
+    # what was used is noted after the answer
+    wait_until(lambda: root.error('SUGGEST ROLE FOR USER billing') is None and len(root.ask('SUGGEST ROLE FOR USER billing')) == 5)
+    root.close()
+    return billing, alice, watch
+
+
+def transcripts(server, statements):
+    """What psql prints for each of them."""
+    script = ''.join('%s\n\\echo @@\n' % statement for statement in statements)
+    return console.steady(server.psql(script, host=server.dir)).split('@@\n')[:-1]
+
+
+server = console.Server().start()
+clients = prepare(server)
+with open(PAGE) as file:
+    page = file.read()
+prompts = [line for block in BLOCK.findall(page) for line in block.split('\n') if PROMPT.match(line)]
+printed = transcripts(server, [PROMPT.sub('', line) for line in prompts])
+TAP.equal(len(printed), len(prompts), '%d examples' % len(prompts))
+answers = dict(zip(prompts, printed))
+TAP.equal(len(answers), len(prompts), 'each example is there once')
+
+
+def with_answers(block):
+    return ''.join(line + '\n' + answers[line].rstrip('\n') + '\n' for line in block[1].split('\n') if PROMPT.match(line))
+
+
+fresh = BLOCK.sub(with_answers, page)
+tables = console.Client(server, path=server.socket_path).ask(DESCRIPTIONS)
+fresh = TABLES.sub(lambda _: '\n| table | |\n|---|---|\n' + ''.join('| `%s` | %s |\n' % tuple(row) for row in tables) + '\n', fresh)
+if 'CONSOLE_ACCEPT' in os.environ:
+    with open(PAGE, 'w') as file:
+        file.write(fresh)
+else:
+    TAP.ok(fresh == page, 'doc/console.md says what psql prints',
+           '\n'.join(difflib.unified_diff(page.split('\n'), fresh.split('\n'), 'doc/console.md', 'psql', lineterm='')))
+TAP.equal(server.stop(), 0, 'stops in order')
+TAP.done()

@@ -1,0 +1,111 @@
+#!/usr/bin/python3
+"""The clean-up of a cancelled Lock or Campaign spares the key of a retry with the same lease.
+The backend of the cancelled call is stopped meanwhile, so that its clean-up comes late."""
+import contextlib
+import os
+import signal
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+from faults import claviger
+from claviger import metric, wait_until
+from cluster import call
+
+TAP = claviger.Tap()
+POINTS = faults.Points([('apply-before-batch', 'hold'), ('contend-before-withdraw', 'stop')])
+SERVER = claviger.Server(env=POINTS.env()).start()
+CLIENT = claviger.Client(SERVER)
+HOLDER, KEY = b'l/holder', b'l/7'
+REQUESTS = {'v3lockpb.Lock/Lock': faults.P['v3lockpb'].LockRequest(name=b'l', lease=7),
+            'v3electionpb.Election/Campaign': faults.P['v3electionpb'].CampaignRequest(name=b'l', lease=7, value=b'v')}
+
+
+class Attempt:
+    """A call on a connection of its own.  Returns when the metric `until` has grown."""
+
+    def __init__(self, method, until='claviger_watch_ranges'):
+        others, before = claviger.backends(SERVER), metric(SERVER, until)
+        self.client = claviger.Client(SERVER)
+        self.future = self.client.channel.unary_unary('/' + method).future(REQUESTS[method].SerializeToString())
+        assert wait_until(lambda: self.future.done() or metric(SERVER, until) > before)
+        self.pid, = claviger.backends(SERVER) - others
+
+    def holds(self):
+        return self.future.exception(30 * claviger.SLOW) is None and has_key()
+
+    @contextlib.contextmanager
+    def cancelled_late(self):
+        POINTS.arm('contend-before-withdraw', 'stop', self.pid)
+        self.client.close()
+        assert wait_until(lambda: open('/proc/%d/stat' % self.pid).read().rsplit(') ')[1][0] == 'T')
+        yield
+        os.kill(self.pid, signal.SIGCONT)
+        self.close()
+
+    def close(self):
+        self.client.close()
+        assert claviger.are_gone(SERVER, {self.pid})
+
+
+def has_key():
+    return call(CLIENT, 'KV/Range', key=KEY).count == 1
+
+
+def delete(key):
+    call(CLIENT, 'KV/DeleteRange', key=key)
+
+
+def reset():
+    delete(KEY)
+    faults.put(CLIENT, HOLDER, b'')
+    assert wait_until(lambda: metric(SERVER, 'claviger_watch_ranges') == 0)
+
+
+def check(method):
+    for name, deleted in (('waits', []), ('holds', [HOLDER]), ('has made the key anew', [HOLDER, KEY])):
+        reset()
+        with Attempt(method).cancelled_late():
+            for key in deleted:
+                delete(key)
+            retry = Attempt(method)
+        delete(HOLDER)
+        TAP.ok(retry.holds(), '%s: a retry that %s keeps the key' % (method, name))
+        retry.close()
+
+    reset()
+    first = Attempt(method)
+    with Attempt(method).cancelled_late():
+        delete(HOLDER)
+        assert first.holds()
+    TAP.ok(has_key(), 'an earlier call that holds keeps it too')
+    first.close()
+
+    reset()
+    for attempt in (Attempt(method), Attempt(method)):
+        attempt.close()
+    TAP.ok(not has_key(), 'the key goes when both calls are cancelled')
+
+
+def cancel_during_put(method):
+    hold = POINTS.arm('apply-before-batch', 'hold')
+    failed = metric(SERVER, 'etcd_server_proposals_failed_total')
+    attempt = Attempt(method, 'claviger_proposals_total')
+    attempt.client.close()
+    assert wait_until(lambda: metric(SERVER, 'etcd_server_proposals_failed_total') > failed)
+    os.unlink(hold)
+    attempt.close()
+
+
+call(CLIENT, 'Lease/LeaseGrant', ID=7, TTL=9000)
+for method in REQUESTS:
+    check(method)
+    cancel_during_put(method)
+    TAP.ok(not has_key(), 'a call that is cancelled during its put leaves no key')
+    delete(HOLDER)
+    Attempt(method).close()
+    cancel_during_put(method)
+    TAP.ok(has_key(), 'and does not release a lock that its lease holds')
+CLIENT.close()
+TAP.equal(SERVER.stop(), 0, 'stops in order')
+TAP.done()

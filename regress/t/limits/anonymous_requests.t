@@ -1,0 +1,85 @@
+#!/usr/bin/python3
+"""With authentication on, requests that are open to everybody prove no identity:
+a connection that makes no others keeps its place only until another client needs it."""
+import json
+import os
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import jsonclient
+from claviger import b64, wait_until
+
+TAP = claviger.Tap()
+P = claviger.load_protos()
+H = P['health']
+TIMEOUT = 1
+
+
+def post(connection, path, body, token=None):
+    status, _, data = connection.ask('POST', path, json.dumps(body), {'Authorization': token} if token else None)
+    return status, json.loads(data)
+
+
+def enable_auth(server):
+    """The token of root."""
+    root = jsonclient.Connection(server)
+    for path, body in (('user/add', {'name': 'root', 'password': 'p'}), ('role/add', {'name': 'root'}),
+                       ('user/grant', {'user': 'root', 'role': 'root'}), ('enable', {})):
+        status, answer = post(root, '/v3/auth/' + path, body)
+        assert status == 200, answer
+    token = post(root, '/v3/auth/authenticate', {'name': 'root', 'password': 'p'})[1]['token']
+    root.close()
+    return token
+
+
+def main():
+    server = claviger.Server(args=['--max-connections=5', '--first-request-timeout=%ds' % TIMEOUT]).start()
+    token = enable_auth(server)
+    TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1), 'the connection that enabled auth has gone')
+
+    def backend_for(act):
+        """The backend of the one connection that act() opens."""
+        before = set(claviger.children(server))
+        act()
+        new = set(claviger.children(server)) - before
+        assert len(new) == 1, new
+        return new.pop()
+
+    checker, watcher = claviger.Client(server), claviger.Client(server)
+    pages, user, login = [jsonclient.Connection(server) for _ in range(3)]
+    check = lambda: checker.call('grpc.health.v1.Health/Check', H.HealthCheckRequest(), H.HealthCheckResponse).status
+    watch = watcher.channel.unary_stream('/grpc.health.v1.Health/Watch',
+                                         request_serializer=lambda m: m.SerializeToString(),
+                                         response_deserializer=H.HealthCheckResponse.FromString)
+    watches = []
+    unproven = {
+        'Health/Check': backend_for(check),
+        'Health/Watch': backend_for(lambda: watches.append(watch(H.HealthCheckRequest())) or next(watches[0])),
+        '/health': backend_for(lambda: pages.ask('GET', '/health')),
+    }
+    proven = {
+        'a token': backend_for(lambda: post(user, '/v3/kv/range', {'key': b64('a')}, token)),
+        'a password': backend_for(lambda: post(login, '/v3/auth/authenticate', {'name': 'root', 'password': 'p'})),
+    }
+    time.sleep(3 * TIMEOUT)
+    here = claviger.children(server)
+    TAP.equal([name for name, pid in {**unproven, **proven}.items() if pid not in here], [],
+              'while there is room all may stay')
+
+    newcomers = []
+    for name, pid in unproven.items():
+        newcomers.append(jsonclient.Connection(server))
+        TAP.equal(post(newcomers[-1], '/v3/kv/range', {'key': b64('a')}, token)[0], 200, 'a newcomer is served')
+        TAP.ok(claviger.are_gone(server, [pid]), 'the connection that has only asked for %s ends' % name)
+    here = claviger.children(server)
+    TAP.equal([name for name, pid in proven.items() if pid not in here], [], 'those with a token or a password stay')
+    TAP.equal(check(), 1, 'a health checker connects again by itself')
+    for client in (checker, watcher, pages, user, login, *newcomers):
+        client.close()
+    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.done()
+
+
+main()

@@ -1,0 +1,113 @@
+#!/usr/bin/python3
+"""All clients come at one time, as after a restart: none is refused because of
+the handshakes of the others.  Those that say nothing do not keep newcomers
+waiting for ever.  Clients and monitoring take no places from each other."""
+import os
+import socket
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+from claviger import wait_until
+
+TAP = claviger.Tap()
+CLIENTS, HANDSHAKES, TIMEOUT = 300, 20, 30
+REQUEST = b'GET /version HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n'
+
+
+def answer_of(sock):
+    sock.settimeout(60 * claviger.SLOW)
+    data = b''
+    try:
+        while more := sock.recv(65536):
+            data += more
+    except OSError as error:
+        return str(error)
+    return data.decode()
+
+
+def ask(server, port=None, request=REQUEST):
+    with socket.create_connection(('127.0.0.1', port or server.port)) as sock:
+        sock.sendall(request)
+        return answer_of(sock)
+
+
+def connect(port, n, first=b'P'):
+    """Connections that stall after their first byte."""
+    sockets = [socket.create_connection(('127.0.0.1', port)) for _ in range(n)]
+    for sock in sockets:
+        sock.sendall(first)
+    return sockets
+
+
+def refused(server):
+    return claviger.metric(server, 'claviger_connections_refused_total')
+
+
+def monitoring():
+    """A port of listen_metrics_urls has places of its own."""
+    port = claviger.free_port()
+    server = claviger.Server(args=['--max-connections=5', '--max-handshakes=5', '--handshake-timeout=600000',
+                                   '--listen-metrics-urls=http://127.0.0.1:%d' % port]).start()
+    clients = connect(server.port, 5)
+    for sock in clients:
+        claviger.backend_of(server, sock)
+    # these wait in the lobby of the client port
+    clients += connect(server.port, 20)
+    for path in (b'/livez', b'/readyz', b'/health', b'/metrics'):
+        answer = ask(server, port, REQUEST.replace(b'/version', path))
+        TAP.ok(answer.startswith('HTTP/1.1 200 '), path.decode() + ' while clients take all places', answer[:200])
+    for sock in clients:
+        sock.close()
+    TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1), 'the clients have gone')
+
+    scrapers = connect(port, 100, b'G')
+    TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1 + 32), 'a flood on the other port has 32 places')
+    idle = connect(server.port, 4)
+    for sock in idle:
+        claviger.backend_of(server, sock)
+    TAP.ok(ask(server).startswith('HTTP/1.1 200 '), 'and clients have all of theirs')
+    for sock in scrapers:
+        sock.close()
+    TAP.ok(ask(server, port, REQUEST.replace(b'/version', b'/livez')).startswith('HTTP/1.1 200 '),
+           'a probe that waited there is answered when the flood is over')
+    TAP.equal(server.stop(), 0, 'stops in order')
+
+
+def main():
+    monitoring()
+    server = claviger.Server(args=['--max-handshakes=%d' % HANDSHAKES, '--max-connections=%d' % (CLIENTS + 50),
+                                   '--handshake-timeout=%d' % (TIMEOUT * 1000)]).start()
+    sockets = []
+    for _ in range(CLIENTS):
+        sock = socket.create_connection(('127.0.0.1', server.port))
+        sock.sendall(REQUEST)
+        sockets.append(sock)
+    answers = [answer_of(sock) for sock in sockets]
+    TAP.equal([a for a in answers if not a.startswith('HTTP/1.1 200 ')], [], '%d clients come at one time' % CLIENTS)
+    TAP.equal(refused(server), 0, 'none is refused')
+
+    began = time.monotonic()
+    silent = connect(server.port, HANDSHAKES)
+    # each has a backend that waits for its first words
+    for sock in silent:
+        claviger.backend_of(server, sock)
+    answer = ask(server)
+    TAP.ok(answer.startswith('HTTP/1.1 200 ') and time.monotonic() - began >= TIMEOUT / 10,
+           'a stalled handshake gives way after a tenth of its time',
+           (time.monotonic() - began, answer))
+    for _ in range(20):
+        ask(server)
+    with open(server.log) as log:
+        lines = log.read().count('too many connections')
+    TAP.ok(1 <= lines <= 1 + (time.monotonic() - began) / 10, 'the log has a line every 10 s at most', lines)
+    for sock in silent:
+        sock.close()
+    TAP.ok(wait_until(lambda: ask(server).startswith('HTTP/1.1 200 ')), 'and let in when they have gone')
+    TAP.ok(claviger.metric(server, 'claviger_connections_dismissed_total') > 0, 'that is counted')
+    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.done()
+
+
+main()

@@ -1,0 +1,153 @@
+#!/usr/bin/python3
+"""One client's dear operations do not stand in another's way: they wait outside
+the log, in turns, while cheap ones pass, and those that nobody waits for any
+more are dropped before they reach the log.  Apply is held meanwhile, so nothing
+depends on the clock."""
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+from faults import E, KV, claviger, error_of, get
+from claviger import metric, wait_until
+
+TAP = claviger.Tap()
+# more than the estimate looks at, so the most is assumed
+KEYS, DEAR = 300, 12
+PUT_OFF, WITHDRAWN, PROPOSED = ('claviger_proposals_%stotal' % s for s in ('put_off_', 'withdrawn_', ''))
+REQUESTS = 'claviger_requests_total'
+
+
+def later(client, method, request, response):
+    call = client.channel.unary_unary('/' + KV + method, request_serializer=lambda m: m.SerializeToString(),
+                                      response_deserializer=response.FromString)
+    return call.future(request, timeout=120 * claviger.SLOW, metadata=[('token', client.token)] if client.token else [])
+
+
+def put_later(client, key):
+    return later(client, 'Put', E.PutRequest(key=key, value=b'v'), E.PutResponse)
+
+
+def dear_later(client, key):
+    """A put, and all values of a range that is larger than the estimate looks at."""
+    return later(client, 'Txn', E.TxnRequest(success=[
+        E.RequestOp(request_put=E.PutRequest(key=key)),
+        E.RequestOp(request_range=E.RangeRequest(key=b'k', range_end=b'l'))]), E.TxnResponse)
+
+
+def version(client, key):
+    return sum(kv.version for kv in get(client, key).kvs)
+
+
+def revision(call):
+    return call.result().header.revision
+
+
+def users_take_turns(server, points):
+    """alice has many connections, and root has one."""
+    faults.set_up_auth(server)
+    root = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
+    faults.auth(root, 'RoleGrantPermission', name='r', perm=faults.A.Permission(permType=0, key=b'k', range_end=b'l'))
+    token = faults.token_of(server, 'alice', 'alice')
+    alices = [claviger.Client(server, token=token) for _ in range(DEAR)]
+    for client in alices:
+        get(client, b'a')
+
+    def behind_alice(hers, n_put_off, roots, counter):
+        """How many of her operations are applied before one of root, which is sent last."""
+        hold = points.arm('apply-before-batch', 'hold')
+        put_off = metric(server, PUT_OFF)
+        requests = metric(server, REQUESTS)
+        calls = hers()
+        wait_until(lambda: metric(server, REQUESTS) >= requests + len(calls))
+        TAP.ok(wait_until(lambda: metric(server, PUT_OFF) >= put_off + n_put_off), 'operations of alice wait')
+        seen = metric(server, counter)
+        last = roots(root, b'turn')
+        wait_until(lambda: metric(server, counter) > seen)
+        os.unlink(hold)
+        return sum(revision(call) < revision(last) for call in calls)
+
+    n = behind_alice(lambda: [dear_later(client, b'a') for client in alices], DEAR - 1, dear_later, PUT_OFF)
+    TAP.ok(n <= 2, 'more connections give a user no more turns', str(n))
+    large = E.PutRequest(key=b'a', value=b'v' * 1400000)
+    n = behind_alice(lambda: [later(client, 'Put', large, E.PutResponse) for client in alices * 2], 5, put_later, PROPOSED)
+    TAP.ok(n == 14, 'plain puts count by their size, over all connections: another user waits for 19 MB', str(n))
+
+
+def main():
+    points = faults.Points([('apply-before-batch', 'hold')])
+    # requests wait for longer than any machine needs here
+    server = claviger.Server(args=['--election-timeout=50000'] + claviger.CHEAP_LOGINS, env=points.env()).start()
+    greedy, other, honest = (claviger.Client(server) for _ in range(3))
+    for client in (greedy, other, honest):
+        get(client, b'k')
+    greedy.call(KV + 'Txn', E.TxnRequest(success=[E.RequestOp(request_put=E.PutRequest(key=b'k%03d' % i))
+                                                  for i in range(100)]), E.TxnResponse)
+    for i in range(100, KEYS):
+        faults.put(greedy, b'k%03d' % i, b'v')
+
+    def reaches(name, n):
+        return wait_until(lambda: metric(server, name) >= n)
+
+    proposed = metric(server, PROPOSED)
+    hold = points.arm('apply-before-batch', 'hold')
+    first = dear_later(greedy, b'hit')
+    TAP.ok(reaches(PROPOSED, proposed + 1), 'the first dear operation is logged')
+    requests = metric(server, REQUESTS)
+    calls = [dear_later(greedy, b'hit') for _ in range(DEAR)]
+    TAP.ok(reaches(REQUESTS, requests + DEAR) and reaches(PUT_OFF, 1), 'the next ones wait outside the log')
+    put = put_later(honest, b'cheap')
+    TAP.ok(reaches(PROPOSED, proposed + 2), 'a cheap one of another client passes them')
+
+    for call in calls:
+        call.cancel()
+    TAP.ok(reaches(WITHDRAWN, DEAR), 'what the client has cancelled is dropped')
+    requests = metric(server, REQUESTS)
+    waiting = [dear_later(greedy, b'mine') for _ in range(DEAR)]
+    TAP.ok(reaches(REQUESTS, requests + DEAR), 'dear ones wait again')
+    turn = dear_later(other, b'turn')
+    TAP.ok(reaches(REQUESTS, requests + DEAR + 1), 'one of another client, too')
+    TAP.equal(metric(server, PROPOSED), proposed + 2, 'and nothing else was logged')
+    os.unlink(hold)
+
+    TAP.equal([error_of(call.result) for call in [first, put, turn] + waiting], [None] * (3 + DEAR),
+              'all are answered when apply goes on')
+    TAP.equal(version(honest, b'hit'), 1, 'nothing that was cancelled was carried out')
+    TAP.ok(revision(turn) <= sorted(map(revision, waiting))[1], 'the other client did not wait for all of them')
+
+    # what is in the log makes later ones dear: a value that grows, read many times at once
+    hold = points.arm('apply-before-batch', 'hold')
+    proposed = metric(server, PROPOSED)
+    put_off = metric(server, PUT_OFF)
+    grow = later(greedy, 'Put', E.PutRequest(key=b'grows', value=b'v' * 1000000), E.PutResponse)
+    TAP.ok(reaches(PROPOSED, proposed + 1), 'a large value is logged and not yet applied')
+    reads = [later(greedy, 'Txn', E.TxnRequest(success=[E.RequestOp(request_put=E.PutRequest(key=b'mine'))] + [
+        E.RequestOp(request_range=E.RangeRequest(key=b'grows'))] * 20), E.TxnResponse) for _ in range(2)]
+    TAP.ok(reaches(PUT_OFF, put_off + 1), 'transactions that will answer it 20 times wait for each other')
+    os.unlink(hold)
+    TAP.equal([error_of(call.result) for call in [grow] + reads], [None] * 3, 'and are carried out')
+
+    # the client goes away with everything open
+    hold = points.arm('apply-before-batch', 'hold')
+    proposed = metric(server, PROPOSED)
+    before = claviger.backends(server)
+    leaving = claviger.Client(server)
+    get(leaving, b'k')
+    backend, = claviger.backends(server) - before
+    put_off = metric(server, PUT_OFF)
+    calls = [dear_later(leaving, b'left') for _ in range(DEAR)]
+    TAP.ok(reaches(PUT_OFF, put_off + 1), 'a client has operations in the log and outside')
+    leaving.close()
+    TAP.ok(claviger.are_gone(server, {backend}), 'the client goes, and its process')
+    os.unlink(hold)
+    faults.put(honest, b'after', b'v')
+    TAP.equal((metric(server, PROPOSED) - proposed, version(honest, b'left')), (2, 1),
+              'what had not reached the log is not carried out')
+    for client in (greedy, other, honest):
+        client.close()
+    users_take_turns(server, points)
+    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.done()
+
+
+main()

@@ -1,0 +1,78 @@
+#!/usr/bin/python3
+"""A client without an identity gets little memory, but honest clients may begin with large requests."""
+import json
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+from rawhttp2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PING, Wire, field, frame, request_head, setting
+from visitors import KEY, Visitor, enable_auth, leave
+
+TAP = claviger.Tap()
+E = claviger.load_protos()['etcdserverpb']
+MB = 1024 * 1024
+
+
+def burst(server, token, n, size):
+    """So many puts at one time are the first requests of a connection."""
+    client = claviger.Client(server)
+    put = client.channel.unary_unary('/etcdserverpb.KV/Put')
+    request = E.PutRequest(key=b'a', value=bytes(size)).SerializeToString()
+    calls = [put.future(request, timeout=120 * claviger.SLOW, metadata=[('token', token)] if token else [])
+             for _ in range(n)]
+    TAP.equal({claviger.error_of(call.result) for call in calls}, {None},
+              '%d first puts of %d bytes, %s a token' % (n, size, 'with' if token else 'without'))
+    client.close()
+
+
+def attack(server, name, pieces, settings=b''):
+    """Of 2 MB, the idle process takes up to 0.4."""
+    wire = Wire(server, settings=settings)
+    wire.sees(lambda: wire.frames)
+    wire.memory()
+    before = wire.peak
+    for piece in pieces:
+        wire.send(piece)
+    wire.send(frame(PING, 0, 0, bytes(8)))
+    is_read = wire.sees(lambda: any(f[:2] == (PING, ACK) for f in wire.frames))
+    wire.memory()
+    TAP.ok(is_read and (claviger.SANITIZER or wire.peak - before < 1.6 * MB),
+           '%s: the backend grows by %.1f MB' % (name, (wire.peak - before) / MB), (is_read, wire.goaway()))
+    wire.close()
+
+
+def unfinished(n, length, nframes, path=b'/etcdserverpb.KV/Put'):
+    for stream in range(1, 2 * n, 2):
+        yield frame(HEADERS, END_HEADERS, stream, request_head(path))
+        yield frame(DATA, 0, stream, b'\0' + length.to_bytes(4, 'big')) + frame(DATA, 0, stream, bytes(16000)) * nframes
+
+
+def uploads(server, token):
+    """There is one permit."""
+    body = json.dumps(dict(KEY, value=claviger.b64(bytes(1400000)))).encode()
+    both = [Visitor(server), Visitor(server)]
+    for visitor in both:
+        visitor.sock.sendall(b'POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nAuthorization: %s\r\n'
+                             b'Content-Length: %d\r\n\r\n' % (token.encode(), len(body)) + body[:400000])
+    TAP.equal(Visitor(server).log_in('root').post(), 200, 'a login needs no permit')
+    TAP.ok(claviger.wait_until(lambda: any(v.has_news() for v in both)), 'one of two stalled uploads is closed')
+    other = next(v for v in both if not v.has_news())
+    other.sock.sendall(body[400000:])
+    TAP.equal(other.sock.recv(12), b'HTTP/1.1 200', 'and the other one goes on')
+    leave(server, both)
+
+
+server = claviger.Server(['--max-anonymous-uploads=1'] + claviger.CHEAP_LOGINS).start()
+for has_auth in (False, True):
+    token = enable_auth(server) if has_auth else None
+    burst(server, token, 4, 1500000)
+    burst(server, token, 120, 50000)
+attack(server, 'unfinished small messages', unfinished(200, 65000, 4))
+attack(server, 'unfinished large messages', unfinished(200, 2000000, 4))
+attack(server, 'unfinished messages of streams', unfinished(200, 2000000, 4, b'/etcdserverpb.Watch/Watch'))
+page = field(b':method', b'GET') + field(b':scheme', b'http') + field(b':path', b'/metrics') + field(b':authority', b'localhost')
+attack(server, 'unread pages', [frame(HEADERS, END_HEADERS | END_STREAM, i, page) for i in range(1, 800, 2)], setting(4, 0))
+uploads(server, token)
+TAP.equal(server.stop(), 0, 'stops in order')
+TAP.done()

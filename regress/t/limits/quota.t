@@ -1,0 +1,96 @@
+#!/usr/bin/python3
+"""A user without the role root stops at 95 % of the quota, and at the limit of a role."""
+import os
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+from faults import claviger
+import console
+from cluster import ROOT_PASSWORD, Cluster, pb
+
+TAP = claviger.Tap()
+NO_SPACE = 'etcdserver: mvcc: database space exceeded'
+QUOTA = 2000000
+ALL = dict(key=b'\0', range_end=b'\0')
+BELOW_Z = dict(key=b'\0', range_end=b'z')
+
+points = faults.Points([('apply-before-batch', 'hold')])
+cluster = Cluster(3, ['--quota-backend-bytes=%d' % QUOTA], env=points.env())
+first = cluster[0]
+first.console_port = claviger.free_port()
+first.args.append('--listen-console=postgresql://127.0.0.1:%d' % first.console_port)
+cluster.start().enable_auth()
+first.call('Auth/RoleAdd', name='all')
+first.call('Auth/RoleGrantPermission', name='all', perm=dict(permType=2, **ALL))
+tokens = {'root': None}
+for name in ('bob', 'eve'):
+    first.call('Auth/UserAdd', name=name, password=name)
+    first.call('Auth/UserGrantRole', user=name, role='all')
+    tokens[name] = first.login(name, name)
+
+
+def ask(user, method, member=first, **fields):
+    """The text of the error, or None."""
+    error = claviger.error_of(lambda: member.call(method, token=tokens[user], **fields))
+    return error and error[1]
+
+
+def others_go_on(what, users):
+    """Also empties the store."""
+    cluster.wait_applied()
+    size = first.status().dbSize
+    TAP.ok(0.4 < size / QUOTA < 0.95, what + ': the store stays below 95 %', str(size))
+    TAP.equal([ask(user, 'KV/Put', key=b'k') for user in users], [None] * len(users), ' and '.join(users) + ' can write')
+    first.call('KV/DeleteRange', **BELOW_Z)
+    # a compaction keeps the tombstones of its own revision, so that has a short key
+    revision = first.call('KV/DeleteRange', **ALL).header.revision
+    cluster.wait_applied()
+    TAP.equal({member.status().header.revision for member in cluster}, {revision}, 'the members agree')
+    first.call('KV/Compact', revision=revision, physical=True)
+    cluster.wait(lambda: all(member.status().dbSize < QUOTA / 10 for member in cluster), 'the compaction')
+    first.put('z', '')
+
+
+def long_keys(method, **fields):
+    ask('eve', 'Lease/LeaseGrant', ID=1, TTL=9000)
+    answers = {ask('eve', 'KV/Put', key=bytes([i]) * 90000, lease=1) for i in range(20)}
+    TAP.equal((answers, ask('eve', method, **fields)), ({None, NO_SPACE}, None), 'puts are refused, but not ' + method)
+    others_go_on('long keys', ['root'])
+
+
+def at_once(members, **put):
+    """All puts are in the log before the first one is applied."""
+    def proposed():
+        return sum(claviger.metric(member, 'claviger_proposals_total') for member in cluster)
+
+    cluster.wait_applied()
+    before = proposed()
+    hold = points.arm('apply-before-batch', 'hold')
+    with ThreadPoolExecutor(len(members)) as pool:
+        calls = [pool.submit(ask, 'eve', 'KV/Put', member, **put) for member in members]
+        claviger.wait_until(lambda: proposed() + sum(call.done() for call in calls) >= before + len(calls))
+        os.unlink(hold)
+
+
+first.put('z', '')
+long_keys('KV/DeleteRange', **BELOW_Z)
+long_keys('KV/Txn', success=[pb.RequestOp(request_delete_range=BELOW_Z)])
+long_keys('Lease/LeaseRevoke', ID=1)
+
+# The check at 95 % does not see concurrent puts.  The limit of a role does.
+console.Client(first, password=ROOT_PASSWORD).ask(
+    "CREATE ROLE small; ALTER ROLE small LIMIT 1750000 ON PREFIX ''; GRANT small TO eve")
+ask('eve', 'KV/Put', key=b'v', value=bytes(300000))
+cluster[2].restart()
+cluster.leader()
+at_once([first] * 8, key=b'v', ignore_value=True)
+others_go_on('ignore_value', ['bob', 'root'])
+
+ask('eve', 'KV/Put', key=b'v', value=bytes(850000))
+at_once(list(cluster), key=b'v', ignore_value=True)
+others_go_on('a put at each member', ['bob', 'root'])
+
+TAP.equal(cluster.stop(), [0] * 3, 'the members stop cleanly')
+TAP.done()

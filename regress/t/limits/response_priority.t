@@ -1,0 +1,99 @@
+#!/usr/bin/python3
+"""Short answers overtake long ones on one connection.  The test counts the bytes
+and answers that arrive before a short one, so nothing depends on the clock."""
+import os
+import signal
+import struct
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+from faults import E, claviger
+import rawhttp2 as h2
+from claviger import wait_until
+
+TAP = claviger.Tap()
+MB = 1 << 20
+WIDE = 1 << 30
+SHORT = 101                         # the stream that is to overtake
+
+
+def ranges(n):
+    request = E.RangeRequest(key=b'l', range_end=b'm').SerializeToString()
+    return b''.join(h2.unary(2 * i + 1, b'/etcdserverpb.KV/Range', request) for i in range(n))
+
+
+def get(key):
+    return h2.unary(SHORT, b'/etcdserverpb.KV/Range', E.RangeRequest(key=key).SerializeToString())
+
+
+def window(n):
+    return h2.frame(h2.WINDOW, 0, 0, struct.pack('>I', n))
+
+
+def connect(server):
+    return h2.Wire(server, settings=h2.setting(4, WIDE), receive_buffer=65536)
+
+
+def begun(wire):
+    return [f[2] for f in wire.frames if f[0] == h2.HEADERS and not f[1] & h2.END_STREAM]
+
+
+def has_ended(wire, stream):
+    return any(f[0] == h2.HEADERS and f[2] == stream and f[1] & h2.END_STREAM for f in wire.frames)
+
+
+def bytes_before_end(wire, stream):
+    """Of other streams."""
+    assert wire.sees(lambda: has_ended(wire, stream))
+    last = max(i for i, f in enumerate(wire.frames) if f[2] == stream)
+    return sum(len(f[3]) for f in wire.frames[:last] if f[0] == h2.DATA and f[2] != stream)
+
+
+def main():
+    server = claviger.Server().start()
+    client = claviger.Client(server)
+    for i in range(5):
+        faults.put(client, b'l%d' % i, b'v' * MB)
+    faults.put(client, b'middle', b'v' * 100000)
+
+    wire = connect(server)
+    wire.send(ranges(15))
+    wire.sees(lambda: len(begun(wire)) == 13)
+    wire.send(h2.unary(SHORT, b'/etcdserverpb.KV/Put', E.PutRequest(key=b'k').SerializeToString()))
+    TAP.ok(wire.sees(lambda: SHORT in begun(wire)) and len(begun(wire)) == 14,
+           'a put passes long reads that wait for room')
+    wire.send(window(1000))
+    TAP.ok(wire.sees(lambda: has_ended(wire, SHORT)), 'its answer gets the next window')
+    wire.close()
+
+    wire = connect(server)
+    wire.send(ranges(10) + get(b'k'))
+    wire.sees(lambda: len(begun(wire)) == 11)
+    TAP.ok(begun(wire).index(SHORT) <= 2 and len(begun(wire)) == 11,
+           'a short answer is made before long ones that were asked for earlier', begun(wire))
+    wire.close()
+
+    for key, name in ((b'k', 'a short answer'), (b'middle', 'one of 100 kB')):
+        wire = connect(server)
+        made = claviger.metric(server, 'etcd_mvcc_range_total')
+        wire.send(window(WIDE) + ranges(2), read=False)
+        wait_until(lambda: claviger.metric(server, 'etcd_mvcc_range_total') == made + 2)
+        wire.send(get(key), read=False)
+        before = bytes_before_end(wire, SHORT)
+        TAP.ok(before < MB, name + ' overtakes on a socket that is full', before)
+        wire.close()
+
+    wire = connect(server)
+    wire.send(ranges(2))
+    wire.sees(lambda: len(begun(wire)) == 2)
+    os.kill(wire.pid, signal.SIGTERM)
+    wire.send(window(WIDE))
+    TAP.ok(wire.sees(lambda: has_ended(wire, 1) and has_ended(wire, 3)), 'long answers end, also during a shutdown')
+    wire.close()
+    client.close()
+    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.done()
+
+
+main()

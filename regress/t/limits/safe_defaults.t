@@ -1,0 +1,53 @@
+#!/usr/bin/python3
+"""Safe defaults: core files, UserAdd with a hash, and warnings.  protocol/gateway_origin.t tests cors."""
+import os
+import resource
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+from visitors import Visitor, enable_auth
+
+TAP = claviger.Tap()
+HARD = resource.getrlimit(resource.RLIMIT_CORE)[1]
+OPEN = 'authentication is off: everybody'
+
+
+def core_limit(server):
+    return resource.prlimit(claviger.raft_worker(server), resource.RLIMIT_CORE)[0]
+
+
+def log_of_public(server):
+    """Of a run on all addresses, in a network namespace that has none."""
+    position = os.path.getsize(server.log)
+    server.command = lambda: ['unshare', '-n'] + claviger.Server.command(server) + [
+        '--listen-client-urls=http://0.0.0.0:2379']
+    server.start().stop()
+    del server.command
+    return claviger.log_since(server, position)
+
+
+resource.setrlimit(resource.RLIMIT_CORE, (HARD, HARD))
+has_namespaces = subprocess.run(['unshare', '-n', 'true'], stderr=subprocess.DEVNULL).returncode == 0
+server = claviger.Server(claviger.CHEAP_LOGINS).start()
+TAP.equal(core_limit(server), 0, 'no core files')
+log = claviger.log_since(server, 0)
+TAP.equal('the server runs as root' in log, os.geteuid() == 0, 'a warning if the server runs as root')
+TAP.ok(OPEN not in log, 'none of loopback')
+client = Visitor(server)
+TAP.equal((client.post('auth/user/add', {'name': 'bob', 'hashedPassword': 'x'}), b'UserChangePassword' in client.body),
+          (400, True), 'UserAdd with only a hash is refused, with a hint')
+TAP.equal(client.post('auth/user/add', {'name': 'bob', 'password': 'p'}), 200, 'and has made no user')
+server.stop()
+if has_namespaces:
+    TAP.ok(OPEN in log_of_public(server), 'a warning of a public address without authentication')
+server.args.append('--core-files')
+if claviger.SANITIZER == 'asan':        # which would lower the limit itself
+    server.env['ASAN_OPTIONS'] = claviger.SANITIZER_ENV['ASAN_OPTIONS'] + ':disable_coredump=0'
+TAP.equal(core_limit(server.start()), HARD, 'core_files leaves the limit alone')
+enable_auth(server)
+server.stop()
+if has_namespaces:
+    TAP.ok(OPEN not in log_of_public(server), 'none with authentication')
+TAP.done()

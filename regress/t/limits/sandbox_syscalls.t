@@ -1,0 +1,89 @@
+#!/usr/bin/python3
+# check-long: no asan
+"""A backend that serves makes only the system calls of a short list: it opens no
+file and no socket, and starts no process.  callwatch.c refuses all others.
+
+Two other tests send all RPCs, with and without TLS, and use websockets; this one asks
+for the pages of the gateway and sends JSON.  A reload of the settings is not tested."""
+import json
+import os
+import re
+import subprocess
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, os.path.join(HERE, '..', '..', 'lib'))
+import claviger
+import jsonclient
+import seccomp
+
+TAP = claviger.Tap()
+LOG = os.path.join(claviger._tmp, 'calls')
+# with CLAVIGER_INJECT, be it empty, the server does without its own filter (sandbox.c)
+ENV = {'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'callwatch.so'), 'CALLWATCH_LOG': LOG, 'CLAVIGER_INJECT': ''}
+PAGES = ['/metrics', '/debug/vars', '/health', '/livez?verbose', '/readyz?verbose', '/version', '/nothing']
+
+
+def watched():
+    """How many backends were watched since the last call, and what they were refused."""
+    with open(LOG) as file:
+        lines = file.read().splitlines()
+    os.unlink(LOG)
+    refused = [line.split(' ', 2)[2] for line in lines if line.startswith('refused')]
+    return len(lines) - len(refused), sorted(set(refused))
+
+
+def check(at_least, name):
+    backends, refused = watched()
+    TAP.ok(backends >= at_least and not refused, name, '%d backends; refused (number of the call, path): %s' %
+           (backends, refused))
+
+
+def ask(server, path, body=None):
+    connection = jsonclient.Connection(server)
+    try:
+        return connection.ask('GET' if body is None else 'POST', path, body)[0]
+    finally:
+        connection.close()
+
+
+def pages():
+    server = claviger.Server(env=ENV, args=['--metrics=extensive']).start()
+    TAP.equal([ask(server, path) for path in PAGES], [200] * 6 + [404], 'the pages of the gateway')
+    # buffers that grow: realloc() must do without mremap()
+    big = json.dumps({'key': claviger.b64('a'), 'value': claviger.b64('v' * 1000000)})
+    TAP.equal([ask(server, '/v3/kv/' + path, body) for path, body in (
+        ('put', big), ('range', '{"key": "YQ=="}'), ('txn', big), ('range', '{"nonsense'))], [200, 200, 200, 400], 'JSON')
+    TAP.equal(server.stop(), 0, 'stops in order')
+    check(len(PAGES) + 4, 'needed no other system call')
+
+
+def others():
+    for name, at_least in ('authz/rpc_matrix.t', 8), ('protocol/gateway_websocket.t', 10):
+        run = subprocess.run([os.path.join(HERE, '..', name)], env=dict(os.environ, **ENV), stdout=subprocess.PIPE, text=True)
+        TAP.equal((run.returncode, re.findall('^not ok.*', run.stdout, re.M)), (0, []), name + ' passes')
+        check(at_least, 'and its backends needed no other system call')
+
+
+def proof():
+    """An injection point with a trigger removes the trigger's file."""
+    trigger = os.path.join(claviger._tmp, 'trigger')
+    server = claviger.Server(env=dict(ENV, CLAVIGER_INJECT='backend-loop?%s=error:5' % trigger)).start()
+    ask(server, '/version')
+    server.stop()
+    backends, refused = watched()
+    TAP.ok(backends == 1 and any(trigger in call for call in refused), 'a backend that uses a file is noticed', refused)
+
+
+def main():
+    if not seccomp.is_possible():
+        print('1..0 # SKIP needs the numbers of x86-64')
+        return
+    pages()
+    others()
+    if os.path.basename(claviger.BUILDDIR) == 'build' and 'CLAVIGER_BINDIR' not in os.environ:
+        proof()
+    TAP.done()
+
+
+main()

@@ -1,0 +1,50 @@
+#!/usr/bin/python3
+# check-long: no asan
+"""A system without filters for system calls: the server says so and does not start, unless a setting allows it.
+Nor does it start if the library cannot make the filter."""
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import seccomp
+
+TAP = claviger.Tap()
+
+
+def test_library_without_memory():
+    for how in ('success', 'crash', 'loop'):
+        server = claviger.Server(env={'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'badfilter.so'), 'BADFILTER': how})
+        try:
+            server.start(60)
+        except RuntimeError:
+            pass
+        log = open(server.log).read()
+        TAP.ok(server.process.poll() == 1 and 'could not make the filter' in log, 'no start after a %s without memory' % how, log)
+        server.kill9()
+
+
+def main():
+    if not seccomp.is_possible():
+        print('1..0 # SKIP needs x86-64 and the numbers of its system calls')
+        sys.exit(0)
+    server = claviger.Server()
+    server.popen = {'preexec_fn': seccomp.without_filters()}
+    try:
+        server.start()
+    except RuntimeError:
+        pass
+    TAP.ok(server.process.poll() not in (None, 0), 'does not start')
+    log = open(server.log).read()
+    TAP.ok('the system has no filters for system calls' in log and '--backend-sandbox=false' in log,
+           'and says why, and with which setting it would', log)
+
+    server.args.append('--backend-sandbox=false')
+    server.start()
+    TAP.equal(server.state(), 'ready', 'starts with that setting')
+    TAP.equal(server.stop(), 0, 'stops in order')
+    test_library_without_memory()
+
+
+main()
+TAP.done()

@@ -1,0 +1,237 @@
+#!/usr/bin/python3
+"""Shared memory runs out gently: holders of old versions end first, then writes
+are refused, and reads and deletes go on.  Large answers take the memory of their
+own backend.  The raft worker survives all of it."""
+import os
+import signal
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+from faults import E, KV, claviger, error_of, get, grpc, put
+import console
+import rawhttp2 as h2
+from claviger import metric, wait_until
+from cluster import Cluster, call
+
+TAP = claviger.Tap()
+MB = 1 << 20
+NO_SPACE = (grpc.StatusCode.RESOURCE_EXHAUSTED, 'etcdserver: mvcc: database space exceeded')
+RECALLED = (grpc.StatusCode.RESOURCE_EXHAUSTED,
+            'claviger: the request was ended because its snapshot holds memory that the server needs')
+DROPPED = (grpc.StatusCode.RESOURCE_EXHAUSTED,
+           'claviger: the request was carried out, but the server has no memory for its answer')
+RETIRED, ANSWERS, FULL = ('claviger_store_' + s for s in ('retired_bytes', 'answer_bytes', 'full'))
+POINTS = faults.Points([('apply-before-batch', 'hold'), ('store-large-piece', 'error:12'), ('store-pinned', 'stop'),
+                        ('apply-awaits-memory', 'hold'), ('ring-completion-taken', 'stop')])
+# no time limit ends anything here
+ARGS = ['--shared-memory-size=32MiB', '--snapshot-max-bytes=1MiB', '--snapshot-max-age=3600s',
+        '--election-timeout=50000', '--client-send-timeout=600s']
+SMALL, LARGE = dict(key=b's', range_end=b't'), dict(key=b'l', range_end=b'm')
+
+
+def op_put(key, value=b'', **more):
+    return E.RequestOp(request_put=E.PutRequest(key=key, value=value, **more))
+
+
+def op_range(**fields):
+    return E.RequestOp(request_range=E.RangeRequest(**fields))
+
+
+def txn_later(client, *ops):
+    stub = client.channel.unary_unary('/' + KV + 'Txn', E.TxnRequest.SerializeToString, E.TxnResponse.FromString)
+    return stub.future(E.TxnRequest(success=ops))
+
+
+def connect(server):
+    """A client, and the process id of its backend."""
+    before = claviger.backends(server)
+    client = claviger.Client(server)
+    get(client, b'k')
+    backend, = claviger.backends(server) - before
+    return client, backend
+
+
+def without_window(server, path, request, n=1):
+    """A connection that asks n times and lets the server send only headers."""
+    wire = h2.Wire(server, settings=h2.setting(4, 0))
+    wire.send(b''.join(h2.unary(2 * i + 1, b'/etcdserverpb.' + path, request.SerializeToString()) for i in range(n)))
+    assert wire.sees(lambda: any(f[0] == h2.HEADERS for f in wire.frames))
+    return wire
+
+
+def retire_2mb(client):
+    """Each transaction replaces all leaves of the tree of keys."""
+    for _ in range(40):
+        call(client, 'KV/Txn', success=[op_put(b's%04d' % i) for i in range(0, 3000, 40)])
+
+
+def compact(client, physical=True):
+    call(client, 'KV/Compact', revision=get(client, b'k').header.revision, physical=physical)
+
+
+def fill_large(client):
+    for i in range(16):
+        put(client, b'l%02d' % i, os.urandom(MB // 4))
+
+
+def test_holders(server, client):
+    narrow = grpc.insecure_channel(server.endpoint, [('grpc.http2.bdp_probe', 0), ('grpc.http2.lookahead_bytes', 1024)])
+    snapshot = narrow.unary_stream('/etcdserverpb.Maintenance/Snapshot')(b'')
+    next(snapshot)
+    wire = without_window(server, b'KV/RangeStream', E.RangeRequest(**LARGE))
+    cursor = console.Client(server)
+    cursor.ask('BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys; FETCH 5 FROM c')
+    put(client, b'k', b'v')
+    TAP.equal(len(cursor.ask('FETCH 5 FROM c')), 5, 'a holder that costs little goes on')
+    retire_2mb(client)
+    TAP.ok(wait_until(lambda: metric(server, RETIRED) < MB / 2), 'old versions beyond their share are freed')
+    TAP.equal(error_of(lambda: list(snapshot)), RECALLED, 'a snapshot ends with a clear error')
+    TAP.equal(cursor.error('FETCH 5 FROM c'), '72000', 'a cursor of the console too')
+    wire.send(h2.frame(h2.SETTINGS, 0, 0, h2.setting(4, 65535)))
+    TAP.ok(wire.is_served(3), 'the connection of a RangeStream lives on')
+    TAP.ok('killing' not in claviger.log_since(server, 0), 'no process was killed')
+    for each in (narrow, wire, cursor):
+        each.close()
+
+
+def test_large_answers(server, client):
+    want = list(get(client, **LARGE).kvs)
+    nested = E.RequestOp(request_txn=E.TxnRequest(success=[op_range(**LARGE), op_put(b'l00', prev_kv=True)]))
+    other, backend = connect(server)
+    POINTS.arm('ring-completion-taken', 'stop', backend)
+    answer = txn_later(other, op_range(key=b'l03'), nested, op_range(**SMALL), E.RequestOp(
+        request_delete_range=E.DeleteRangeRequest(key=b'l08', range_end=b'm', prev_kv=True)))
+    wait_until(lambda: faults.is_stopped(backend))
+    TAP.ok(wait_until(lambda: 0 < metric(server, ANSWERS) < MB / 4), 'an answer of 6 MB takes little shared memory')
+    fill_large(client)
+    compact(client, physical=False)
+    fill_large(client)
+    os.kill(backend, signal.SIGCONT)
+    one, inner, small, deleted = answer.result().responses
+    ranged, changed = inner.response_txn.responses
+    TAP.ok([list(one.response_range.kvs), list(ranged.response_range.kvs), changed.response_put.prev_kv,
+            len(small.response_range.kvs), list(deleted.response_delete_range.prev_kvs)] ==
+           [want[3:4], want, want[0], 3000, want[8:]], 'and is right after its values were replaced and compacted')
+    other.close()
+    compact(client)
+
+    huge = E.TxnRequest(success=[op_put(b'hit')] + [op_range(**LARGE)] * 15)
+    wire = without_window(server, b'KV/Txn', huge, 300)
+    TAP.ok(wait_until(lambda: get(client, b'hit').kvs[0].version == 300 and metric(server, ANSWERS) == 0, 90, 0.1),
+           '300 transactions with answers of 60 MB are carried out')
+    TAP.ok(0 < wire.memory() < 200 * MB * claviger.SLOW, 'their backend makes only the first answers', wire.peak)
+    retire_2mb(client)
+    TAP.ok(wire.sees(lambda: sum(f[0] == h2.HEADERS and f[1] & h2.END_STREAM for f in wire.frames) == 298),
+           'the others are dropped when they hold too much')
+    wire.close()
+
+    wire = without_window(server, b'KV/Txn', E.TxnRequest(success=[op_put(b'hit'), op_range(**LARGE)]), 17)
+    wait_until(lambda: get(client, b'hit').kvs[0].version == 317)
+    wire.sees(lambda: sum(f[0] == h2.HEADERS for f in wire.frames) == 16)
+    wire.send(h2.frame(h2.RST, 0, 1, b'\0\0\0\x08'))
+    TAP.ok(wire.sees(lambda: any(f[:3] == (h2.HEADERS, h2.END_HEADERS, 33) for f in wire.frames)),
+           'an answer that waits is made when its connection has room')
+    wire.close()
+
+
+def test_stopped_backends(server, client):
+    holder = without_window(server, b'KV/RangeStream', E.RangeRequest(**LARGE))
+    pinner, taker, harmless = (h2.Wire(server) for _ in range(3))
+    for wire in (pinner, taker, harmless):
+        wire.is_served(1)
+    POINTS.arm('store-pinned', 'stop', pinner.pid)
+    pinner.send(h2.unary(3, b'/etcdserverpb.KV/Range', b'\x0a\x01k'))
+    wait_until(lambda: faults.is_stopped(pinner.pid))
+
+    # small keys are copied into the answer: 1 MB each
+    hold = POINTS.arm('apply-before-batch', 'hold')
+    request = E.TxnRequest(success=[op_put(b'unread')] + [op_range(**SMALL)] * 20).SerializeToString()
+    taker.send(b''.join(h2.unary(3 + 2 * i, b'/etcdserverpb.KV/Txn', request) for i in range(12)))
+    taker.is_served(101)
+    for wire in (holder, taker, harmless):
+        os.kill(wire.pid, signal.SIGSTOP)
+    os.unlink(hold)
+    wait_until(lambda: sum(kv.version for kv in get(client, b'unread').kvs) == 12 or not taker.alive())
+    retire_2mb(client)
+    TAP.ok(metric(server, ANSWERS) < 6 * MB, 'unread answers beyond their share are dropped')
+    TAP.equal(error_of(txn_later(client, op_put(b'k'), op_range(**SMALL), op_range(**SMALL)).result), None,
+              'but not those of others')
+    TAP.ok(claviger.are_gone(server, {holder.pid, pinner.pid, taker.pid}),
+           'stopped backends with a hold, a pin or answers are killed')
+    TAP.ok(wait_until(lambda: metric(server, RETIRED) + metric(server, ANSWERS) < MB / 2), 'their memory is freed')
+    os.kill(harmless.pid, signal.SIGCONT)
+    TAP.ok(harmless.is_served(3), 'one that holds nothing is left alone')
+    for wire in (holder, pinner, taker, harmless):
+        wire.close()
+
+
+def test_system_refuses(server, client):
+    POINTS.arm('store-large-piece', 'error:12')
+    TAP.equal((error_of(txn_later(client, op_put(b'done'), op_range(**SMALL)).result), get(client, b'done').count),
+              (DROPPED, 1), 'without memory for its answer an entry has its effect')
+    hold = POINTS.arm('apply-awaits-memory', 'hold')
+    POINTS.arm('store-large-piece', 'error:12')
+    waiting = txn_later(client, op_put(b'half'), op_put(b'waits', b'v' * 100000))
+    TAP.ok(wait_until(lambda: metric(server, FULL) == 1), 'without memory for a value apply waits')
+    TAP.equal((get(client, b'half').count, error_of(lambda: put(client, b'k', b'v'))), (0, NO_SPACE),
+              'reads go on, and writes are refused')
+    os.unlink(hold)
+    TAP.equal((error_of(waiting.result), get(client, b'waits').count), (None, 1), 'the entry is applied afterwards')
+    wait_until(lambda: metric(server, FULL) == 0)
+
+
+def test_full(server, client):
+    errors = [error_of(lambda: put(client, b'f%02d' % i, b'v' * MB)) for i in range(24)]
+    TAP.equal((errors[0], errors[-1]), (None, NO_SPACE), 'a full store refuses puts')
+    TAP.equal(error_of(lambda: call(client, 'Lease/LeaseGrant', TTL=60)), NO_SPACE, 'and leases')
+    wire = without_window(server, b'KV/RangeStream', E.RangeRequest(**LARGE))
+    TAP.equal(len(get(client, **LARGE).kvs), 16, 'it reads')
+    TAP.equal(len(call(client, 'KV/DeleteRange', key=b'f', range_end=b'g', prev_kv=True).prev_kvs),
+              errors.count(None), 'and deletes')
+    TAP.equal(error_of(lambda: compact(client)), None, 'a holder cannot hold the compaction up')
+    TAP.ok(wait_until(lambda: error_of(lambda: put(client, b'k', b'v')) is None), 'writes go on by themselves')
+    wire.close()
+
+
+def test_small_member():
+    cluster = Cluster(2, args=['--heartbeat-interval=50', '--election-timeout=500'])
+    large, small = cluster[0], cluster[1]
+    small.args.append('--shared-memory-size=6MiB')
+    cluster.start()
+    for i in range(8):
+        wait_until(lambda: error_of(lambda: large.put('k%d' % i, b'v' * MB)) is None)
+    for when in ('', ', also after a crash'):
+        if when:
+            small.kill9()
+            small.start()
+        cluster.wait_applied()
+        TAP.equal((small.call('Maintenance/HashKV').hash, error_of(lambda: small.put('k', 'v'))),
+                  (large.call('Maintenance/HashKV').hash, NO_SPACE),
+                  'a member beyond its limit applies all entries and proposes no put' + when)
+    cluster.kill9()
+
+
+def oom_score(pid):
+    with open('/proc/%d/oom_score_adj' % pid) as file:
+        return int(file.read())
+
+
+def main():
+    server = console.Server(args=ARGS, env=POINTS.env()).start()
+    client, backend = connect(server)
+    worker = claviger.raft_worker(server)
+    TAP.equal(oom_score(backend), min(1000, oom_score(worker) + 900), 'the kernel kills backends before the worker')
+    for first in range(0, 3000, 100):
+        call(client, 'KV/Txn', success=[op_put(b's%04d' % i) for i in range(first, first + 100)])
+    fill_large(client)
+    for test in (test_holders, test_large_answers, test_stopped_backends, test_system_refuses, test_full):
+        test(server, client)
+    TAP.equal(claviger.raft_worker(server), worker, 'still the same raft worker')
+    client.close()
+    TAP.equal(server.stop(), 0, 'stops in order')
+    test_small_member()
+    TAP.done()
+
+
+main()

@@ -1,0 +1,203 @@
+#!/usr/bin/python3
+"""Leases and bytes have an owner: the limits, and that every copy of the state has them."""
+import os
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import console
+import lagging
+from cluster import ROOT_PASSWORD, Cluster, pb
+
+TAP = claviger.Tap()
+LEASE_LIMIT = 'claviger: the user has too many leases'
+BYTE_LIMIT = "claviger: the role's limit on bytes under this prefix is reached"
+NO_SPACE = 'etcdserver: mvcc: database space exceeded'
+DENIED = 'etcdserver: permission denied'
+VERSION_BYTES = 64
+QUOTA = 4096000
+
+
+class User:
+    """Its requests return the text of their error, or None."""
+
+    def __init__(self, member, name):
+        self.member = member
+        self.token = member.login(name, ROOT_PASSWORD if name == 'root' else name)
+
+    def call(self, method, **fields):
+        error = claviger.error_of(lambda: self.member.call(method, token=self.token, **fields))
+        return error and error[1]
+
+    def grant(self, lease=0):
+        return self.call('Lease/LeaseGrant', ID=lease, TTL=9000)
+
+    def put(self, key, counted_bytes=1000, **more):
+        return self.call('KV/Put', key=key, value=bytes(counted_bytes - VERSION_BYTES - len(key)), **more)
+
+
+def with_console(member):
+    member.console_port = claviger.free_port()
+    member.args.append('--listen-console=postgresql://127.0.0.1:%d' % member.console_port)
+    return member
+
+
+def sql(member):
+    return console.Client(member, password=ROOT_PASSWORD)
+
+
+def make_cluster(setting):
+    cluster = Cluster(1, [setting, '--snapshot-catchup-entries=0', '--snapshot-max-age=600s'])
+    with_console(cluster[0])
+    cluster.start().enable_auth()
+    root = sql(cluster[0])
+    root.ask('CREATE ROLE app, free; GRANT ALL ON ALL KEYS TO app, free')
+    for name, role in (('ann', 'app'), ('bob', 'free'), ('eve', 'free')):
+        root.ask("CREATE USER %s PASSWORD '%s' IN ROLE %s, clav_console" % (name, name, role))
+    return cluster
+
+
+def at_once(n, call):
+    with ThreadPoolExecutor(16) as pool:
+        return list(pool.map(lambda _: call(), range(n)))
+
+
+def used(member):
+    return {prefix: int(n) for prefix, n in sql(member).ask('SELECT prefix, used_bytes FROM role_limits')}
+
+
+def compact(member):
+    member.call('KV/Compact', revision=member.call('KV/Range', key=b'x').header.revision, physical=True)
+
+
+def test_leases(member):
+    ann, eve, root = (User(member, name) for name in ('ann', 'eve', 'root'))
+    answers = at_once(20, ann.grant)
+    TAP.equal((answers.count(None), answers.count(LEASE_LIMIT)), (3, 17), 'concurrent grants stop exactly at the limit')
+    TAP.equal([eve.grant(i) for i in (1, 2, 3, 4)], [None] * 3 + [LEASE_LIMIT], 'each user has a limit of its own')
+    TAP.equal(at_once(4, root.grant), [None] * 4, 'root has none')
+    root.call('Lease/LeaseRevoke', ID=3)
+    TAP.equal(eve.grant(4), None, 'a revoke gives the place back')
+    eve.put(b'leased', lease=2)
+    sql(member).ask("DROP USER eve; CREATE USER eve PASSWORD 'eve'")
+    TAP.equal(sql(member).ask('SELECT id, keys, owner FROM leases WHERE id < 10'), [['2', '1', None]],
+              'of the leases of a deleted user, only the one with a key runs on')
+    TAP.equal(at_once(3, User(member, 'eve').grant), [None] * 3, 'it does not count for a new user of that name')
+
+
+def test_bytes(member):
+    ann, bob, root = User(member, 'ann'), User(member, 'bob'), sql(member)
+    ann.put(b'/a/old')
+    root.ask("ALTER ROLE app LIMIT '10kB' ON PREFIX '/a/'; ALTER ROLE app LIMIT 1000 ON PREFIX '/a/b/';"
+             "ALTER ROLE app LIMIT 0 ON PREFIX '/a/a'")
+    TAP.equal([ann.put(b'/a/b/', 1001), ann.put(b'/a/b/')], [BYTE_LIMIT, None], 'a limit is exact')
+    TAP.equal(used(member), {'/a/': 2000, '/a/a': 0, '/a/b/': 1000}, 'earlier keys and nested prefixes count')
+    TAP.equal(at_once(20, lambda: ann.put(b'/a/k', 990)).count(None), 8, 'overwrites count, also concurrent ones')
+    TAP.equal(ann.call('KV/Put', key=b'/a/k', ignore_value=True), BYTE_LIMIT, 'so does a value that is kept')
+    puts = [pb.RequestOp(request_put=pb.PutRequest(key=key)) for key in (b'/a/1', b'/a/2')]
+    nested = pb.RequestOp(request_txn=pb.TxnRequest(success=puts[1:]))
+    TAP.equal((ann.call('KV/Txn', success=[puts[0], nested]), member.get('/a/1')), (BYTE_LIMIT, None),
+              'a transaction is refused as a whole')
+    TAP.equal([ann.put(b'/a'), bob.put(b'/a/k'), ann.call('KV/DeleteRange', key=b'/a/old')], [None] * 3,
+              'other keys, other roles and deletes are not limited')
+    compact(member)
+    TAP.equal((used(member)['/a/'], ann.put(b'/a/k')), (2000, None), 'a compaction makes room')
+    ann.call('KV/DeleteRange', key=b'/a/k')
+
+    remove = "ALTER ROLE app LIMIT NULL ON PREFIX '/a/a'"
+    TAP.equal([console.Client(member, 'ann').error(remove), root.error(remove), root.error(remove), ann.put(b'/a/a')],
+              ['42501', None, '42704', None], 'only an administrator removes a limit')
+    TAP.equal([console.Client(member, name).value('SELECT count(*) FROM role_limits') for name in ('ann', 'bob')],
+              ['2', '0'], 'users see the limits of their own roles')
+    root.ask("CREATE ROLE brief; ALTER ROLE brief LIMIT 1 ON PREFIX '/a/'; ALTER ROLE brief LIMIT 1 ON PREFIX ''")
+    before = used(member)['']
+    bob.put(b'z')
+    TAP.equal(used(member)[''] - before, 1000, 'the empty prefix has all keys')
+    root.ask('DROP ROLE brief')
+
+
+def check_state(member, when):
+    ann = User(member, 'ann')
+    owners = dict(sql(member).ask('SELECT owner, count(*) FROM leases GROUP BY owner'))
+    TAP.equal((owners, used(member), ann.grant(), ann.put(b'/a/b/')),
+              ({None: '1', 'ann': '3', 'eve': '3', 'root': '4'}, {'/a/': 4068, '/a/b/': 1000}, LEASE_LIMIT, BYTE_LIMIT),
+              'owners and limits ' + when)
+
+
+def test_copies(cluster):
+    first = cluster[0]
+    check_state(first, 'at first')
+    first.kill9()
+    cluster.start()
+    check_state(first, 'after a crash')
+    lagging.forget_log([first])
+    check_state(first.restart(), 'from the tables')
+
+    path = os.path.join(first.dir, 'snapshot')
+    cluster.etcdctl('snapshot', 'save', path)
+    dump = lagging.tool('clav_dump', path)[1]
+    TAP.ok('"owner":"ann"' in dump and '{"max_bytes":1000,"prefix":"/a/b/"}]' in dump, 'clav_dump shows them')
+    restored = with_console(Cluster(1, cluster.args)[0])
+    lagging.tool('clav_restore', path, '--data-dir', restored.data)
+    check_state(restored.start(), 'after a restore')
+    restored.stop()
+
+    second = with_console(cluster.add()).start()
+    check_state(second, 'at a member that has fetched the state')
+    second.args[0] = '--max-leases-per-user=4'
+    second.restart()
+    cluster.leader()
+    TAP.equal((User(second, 'ann').grant(), bool(lagging.are_equal(cluster))), (None, True),
+              'all members apply the limit of the member that was asked')
+
+
+def test_foreign_leases(member):
+    sql(member).ask("CREATE ROLE narrow, wide; GRANT ALL ON PREFIX '/both/' TO narrow, wide; GRANT ALL ON PREFIX '/tom/' TO wide;"
+                    "CREATE USER una PASSWORD 'una' IN ROLE narrow, clav_console; CREATE USER tom PASSWORD 'tom' IN ROLE wide, clav_console")
+    una, tom = User(member, 'una'), User(member, 'tom')
+    listed = lambda user: [lease.ID for lease in member.call('Lease/LeaseLeases', token=user.token).leases]
+    shown = lambda name: console.Client(member, name).ask('SELECT id FROM leases')
+    una.grant(1)
+    TAP.equal([listed(tom), shown('tom'), listed(una), shown('una')], [[], [], [1], [['1']]], 'only its owner sees an empty lease')
+    TAP.equal([tom.put(b'/tom/k', lease=1), tom.put(b'/both/k', lease=1)], [DENIED, None],
+              'it can be handed to another user, for keys that the owner may write')
+    una.grant(2)
+    una.put(b'/both/a', lease=2)
+    put = pb.RequestOp(request_put=pb.PutRequest(key=b'/tom/k', lease=2))
+    TAP.equal([tom.put(b'/tom/k', lease=2), tom.call('KV/Txn', success=[put]), tom.put(b'/both/b', lease=2)], [DENIED, DENIED, None],
+              'another user attaches only keys that the owner may write')
+    TAP.equal([shown('tom'), una.call('Lease/LeaseRevoke', ID=2), User(member, 'root').call('Lease/LeaseRevoke', ID=1)], [[], None, None],
+              'so the lease stays with its owner')
+    sql(member).ask('DROP USER una, tom')
+
+
+def test_quota(member):
+    bob, eve, root = (User(member, name) for name in ('bob', 'eve', 'root'))
+    TAP.equal((at_once(510, eve.grant).count(None), bob.grant()), (QUOTA // 8192, None),
+              'by default one user cannot take all leases')
+    TAP.equal(eve.put(b'k', 1400000), None, 'below 95 % of the quota a user may write any amount')
+    for size in (1400000, 200000, 20000, 2000):
+        answers = [None]
+        while None in answers:
+            answers = [eve.put(b'k', size)]
+    TAP.equal((set(answers), eve.call('KV/Put', key=b'k', ignore_value=True)), ({NO_SPACE}, NO_SPACE),
+              'a user who writes without end is refused')
+    TAP.ok(0.94 < member.status().dbSize / QUOTA < 0.95, 'at 95 % of the quota', member.status().dbSize)
+    TAP.equal([bob.put(b'b', 5000), root.put(b'r', 100000), bob.grant()], [NO_SPACE, None, NO_SPACE], 'so are other users, but not root')
+    TAP.equal((len(member.call('Maintenance/Alarm').alarms), 'writes of user "eve"' in member.log_text()), (0, True),
+              'there is no alarm, but a warning')
+    compact(member)
+    TAP.equal(eve.put(b'k', 200000), None, 'a compaction ends the refusals')
+
+
+limited = make_cluster('--max-leases-per-user=3')
+test_leases(limited[0])
+test_bytes(limited[0])
+test_copies(limited)
+TAP.equal(limited.stop(), [0, 0], 'the members stop cleanly')
+small = make_cluster('--quota-backend-bytes=%d' % QUOTA)
+test_foreign_leases(small[0])
+test_quota(small[0])
+TAP.equal(small.stop(), [0], 'the server stops cleanly')
+TAP.done()

@@ -1,0 +1,62 @@
+#!/usr/bin/python3
+"""A web page whose own name leads to a loopback listener gets nothing, with default settings."""
+import http.client
+import os
+import socket
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+from rawhttp2 import Wire
+
+TAP = claviger.Tap()
+EVIL = 'evil.example:2379'
+RANGE = ('POST', '/v3/kv/range', '{"key":"YQ=="}')
+UPGRADE = {'Upgrade': 'websocket', 'Connection': 'Upgrade', 'Sec-WebSocket-Version': '13',
+           'Sec-WebSocket-Key': claviger.b64(bytes(16))}
+
+
+def status(port, host, method, path, body=None, headers={}):
+    """As a page of that host asks."""
+    connection = http.client.HTTPConnection('127.0.0.1', port, timeout=60 * claviger.SLOW)
+    connection.request(method, path, body, {'Host': host, 'Origin': 'http://' + host, **headers})
+    return connection.getresponse().status
+
+
+def http2_status(server, host):
+    return subprocess.run(['curl', '-s', '--noproxy', '*', '--http2-prior-knowledge', '-o', os.devnull, '-w', '%{http_code}',
+                           '-H', 'Host: ' + host, server.url + '/version'], capture_output=True, text=True).stdout
+
+
+def test_default():
+    metrics, public = claviger.free_port(), claviger.free_port()
+    server = claviger.Server(args=['--listen-metrics-urls=http://127.0.0.1:%d,http://0.0.0.0:%d' % (metrics, public),
+                                   '--advertise-client-urls=http://db.example:2379']).start()
+    for name, request, success in (('JSON', RANGE, 200), ('a WebSocket', ('GET', '/v3/watch', None, UPGRADE), 101),
+                                   ('/debug/vars', ('GET', '/debug/vars'), 200), ('/health', ('GET', '/health'), 200)):
+        TAP.equal([status(server.port, host, *request) for host in (EVIL, 'localhost:2379')], [421, success], name)
+    TAP.equal([status(port, EVIL, 'GET', '/metrics') for port in (server.port, metrics, public)], [421, 421, 200],
+              'metrics, on loopback listeners only')
+    TAP.equal([http2_status(server, host) for host in (EVIL, 'localhost')], ['421', '200'], ':authority of HTTP/2')
+    own = ['LocalHost', '127.0.0.1:1', '[::1]:2379', '192.0.2.1', 'DB.example:2379']
+    foreign = ['localhost.evil.example', '127.0.0.1.evil.example', 'db.example.evil.example', 'db', 'x' * 300]
+    TAP.equal([host for host in own + foreign if status(server.port, host, *RANGE) != 421], own, "the server's own names")
+    with socket.create_connection(('127.0.0.1', server.port)) as sock:
+        sock.sendall(b'GET /health HTTP/1.0\r\n\r\n')
+        TAP.ok(b' 200 ' in sock.recv(100), "a load balancer's check without a Host")
+    TAP.ok(Wire(server).is_served(1), 'gRPC takes any :authority')
+    server.kill9()
+
+
+def test_settings():
+    for setting, want in ('*', [200, 200]), ('evil.example', [200, 421]):
+        server = claviger.Server(args=['--host-whitelist=' + setting]).start()
+        TAP.equal([status(server.port, host, *RANGE) for host in (EVIL, 'localhost')], want,
+                  '--host-whitelist=%s means what it does in etcd' % setting)
+        server.kill9()
+
+
+test_default()
+test_settings()
+TAP.done()

@@ -1,0 +1,174 @@
+#!/usr/bin/python3
+"""Files for TLS take effect for the next connection, without a signal.  What is
+broken leaves the old ones in force, what has expired prevents no start, and both
+are in the log and in the metrics.  Without files, auto_tls makes some."""
+import os
+import re
+import shutil
+import socket
+import ssl
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import certs
+import claviger
+import grpc
+
+TAP = claviger.Tap()
+DIRECTORY = os.path.join(claviger._tmp, 'certs')
+
+
+def at(name):
+    return os.path.join(DIRECTORY, name)
+
+
+def make_files():
+    """Three certificates for servers, clients, and lists with and without alice."""
+    authority = certs.Authority(DIRECTORY)
+    for name in 'first', 'second', 'alice', 'bob':
+        authority.issue(name)
+    authority.issue('late', expired=True)
+    authority.crl('nobody.crl', expired=True)
+    authority.revoke('alice')
+    authority.crl('alice.crl')
+    authority.crl('alice-late.crl', expired=True)
+
+
+class Volume:
+    """Files as Kubernetes mounts them: links into ..data, itself a link."""
+
+    def __init__(self, name, **files):
+        self.path, self.n = at(name), 0
+        os.mkdir(self.path)
+        self.put(**files)
+        for file in files:
+            os.symlink(os.path.join('..data', file), os.path.join(self.path, file))
+
+    def put(self, **files):
+        """All at once."""
+        self.n += 1
+        os.mkdir(os.path.join(self.path, '..%d' % self.n))
+        for file, source in files.items():
+            shutil.copy(at(source), os.path.join(self.path, '..%d' % self.n, file))
+        os.symlink('..%d' % self.n, os.path.join(self.path, '..new'))
+        os.rename(os.path.join(self.path, '..new'), os.path.join(self.path, '..data'))
+
+    def args(self, **settings):
+        return [a for flag, file in settings.items() for a in ('--' + flag.replace('_', '-'), os.path.join(self.path, file))]
+
+
+def served(server):
+    """The file whose certificate a new connection is shown."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    context.load_cert_chain(at('bob.crt'), at('bob.key'))
+    with socket.create_connection(('127.0.0.1', server.port)) as plain, context.wrap_socket(plain) as tls:
+        got = ssl.DER_cert_to_PEM_cert(tls.getpeercert(True))
+    return [name for name in ('first', 'second', 'late') if got.strip() in open(at(name + '.crt')).read()]
+
+
+def lines(server, text):
+    return len(re.findall(text, claviger.log_since(server, 0)))
+
+
+def renewal():
+    volume = Volume('volume', crt='first.crt', key='first.key', ca='ca.crt', crl='nobody.crl')
+    server = claviger.Server(tls=True, args=['--client-cert-auth'] + volume.args(
+        cert_file='crt', key_file='key', trusted_ca_file='ca', client_crl_file='crl')).start()
+    TAP.equal(served(server), ['first'], 'the certificate of the start')
+    TAP.equal(lines(server, 'the revocation list of .* was to be replaced by 2020-02-01 .*; it stays in force'), 1,
+              'a list past its date prevents no start, and the log says so')
+    volume.put(crt='second.crt', key='second.key', ca='ca.crt', crl='nobody.crl')
+    TAP.equal(served(server), ['second'], 'another volume counts for the next connection')
+
+    # one after the other
+    shutil.copy(at('first.crt'), os.path.join(volume.path, 'crt'))
+    TAP.equal([served(server) for _ in range(3)], [['second']] * 3, 'a certificate without its key is not served')
+    TAP.equal(lines(server, 'certificates not reloaded: .*the key does not belong to the certificate'), 1,
+              'and the log says so once')
+    shutil.copy(at('first.key'), os.path.join(volume.path, 'key'))
+    TAP.equal(served(server), ['first'], 'with its key it is')
+    with open(os.path.join(volume.path, 'crt'), 'w') as file:
+        file.write(open(at('second.crt')).read()[:300])
+        file.flush()
+        TAP.equal(served(server), ['first'], 'half a file changes nothing')
+    os.remove(os.path.join(volume.path, 'crt'))
+    TAP.equal(served(server), ['first'], 'nor does one that is gone')
+    volume.put(crt='second.crt', key='second.key', ca='ca.crt', crl='nobody.crl')
+    os.symlink('..data/crt', os.path.join(volume.path, 'crt'))
+    TAP.equal(served(server), ['second'], 'the next good one counts again')
+
+    alice, bob = (claviger.Watcher(server, DIRECTORY, name) for name in ('alice', 'bob'))
+    volume.put(crt='second.crt', key='second.key', ca='ca.crt', crl='alice-late.crl')
+    TAP.equal(alice.end(), grpc.StatusCode.UNAVAILABLE, 'the revoked client loses its connection, though nobody connects')
+    bob.put(b'1')
+    TAP.equal(bob.next_value(), b'1', 'the other one goes on')
+    TAP.equal(server.stop(), 0, 'stops in order')
+
+
+def dates():
+    """Neither an expired certificate nor an expired list prevents a start."""
+    volume = Volume('late', crt='late.crt', key='late.key', ca='ca.crt', crl='alice-late.crl')
+    metrics = claviger.free_port()
+    server = claviger.Server(tls=True, args=[
+        '--client-cert-auth', '--listen-metrics-urls', 'http://127.0.0.1:%d' % metrics] + volume.args(
+            cert_file='crt', key_file='key', trusted_ca_file='ca', client_crl_file='crl')).start()
+    TAP.equal(served(server), ['late'], 'an expired certificate is served')
+    TAP.equal(lines(server, 'ERROR: cert_file: the certificate "O=test,CN=late" .* has expired: it was valid until 2020-02-01'), 1,
+              'the log says that it has expired')
+    check = subprocess.run([os.path.join(claviger.BINDIR, 'claviger'), '--check', '--data-dir', server.data,
+                            '--listen-client-urls', 'https://' + server.endpoint] + volume.args(cert_file='crt', key_file='key'),
+                           capture_output=True, text=True)
+    TAP.ok(check.returncode == 0 and 'CN=late" ' in check.stderr and 'has expired' in check.stderr, 'and so does --check',
+           check.stderr)
+
+    def page():
+        return subprocess.run(['curl', '-s', 'http://127.0.0.1:%d/metrics' % metrics], stdout=subprocess.PIPE,
+                              encoding='utf-8', check=True).stdout
+
+    find = lambda text: re.findall(text, page(), re.M)
+    TAP.equal(find(r'^claviger_certificate_expiry_time_seconds\{setting="cert_file",subject="O=test,CN=late",'
+                   r'serial="\w+"\} (\d+)$'), ['1580515200'], 'the metric of the certificate')
+    TAP.equal(find(r'^claviger_revocation_list_next_update_time_seconds\{setting="client_crl_file",'
+                   r'issuer="CN=test CA"\} (\d+)$'), ['1580515200'], 'that of the list')
+    TAP.equal(len(find('^claviger_certificate_expiry_time_seconds.*trusted_ca_file')), 1, 'that of the CA')
+    volume.put(crt='first.crt', key='first.key', ca='ca.crt', crl='alice-late.crl')
+    TAP.equal(served(server), ['first'], 'another certificate')
+    TAP.equal(len(find('^claviger_certificate_expiry_time_seconds.*CN=first')), 1, 'and its metric')
+    TAP.equal(server.stop(), 0, 'stops in order')
+
+
+def auto_tls():
+    """A certificate of the server's own, where etcd keeps it, and the same after a restart."""
+    server = claviger.Server(tls=True, args=['--auto-tls', '--peer-auto-tls', '--self-signed-cert-validity=2']).start()
+    own = os.path.join(server.data, 'fixtures', 'client', 'cert.pem')
+
+    def health():
+        return subprocess.run(['curl', '-s', '--cacert', own, server.url + '/health'], stdout=subprocess.PIPE,
+                              encoding='utf-8').stdout
+
+    TAP.ok('"health":"true"' in health(), 'a client that trusts the file connects')
+    first = open(own).read()
+    end = subprocess.run(['openssl', 'x509', '-in', own, '-noout', '-checkend', str(729 * 86400)])
+    TAP.equal(end.returncode, 0, 'valid for two years')
+    TAP.equal([oct(os.stat(os.path.join(os.path.dirname(own), f)).st_mode & 0o777) for f in ('.', 'key.pem')],
+              ['0o700', '0o600'], 'the key is for the server alone')
+    TAP.equal(server.stop(), 0, 'stops in order')
+    # killed between the two files
+    os.rename(own, own + '.new')
+    server.start()
+    TAP.ok('"health":"true"' in health() and open(own).read() != first, 'a key alone is replaced')
+    first = open(own).read()
+    server.stop()
+    server.start()
+    TAP.ok('"health":"true"' in health() and open(own).read() == first, 'both files are used again')
+    TAP.equal(server.stop(), 0, 'stops in order')
+
+
+make_files()
+renewal()
+dates()
+auto_tls()
+TAP.done()

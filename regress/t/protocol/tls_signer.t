@@ -1,0 +1,187 @@
+#!/usr/bin/python3
+"""The private key of the TLS certificate is in the signer only.  All kinds of keys
+work.  A signer that dies or stands still costs handshakes, and nothing else."""
+import os
+import shutil
+import signal
+import socket
+import ssl
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import keytrace
+from claviger import wait_until
+
+TAP = claviger.Tap()
+DIRECTORY = os.path.join(claviger._tmp, 'keys')
+KINDS = {
+    'rsa': ['rsa:2048'],
+    'rsa-pss': ['rsa-pss', '-pkeyopt', 'rsa_keygen_bits:2048'],
+    'p256': ['ec', '-pkeyopt', 'ec_paramgen_curve:P-256'],
+    'p384': ['ec', '-pkeyopt', 'ec_paramgen_curve:P-384'],
+    'ed25519': ['ed25519'],
+}
+REQUEST = b'GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n'
+
+
+def at(name):
+    return os.path.join(DIRECTORY, name)
+
+
+def make_keys():
+    os.mkdir(DIRECTORY)
+    for kind, how in KINDS.items():
+        subprocess.run(['openssl', 'req', '-x509', '-newkey'] + how + [
+            '-nodes', '-subj', '/CN=' + kind, '-days', '9', '-addext', 'subjectAltName=IP:127.0.0.1',
+            '-keyout', at(kind + '.key'), '-out', at(kind + '.crt')], check=True, stderr=subprocess.DEVNULL)
+
+
+def use(kind):
+    """Renew key and certificate of the server.  The file of the certificate has the key, too:
+    many programs want it so."""
+    for names in (['.key'], ['.key', '.crt']):
+        with open(at('new'), 'w') as file:
+            file.write(''.join(open(at(kind + name)).read() for name in names))
+        os.rename(at('new'), at('server' + names[-1]))
+
+
+class Session:
+    """A connection over TLS by a client that trusts this certificate only."""
+
+    def __init__(self, server, kind, version=ssl.TLSVersion.TLSv1_3, seconds=30):
+        context = ssl.create_default_context(cafile=at(kind + '.crt'))
+        context.minimum_version = context.maximum_version = version
+        plain = socket.create_connection(('127.0.0.1', server.port), timeout=seconds * claviger.SLOW)
+        self.tls = context.wrap_socket(plain, server_hostname='127.0.0.1')
+
+    def is_served(self):
+        self.tls.sendall(REQUEST)
+        answer = b''
+        while b'"health":"true"' not in answer:
+            more = self.tls.recv(65536)
+            if not more:
+                return False
+            answer += more
+        return True
+
+
+def outcome(server, kind, **options):
+    """True, or how the connection failed."""
+    try:
+        return Session(server, kind, **options).is_served()
+    except OSError as error:
+        return str(error)
+
+
+def has_trace(pid, kind):
+    return keytrace.has_key(pid, at(kind + '.key'))
+
+
+def kinds(server):
+    for kind in KINDS:
+        use(kind)
+        for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
+            TAP.equal(outcome(server, kind, version=version), True, 'a key of the kind %s with %s' % (kind, version.name))
+
+
+def old_client(server):
+    """One that knows only the older padding of RSA."""
+    use('rsa')
+    shown = subprocess.run(['openssl', 's_client', '-connect', server.endpoint, '-CAfile', at('rsa.crt'), '-verify_return_error',
+                            '-tls1_2', '-sigalgs', 'RSA+SHA256'], stdin=subprocess.DEVNULL, capture_output=True, text=True)
+    TAP.ok(shown.returncode == 0 and 'Peer signature type: RSA\n' in shown.stdout, 'RSA with PKCS #1 padding', shown)
+
+
+def memory(server):
+    """The search would find the key: it does so in the signer."""
+    for kind in ('rsa', 'p256'):
+        use(kind)
+        session = Session(server, kind)
+        backend = claviger.backend_of(server, session.tls)
+        # a backend loads the certificates again with the settings
+        position = os.path.getsize(server.log)
+        server.process.send_signal(signal.SIGHUP)
+        wait_until(lambda: 'settings reloaded' in claviger.log_since(server, position))
+        TAP.ok(session.is_served(), 'the connection goes on after a reload')
+        # only root may read the signer's memory
+        if os.geteuid() == 0:
+            TAP.ok(has_trace(claviger.auxiliary(server, 'signer'), kind), 'the signer has the %s key' % kind)
+        others = [p for p in claviger.processes(server) if p.lives and p.comm != 'clav signer']
+        TAP.ok(backend in [p.pid for p in others] and len(others) >= 4, 'others are the backend and the auxiliaries', others)
+        TAP.equal([p.comm for p in others if has_trace(p.pid, kind)] + ['postmaster'] * has_trace(server.process.pid, kind), [],
+                  'neither they nor the postmaster have it')
+        TAP.equal([p.comm for p in others if any('claviger keys' in os.readlink('/proc/%d/fd/%s' % (p.pid, fd))
+                                                 for fd in os.listdir('/proc/%d/fd' % p.pid))], [],
+                  'nor the descriptor of the memory in which it is kept')
+
+
+def death(server):
+    use('p256')
+    session = Session(server, 'p256')
+    for signo, name in ((signal.SIGKILL, 'killed'), (signal.SIGABRT, 'aborted')):
+        first = claviger.auxiliary(server, 'signer')
+        os.kill(first, signo)
+        TAP.equal(outcome(server, 'p256'), True, 'the signer was %s: a client waits for the next one' % name)
+        TAP.ok(claviger.auxiliary(server, 'signer') not in (None, first), 'which is another process')
+        TAP.ok(session.is_served(), 'and a connection that is there goes on')
+
+    # the files are gone, and the key in force is that of the start
+    shutil.move(at('server.key'), at('kept'))
+    os.kill(claviger.auxiliary(server, 'signer'), signal.SIGKILL)
+    TAP.equal(outcome(server, 'p256'), True, 'the next signer has the key without its file')
+    shutil.move(at('kept'), at('server.key'))
+
+    # it dies with a question
+    trigger = at('trigger')
+    open(trigger, 'w').close()
+    TAP.equal(outcome(server, 'p256'), True, 'the signer dies over a question: the next one is asked')
+    TAP.ok(not os.path.exists(trigger) and 'signer-asked fires' in claviger.log_since(server, 0), 'which happened')
+
+
+def standstill(server):
+    session = Session(server, 'p256')
+    TAP.ok(session.is_served(), 'a connection')
+    signer = claviger.auxiliary(server, 'signer')
+    os.kill(signer, signal.SIGSTOP)
+    TAP.ok(outcome(server, 'p256', seconds=60) is not True, 'the signer stands still: a handshake ends with its time')
+    TAP.ok('the signer gave no signature' in claviger.log_since(server, 0), 'and the log says why',
+           claviger.log_since(server, 0)[-1500:])
+    TAP.ok(session.is_served(), 'a connection that is there goes on')
+    TAP.ok(wait_until(lambda: claviger.auxiliary(server, 'signer') not in (None, signer)), 'after 10 s it is replaced')
+    TAP.equal(outcome(server, 'p256'), True, 'and the next one signs')
+
+
+def refusal():
+    """A client for whom there is no place gets a handshake, too, and so the reason."""
+    server = claviger.Server(tls=True, args=['--cert-file', at('server.crt'), '--key-file', at('server.key'),
+                                             '--max-connections=3']).start()
+    sessions = [Session(server, 'p256') for _ in range(3)]
+    for s in sessions:
+        s.tls.sendall(b'POST /v3/kv/range HTTP/1.1\r\nHost: h\r\nContent-Length: 14\r\n\r\n{"key":"YQ=="}')
+    TAP.ok(all(s.is_served() for s in sessions), 'all places are taken')
+    late = Session(server, 'p256')
+    late.tls.sendall(REQUEST)
+    TAP.ok(b'too many connections' in late.tls.recv(65536), 'another client is told so')
+    TAP.equal(server.stop(), 0, 'stops in order')
+
+
+def main():
+    make_keys()
+    use('rsa')
+    server = claviger.Server(tls=True, env={'CLAVIGER_INJECT': 'signer-asked?%s=kill' % at('trigger')}, args=[
+        '--cert-file', at('server.crt'), '--key-file', at('server.key'), '--worker-stall-timeout=1s',
+        # over before a signer that stands still is replaced
+        '--handshake-timeout=%d' % min(4000 * claviger.SLOW, 8000)]).start()
+    kinds(server)
+    old_client(server)
+    memory(server)
+    death(server)
+    standstill(server)
+    TAP.equal(server.stop(), 0, 'stops in order')
+    refusal()
+    TAP.done()
+
+
+main()

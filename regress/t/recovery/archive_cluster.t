@@ -1,0 +1,104 @@
+#!/usr/bin/python3
+"""Archives of several members: only committed entries, and one member fills the gap of another."""
+import os
+import sys
+import threading
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import claviger
+import clusterauth
+from archiving import Tap, archiving, contents, entries, metric, recover, save, summary, tool, wait_archived
+from cluster import pb
+from lagging import FLAGS, forget_log, wait_log
+
+TAP = Tap()
+cluster = archiving(3, FLAGS + ['--archive-timeout=50ms'], links=True, kind=clusterauth.Member)
+cluster.start()
+ARCHIVE = cluster.archive
+
+
+def state(member):
+    want = contents(save(member))
+    wait_archived(member)
+    return want
+
+
+def test_refused_entry():
+    """A follower that has not yet applied an alarm lets a put into the log.  Apply refuses the put."""
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    alarm = {'memberID': leader.id, 'alarm': pb.NOSPACE}
+    held = follower.points.arm(*clusterauth.HOLD)
+    leader.call('Maintenance/Alarm', action=pb.AlarmRequest.ACTIVATE, **alarm)
+    base = save(leader)
+    client = threading.Thread(target=claviger.error_of, args=[lambda: follower.put('refused', 'x')])
+    client.start()
+    found = claviger.wait_until(lambda: entries(ARCHIVE, '--prefix=refused'), step=0.1)
+    follower.points.disarm(held)
+    client.join()
+    leader.call('Maintenance/Alarm', action=pb.AlarmRequest.DEACTIVATE, **alarm)
+    revision = follower.put('forwarded', 'x').header.revision
+    want = state(leader)
+    TAP.ok(found and found[0]['refused'], 'apply has refused a committed entry')
+    TAP.equal(recover(base, ARCHIVE, '--target-revision', revision), want,
+              'it stays refused, although the snapshot has no alarm')
+
+
+def test_deposed_leader():
+    base = {member: save(member) for member in cluster}
+    old = cluster.leader()
+    rest = cluster.others(old)
+    other = summary(base[rest[0]])['timeline']
+    cluster.isolate(old)
+    claviger.error_of(lambda: old.put('uncommitted', 'x', timeout=0.3))
+    print('# in the log of the old leader:', tool('clav_logdump', '-D', old.data, '--prefix=uncommitted')[1].strip())
+    wait_archived(old)
+    old.kill9()
+    cluster.links.reset(old)
+    cluster.heal()
+    cluster.leader(rest).put('committed', 'x')
+    forget_log(rest)
+    want = state(rest[0])
+    TAP.says(recover(base[old], ARCHIVE), 'Add --timeline', "the end of a dead member's timeline is not the end")
+    both = ['--timeline', other, '--timeline', summary(base[rest[1]])['timeline']]
+    TAP.equal(recover(base[old], ARCHIVE, *both), want, 'the other members continue it')
+
+    old.start()
+    old.put('after the fetch', 'x')
+    want = state(old)
+    wait_log(old, 'the archive lacks entries')
+    TAP.ok(metric(old, 'last_gap_time_seconds') > 0, 'a member that has fetched a state reports the gap')
+    TAP.says(recover(base[old], ARCHIVE), 'lacks entries', 'its timeline alone is refused')
+    state(rest[0])
+    TAP.equal(recover(base[old], ARCHIVE, *both), want, 'the other members fill the gap')
+    TAP.equal(entries(ARCHIVE, '--prefix=uncommitted'), [], 'no archive has the entry that was never committed')
+
+
+def test_force_new_cluster():
+    one = cluster[0]
+    base = save(one)
+    one.put('before', 'x')
+    cluster.kill9()
+    one.args += ['--force-new-cluster']
+    one.start()
+    for _ in range(3):
+        one.put('alone', 'x')
+    want = state(one)
+    TAP.equal(recover(base, ARCHIVE), want, 'a timeline goes on through force_new_cluster')
+    one.kill9()
+
+
+def test_other_cluster():
+    stranger = archiving()[0]
+    stranger.args = []
+    base = save(stranger.start())
+    TAP.ok(not os.path.exists(stranger.data + '/archive') and summary(base)['format'] == 1,
+           'without archiving there is no spool, and snapshots keep their format')
+    TAP.says(recover(base, ARCHIVE), 'not from a member that was archiving', 'such a snapshot needs --timeline')
+    TAP.says(recover(base, ARCHIVE, '--timeline', entries(ARCHIVE)[0]['timeline']), 'another cluster',
+             'the archive of another cluster is refused')
+
+
+for test in (test_refused_entry, test_deposed_leader, test_force_new_cluster, test_other_cluster):
+    test()
+TAP.done()

@@ -1,0 +1,117 @@
+#!/usr/bin/python3
+# check-long: tsan
+"""An archive that is missing, full or hangs stops no write and hides no loss; a crash loses no entry."""
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+from archiving import Tap, archiving, contents, entries, files, metric, recover, save, wait_archived
+from lagging import wait_log
+
+TAP = Tap()
+cluster = archiving(args=['--archive-timeout=20ms', '--archive-max-pending-bytes=65536'])
+one, ARCHIVE = cluster[0], cluster.archive
+SPOOL = os.path.join(one.data, 'archive')
+KILLS = ['spool-before-write', 'archive-before-rename', 'archive-after-copy', 'persist-before-commit']
+ACTIONS = [(point, 'kill') for point in KILLS] + [
+    ('archive-before-copy', 'hold'), ('archive-before-rename', 'error:28'), ('spool-before-write', 'error:28')]
+
+
+def trigger(*action):
+    return os.path.join(one.dir, 'trigger%d' % ACTIONS.index(action))
+
+
+def arm(*action):
+    open(trigger(*action), 'w').close()
+    return trigger(*action)
+
+
+def is_complete(snapshot, name):
+    want = contents(save(one))
+    wait_archived(one)
+    TAP.equal(recover(snapshot, ARCHIVE), want, name)
+
+
+def test_kills():
+    base = save(one)
+    for point in KILLS:
+        position = os.path.getsize(one.log)
+        arm(point, 'kill')
+        claviger.error_of(lambda: one.put(point, 'x'))
+        assert claviger.wait_restart(one, position)
+        cluster.wait(one.status, 'an answer')
+        is_complete(base, 'the archive is complete after a kill at ' + point)
+    TAP.equal((len(os.listdir(ARCHIVE)), metric(one, 'last_gap_time_seconds')), (len(files(ARCHIVE)), 0),
+              'no temporary file stays, and no gap is reported')
+
+
+def test_missing_and_full():
+    base = save(one)
+    os.rename(ARCHIVE, ARCHIVE + '.away')
+    one.put('while missing', 'x')
+    wait_log(one, 'archiving fails')
+    names = ('failures_total', 'pending_bytes', 'lag_seconds')
+    TAP.ok(claviger.wait_until(lambda: all(metric(one, name) > 0 for name in names), step=0.2) and
+           not os.path.exists(ARCHIVE), 'a missing archive shows in the metrics, and is not created')
+    full = arm('archive-before-rename', 'error:28')
+    os.rename(ARCHIVE + '.away', ARCHIVE)
+    one.put('while full', 'x')
+    is_complete(base, 'the archive catches up after it was missing and full')
+    assert not os.path.exists(full)
+
+
+def test_hanging():
+    base = save(one)
+    hold = arm('archive-before-copy', 'hold')
+    one.put('last words', 'x')
+    want = contents(save(one))
+    one.kill9()
+    TAP.equal(recover(base, ARCHIVE, '--archive', SPOOL), want, 'the data directory has the entries that the archive lacks')
+    noted = entries(SPOOL, '--prefix=last words')
+    one.start()
+    for _ in range(12):
+        one.put('big', 'x' * 10000)
+    TAP.says(one.log_text(), 'archive_max_pending_bytes is reached', 'writes go on while the archive hangs')
+    TAP.ok(metric(one, 'pending_bytes') < 80000 and metric(one, 'last_gap_time_seconds') > 0,
+           'the spool is bounded, and the metrics show the gap')
+    os.remove(hold)
+    wait_archived(one)
+    TAP.ok(noted and entries(ARCHIVE, '--prefix=last words') == noted, 'an entry keeps its time over kill -9')
+    later = save(one)
+    one.put('after the gap', 'x')
+    is_complete(later, 'a new snapshot makes the archive usable again')
+    TAP.says(recover(base, ARCHIVE), 'lacks entries', 'no recovery passes the gap')
+
+
+def test_full_data_disk():
+    base = save(one)
+    arm('spool-before-write', 'error:28')
+    one.put('not spooled', 'x')
+    TAP.says(one.log_text(), '": No space left', 'a spool that cannot be written is an error in the log')
+    claviger.wait_until(lambda: one.put('k', 'x') and one.log_text().count('for the archive again') == 2, step=0.2)
+    wait_archived(one)
+    TAP.says(recover(base, ARCHIVE), 'lacks entries', 'and a gap')
+
+
+def test_stop():
+    one.kill9()
+    one.args[0] = '--archive-timeout=1h'
+    hold = arm('archive-before-copy', 'hold')
+    one.start()
+    TAP.ok(metric(one, 'pending_bytes') < 65536, 'entries that are applied again after a crash leave room for new ones')
+    os.remove(hold)
+    TAP.ok(metric(one, 'last_gap_time_seconds') > 0, 'the time of the last gap survives a restart')
+    base = save(one)
+    one.put('at the stop', 'x')
+    want = contents(save(one))
+    one.stop()
+    TAP.equal(recover(base, ARCHIVE), want, 'a stop archives the rest')
+
+
+one.env['CLAVIGER_INJECT'] = ','.join('%s?%s=%s' % (point, trigger(point, what), what) for point, what in ACTIONS)
+one.args += ['--worker-restart-pause=0']
+cluster.start()
+for test in (test_kills, test_missing_and_full, test_hanging, test_full_data_disk, test_stop):
+    test()
+TAP.done()

@@ -1,0 +1,59 @@
+#!/usr/bin/python3
+"""After a power cut and a start, the archive has every entry that the server has (see recovery/power_cut.t).
+
+POWER_CUTS: how many (default 4).  SEED: of moments and losses."""
+import os
+import random
+import shutil
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import claviger
+import powercut
+from archiving import contents, files, recover, save
+from cluster import Cluster
+
+if claviger.SANITIZER:
+    print('1..0 # SKIP a sanitizer and a preloaded library do not go together')
+    sys.exit()
+
+TAP = claviger.Tap()
+rng = random.Random(int(os.environ.get('SEED', '1')))
+one = Cluster(1, ['--archive-timeout=200ms'])[0]
+# within the data directory, so that the journal has it too
+ARCHIVE = os.path.join(one.data, '.archive')
+JOURNAL = os.path.join(one.dir, 'journal')
+one.args += ['--archive-directory=' + ARCHIVE]
+one.env.update(LD_PRELOAD=os.path.join(claviger.BUILDDIR, 'fault', 'diskjournal.so'), DISKJOURNAL_FILE=JOURNAL,
+               DISKJOURNAL_DIR=one.data)
+one.start()
+subprocess.run(['sh', '-c', 'mkdir "$1" && sync "$2"', 'sh', ARCHIVE, one.data], env=one.env, check=True)
+base = save(one)
+first = len(list(powercut.records(JOURNAL)))
+while len(files(ARCHIVE)) < 3:
+    for i in range(5):
+        one.put('k%d' % i, 'x' * 300)
+    # ends with a checkpoint, so the start will not apply these entries again
+    one.call('Maintenance/Defragment')
+one.kill9()
+del one.env['LD_PRELOAD']
+
+records = list(powercut.records(JOURNAL))
+moments = set(rng.choices(range(first, len(records)), k=int(os.environ.get('POWER_CUTS', '4'))))
+disk = powercut.Disk(one.data)
+disk.is_journalled = False
+for number, record in enumerate(records):
+    disk.replay(record)
+    if number in moments:
+        shutil.rmtree(one.data)
+        disk.survive(one.data, rng, rng.choice((0, 0.5)))
+        one.start()
+        one.put('after', 'x')
+        want = contents(save(one))
+        one.stop()
+        got = recover(base, ARCHIVE)
+        TAP.ok(got == want and 'lacks entries' not in one.log_text(), 'a power cut leaves no gap',
+               'record %d: %.500s' % (number, got))
+TAP.done()

@@ -1,0 +1,446 @@
+#!/usr/bin/python3
+# check-long: tsan
+"""A backend that is killed, or crashes inside any critical section, costs its
+own connection and nothing else: others do not notice, a watcher beside it sees
+every change once and in order, and its slot, pin, rings and watched ranges can be
+used again.  If the authenticator dies, clients that are logged in go on.
+
+ISOLATION_KILLS: how many backends die at random (default 200); as many again
+die at named points."""
+import os
+import random
+import signal
+import socket
+import ssl
+import sys
+import threading
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import grpc
+from faults import E, KV, claviger, error_of, get, put, raft_worker, wait_for
+from follower import Follower
+
+TAP = claviger.Tap()
+KILLS = int(os.environ.get('ISOLATION_KILLS', '200'))
+CONNECTIONS = 48
+LOAD = 8
+VALUE = b'v' * 300
+
+# where a point is passed: while a connection begins, or in one of its requests
+AT_START = ['slot-before-attach', 'slot-after-attach', 'ring-attached']
+IN_PUT = ['ring-half-record', 'ring-before-head', 'ring-after-head', 'ring-before-wake', 'ring-completion-taken',
+          'ring-completion-done', 'store-pinned', 'backend-loop']
+IN_LOGIN = ['mailbox-asked', 'mailbox-answered']
+IN_TOKEN = ['login-applied']
+AT_END = ['backend-before-exit']
+LOAD_IS_SERVED = ('ring-before-wake', 'sleep:1')
+IN_STREAMS = ['watch-submitted', 'watch-registered', 'watch-pinned', 'watch-told', 'lease-renewed', 'snapshot-chunk']
+IN_GATEWAY = ['gateway-request-made', 'gateway-before-answer', 'gateway-stream-told']
+ALL = AT_START + IN_PUT + IN_LOGIN + IN_STREAMS + IN_GATEWAY + AT_END
+CRASHES = ('kill', 'abort')
+random.seed(int(os.environ.get('SEED', '1')))
+
+
+PUT, RANGE, LOGIN = KV + 'Put', KV + 'Range', faults.AU + 'Authenticate'
+LEASE, WATCH = 'etcdserverpb.Lease/', 'etcdserverpb.Watch/Watch'
+LOGIN_REQUEST = E.AuthenticateRequest(name='root', password='root')
+
+
+class Victim(faults.Raw):
+    """A connection of its own, and the process behind it."""
+
+    def __init__(self, server, token):
+        super().__init__(server, token)
+        if not self.wait(self.send(RANGE, E.RangeRequest(key=b'k'))):
+            raise RuntimeError('a new connection was not served')
+        self.pid = claviger.backend_of(server, self.socket)
+
+    def send_all(self):
+        """Requests of all kinds at one time; nobody waits for their answers."""
+        self.send(PUT, E.PutRequest(key=b'victim', value=VALUE))
+        self.send(RANGE, E.RangeRequest(key=b'\0', range_end=b'\0', limit=50))
+        self.send(PUT, E.PutRequest(key=b'victim2', value=VALUE * 100))
+        self.send(LOGIN, LOGIN_REQUEST)
+
+    def send_streams(self):
+        """A watch that the load's puts wake, a lease and its renewal, a snapshot."""
+        self.send(WATCH, E.WatchRequest(create_request=E.WatchCreateRequest(key=b'\0', range_end=b'\0')), False)
+        self.send(LEASE + 'LeaseGrant', E.LeaseGrantRequest(TTL=2))
+        self.send(LEASE + 'LeaseKeepAlive', E.LeaseKeepAliveRequest(ID=1), False)
+        self.send('etcdserverpb.Maintenance/Snapshot', E.SnapshotRequest())
+
+    def is_gone(self):
+        """The client sees the end of its connection."""
+        return not self.wait(0)
+
+
+class GatewayVictim:
+    """The same on a connection of HTTP/1.1."""
+    WORD = claviger.b64(b'victim')
+
+    def __init__(self, server, token):
+        self.token = token
+        self.socket, self.pid = claviger.connect(server, first=b'GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n')
+        answer = b''
+        while b'etcdserver' not in answer:
+            more = self.socket.recv(65536)
+            assert more, 'the gateway closes the connection'
+            answer += more
+
+    def post(self, path, body):
+        try:
+            self.socket.sendall(('POST %s HTTP/1.1\r\nHost: localhost\r\nAuthorization: %s\r\nContent-Length: %d\r\n\r\n%s'
+                                 % (path, self.token, len(body), body)).encode())
+        except OSError:
+            pass                # is_gone() tells
+
+    def send_all(self):
+        self.post('/v3/kv/put', '{"key": "%s", "value": "%s"}' % (self.WORD, self.WORD * 100))
+        self.post('/v3/kv/range', '{"key": "AA==", "range_end": "AA==", "limit": 50}')
+
+    def send_streams(self):
+        self.post('/v3/watch', '{"create_request": {"key": "AA==", "range_end": "AA=="}}')
+
+    def is_gone(self):
+        try:
+            while self.socket.recv(65536):
+                pass
+        except ConnectionError:
+            pass
+        except OSError:
+            return False
+        return True
+
+    def close(self):
+        self.socket.close()
+
+
+def kill_at_random(server, token):
+    victim = random.choice((Victim, Victim, GatewayVictim))(server, token)
+    if random.random() < 0.5:
+        victim.send_all()
+    if random.random() < 0.5:
+        victim.send_streams()
+    time.sleep(random.random() * random.choice((0.0005, 0.003, 0.02)))
+    os.kill(victim.pid, signal.SIGKILL)
+    gone = victim.is_gone()
+    victim.close()
+    return gone
+
+
+def crash_at(server, points, point, token):
+    """True if the point fired and ended the process it was meant for."""
+    action = random.choice(CRASHES)
+    if point in AT_START:
+        armed = points.arm(point, action)
+        victim = faults.Raw(server, token)
+        gone = not victim.wait(0)
+    else:
+        victim = (GatewayVictim if point in IN_GATEWAY else Victim)(server, token)
+        armed = points.arm(point, action, victim.pid)
+        if point in IN_STREAMS or point == 'gateway-stream-told':
+            victim.send_streams()
+        elif point in IN_PUT or point in IN_GATEWAY:
+            victim.send_all()
+        elif point in AT_END:
+            victim.socket.shutdown(socket.SHUT_WR)
+        else:
+            victim.send(LOGIN, LOGIN_REQUEST)
+        gone = victim.is_gone()
+    victim.close()
+    # a process that ends by itself passes its last point after the connection
+    fired = wait_for(lambda: not os.path.exists(armed)) and not points.disarm(armed)
+    return fired and gone
+
+
+def use_all_slots(server, token, name):
+    """Each of max_connections can be had at one time, and works."""
+    TAP.ok(faults.only_worker_left(server), '%s: no backend is left' % name)
+    clients = [claviger.Client(server, token=token) for _ in range(CONNECTIONS)]
+    errors = [e for e in (error_of(lambda: put(c, b'slots', b'x')) for c in clients) if e]
+    more = claviger.Client(server, token=token)
+    refused = error_of(lambda: put(more, b'slots', b'x', timeout=3))
+    more.close()
+    for client in clients:
+        client.close()
+    TAP.equal(errors, [], '%s: all %d connections can be had at one time' % (name, CONNECTIONS))
+    TAP.ok(refused is not None, '%s: and not one more' % name)
+    TAP.ok(faults.only_worker_left(server), '%s: and all end' % name)
+
+
+def put_one(server, token):
+    client = claviger.Client(server, token=token)
+    revision = put(client, b'one', b'x')
+    client.close()
+    return revision
+
+
+def fill_cache(server, token):
+    """Berkeley DB fills its cache of 64 MB once; what grows later is a leak."""
+    clients = [claviger.Client(server, token=token) for _ in range(4)]
+    threads = [threading.Thread(target=lambda c=c: [put(c, b'cache', os.urandom(200000)) for _ in range(100)])
+               for c in clients]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    for client in clients:
+        client.close()
+
+
+def empty_store(server, token):
+    """Delete all keys but one, one of 20 MB of versions among them, and wait for the
+    memory.  (Bytes that wait for readers, bytes used at all)"""
+    client = claviger.Client(server, token=token)
+    for _ in range(200):
+        put(client, b'turnover', os.urandom(100000))
+    client.call(KV + 'DeleteRange', E.DeleteRangeRequest(key=b'\0', range_end=b'\0'), E.DeleteRangeResponse)
+    # a compaction keeps deletions of its own revision, for watches that begin there
+    revision = put(client, b'after', b'x')
+    client.call(KV + 'Compact', E.CompactionRequest(revision=revision), E.CompactionResponse)
+    client.close()
+    wait_for(lambda: claviger.metric(server, 'claviger_store_keys') == 1 and
+             claviger.metric(server, 'claviger_store_retired_bytes') < STORE_SLACK_BYTES, 60)
+    return claviger.metric(server, 'claviger_store_retired_bytes'), claviger.metric(server, 'claviger_store_used_bytes')
+
+
+def measure(server):
+    worker = raft_worker(server)
+    return {
+        'worker fds': faults.count_fds(worker),
+        'postmaster fds': faults.count_fds(server.process.pid),
+        'worker kB': faults.private_kb(worker),
+        'postmaster kB': faults.private_kb(server.process.pid),
+    }
+
+
+def under_load(server, points, kills, one_kill):
+    """Calls one_kill() so often while the load runs.  Returns the points that did not
+    fire, the number of requests, and the failures of the load."""
+    missed, requests, failures, died = [], 0, [], 0
+    while died < kills and not failures:
+        load = faults.Load(server, LOAD)
+        # a point for whoever begins must not find one of these
+        load.wait_served(points, *LOAD_IS_SERVED)
+        while died < kills and load.runs():
+            died += 1
+            missed += [m for m in [one_kill()] if m]
+        # ending by itself is a failure, too
+        broke = not load.runs()
+        status, n, text = load.end()
+        requests += n
+        if broke or status != 0:
+            failures.append(text)
+    return missed, requests, failures
+
+
+def check_backends():
+    points = faults.Points([(p, a) for p in ALL + IN_TOKEN for a in CRASHES] + [('hash-taken', 'hold'), LOAD_IS_SERVED])
+    server = claviger.Server(args=['--max-connections=%d' % CONNECTIONS, '--reserved-connections=0',
+                                   '--auth-hash-slots=1', '--argon2-memory=64',
+                                   '--argon2-iterations=1', '--checkpoint-interval=1s'],
+                             env=points.env()).start()
+    faults.set_up_auth(server)
+    token = faults.token_of(server, 'root', 'root')
+    worker = raft_worker(server)
+    use_all_slots(server, token, 'at first')
+    fill_cache(server, token)
+    # twice: files and heap grow with the first, too
+    empty_store(server, token)
+    store_before = empty_store(server, token)
+    before = measure(server)
+
+    follower = Follower(server, lambda: token)
+    # its first stream begins where nothing is compacted
+    follower.last = put_one(server, token) - 1
+    follower.begin()
+    # the load knows its own by what comes after it has begun
+    wait_for(lambda: follower.streams)
+    start = time.time()
+    missed, requests, failures = under_load(server, points, KILLS, lambda: not kill_at_random(server, token))
+    TAP.equal(failures, [], 'kill -9 of %d backends at random: none of %d requests of other connections failed'
+              % (KILLS, requests))
+    print('# %.1f kills/s' % (KILLS / (time.time() - start)), flush=True)
+
+    counts = {p: 0 for p in ALL}
+    turn = [0]
+
+    def crash_next():
+        point = ALL[turn[0] % len(ALL)]
+        turn[0] += 1
+        if crash_at(server, points, point, token):
+            counts[point] += 1
+            return None
+        return point
+
+    missed, requests, failures = under_load(server, points, KILLS, crash_next)
+    TAP.equal(failures, [], 'crash of %d backends at %d points: none of %d requests of other connections failed'
+              % (KILLS, len(ALL), requests))
+    TAP.equal(missed, [], 'each point fired and ended its process')
+    print('# ' + ', '.join('%s %d' % (p, counts[p]) for p in ALL), flush=True)
+    revision = put_one(server, token)
+    TAP.equal(follower.check([(b'one', revision)], revision), [],
+              'a watcher beside them has seen each of %d changes once and in order' % follower.events)
+    TAP.equal(follower.streams, 1, 'in one stream')
+    follower.end()
+
+    check_authenticator(server, points)
+    check_tokens_survive(server, points)
+    check_after(server, points, token, worker, before, store_before)
+    return server
+
+
+NOT_CHECKED = (grpc.StatusCode.UNAVAILABLE, 'claviger: the credentials could not be checked, try again')
+
+
+def authenticator(server):
+    return claviger.auxiliary(server, 'authentica')
+
+
+def check_authenticator(server, points):
+    """The logins that a dead authenticator had fail with an error that clients
+    repeat; all else goes on."""
+    token = faults.token_of(server, 'root', 'root')
+    writers = faults.Writers(server, 4, token=token)
+    wait_for(lambda: writers.errors or min(len(one) for one in writers.acknowledged) > 0)
+    errors, again = [], []
+    for _ in range(max(5, KILLS // 40)):
+        position = os.path.getsize(server.log)
+        held = points.arm('hash-taken', 'hold')
+        results = []
+        logins = [threading.Thread(target=lambda: results.append(
+            error_of(lambda: faults.token_of(server, 'root', 'root')))) for _ in range(3)]
+        for thread in logins:
+            thread.start()
+        victim = authenticator(server)
+        # one is computed, two wait
+        wait_for(lambda: claviger.log_since(server, position).count('hash-taken') > 0)
+        time.sleep(0.1)
+        os.kill(victim, signal.SIGKILL)
+        points.disarm(held)
+        for thread in logins:
+            thread.join()
+        errors += results
+        again.append(error_of(lambda: faults.token_of(server, 'root', 'root')))
+    acknowledged = writers.end()
+    TAP.ok(NOT_CHECKED in errors and set(errors) <= {NOT_CHECKED, None},
+           'logins that the authenticator had when it died may be repeated', errors)
+    TAP.equal(set(again), {None}, 'and the next ones succeed')
+    TAP.equal(writers.errors, [], 'clients that are logged in go on (%d puts)' % len(acknowledged))
+
+
+def check_tokens_survive(server, points):
+    """The authenticator dies in the middle of a login: no token is lost."""
+    tokens = [faults.token_of(server, 'root', 'root') for _ in range(5)]
+    writers = faults.Writers(server, 4, token=tokens[0])
+    wait_for(lambda: writers.errors or min(len(one) for one in writers.acknowledged) > 0)
+    fired = 0
+    for _ in range(5):
+        victim = authenticator(server)
+        armed = points.arm('login-applied', random.choice(CRASHES), victim)
+        error_of(lambda: faults.token_of(server, 'root', 'root'))
+        fired += wait_for(lambda: authenticator(server) not in (None, victim)) and not points.disarm(armed)
+        tokens.append(faults.token_of(server, 'root', 'root'))
+    acknowledged = writers.end()
+    TAP.equal((fired, writers.errors), (5, []), 'death during a login, 5 times: writers go on (%d puts)' %
+              len(acknowledged))
+    TAP.equal([error_of(lambda: get(claviger.Client(server, token=t), b'k')) for t in tokens], [None] * 10,
+              'and no token is lost')
+
+
+def check_stopped(server):
+    """Not dead, but it does not go on either: only logins wait for it."""
+    root = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
+    get(root, b'k')
+    victim = authenticator(server)
+    os.kill(victim, signal.SIGSTOP)
+    changed = error_of(lambda: root.call(faults.AU + 'UserDelete', E.AuthUserDeleteRequest(name='alice'),
+                                         E.AuthUserDeleteResponse))
+    written = error_of(lambda: put(root, b'k', b'v'))
+    os.kill(victim, signal.SIGCONT)
+    TAP.equal((changed, written), (None, None), 'while the authenticator is stopped, users can be deleted and keys written')
+    TAP.equal(error_of(lambda: faults.token_of(server, 'root', 'root')), None, 'and when it goes on, logins do')
+    root.close()
+
+
+def check_after(server, points, token, worker, before, store_before):
+    # first, as whoever comes into a slot takes its pin
+    TAP.ok(faults.only_worker_left(server), 'the dead are gone')
+    store_after = empty_store(server, token)
+    TAP.ok(store_after[0] < STORE_SLACK_BYTES, 'no pin is left: the store gets its memory back',
+           '%d bytes wait for readers' % store_after[0])
+    TAP.ok(store_after[1] < store_before[1] + STORE_SLACK_BYTES, 'nothing is forgotten in the store',
+           '%r before, %r after' % (store_before, store_after))
+    print('# store: %r before, %r after' % (store_before, store_after), flush=True)
+    use_all_slots(server, token, 'after all')
+    TAP.ok(wait_for(lambda: claviger.metric(server, 'claviger_watch_ranges') == 0), 'what they watched is forgotten')
+    TAP.equal(raft_worker(server), worker, 'the raft worker has run all the time')
+    # it may just be writing a file: what leaks is there each time one looks
+    fds = [name for name in before if name.endswith('fds')]
+    after = measure(server)
+    end = time.monotonic() + 30 * claviger.SLOW
+    while time.monotonic() < end and any(after[name] > before[name] for name in fds):
+        time.sleep(0.1)
+        after = measure(server)
+    print('# before %r\n# after  %r' % (before, after), flush=True)
+    TAP.ok(all(after[name] <= before[name] for name in fds), 'no descriptor leaks', '%r\n%r' % (before, after))
+    # a sanitizer keeps what is freed, and looks for leaks itself
+    TAP.ok(claviger.SANITIZER or after['worker kB'] < before['worker kB'] + 8192 and after['postmaster kB'] < before['postmaster kB'] + 1024,
+           'no memory leaks in raft worker and postmaster', '%r\n%r' % (before, after))
+    check_stopped(server)
+    start = time.time()
+    TAP.equal(server.stop(seconds=120), 0, 'stops in order')
+    print('# stopped in %.1f s' % (time.time() - start), flush=True)
+
+
+# what lies in a store without keys may differ by some pieces; a leaked pin would keep 20 MB
+STORE_SLACK_BYTES = 256 * 1024
+
+
+def check_tls():
+    """Death in the middle of a TLS handshake."""
+    # the first passage is after the server's answer to the hello, the second at the end
+    names = ('tls-handshake', 'tls-handshake@2')
+    points = faults.Points([(n, a) for n in names for a in CRASHES])
+    directory = points.dir
+    cert, key = faults.self_signed(directory)
+    server = claviger.Server(tls=True, args=['--cert-file', cert, '--key-file', key, '--max-connections=8'],
+                             env=points.env()).start()
+    trust = ssl.create_default_context(cafile=cert)
+    writers = [claviger.Client(server, ca=cert) for _ in range(3)]
+    for client in writers:
+        put(client, b'a', b'b')
+    n = max(20, KILLS // 10)
+    fired = tries = 0
+    # both passages become one when the client is faster than the server's next look
+    while fired < n and tries < 2 * n:
+        tries += 1
+        armed = points.arm(names[tries % 2], random.choice(CRASHES))
+        with socket.create_connection(('127.0.0.1', server.port), 20) as victim:
+            try:
+                with trust.wrap_socket(victim, server_hostname='127.0.0.1') as secure:
+                    # whoever lives answers it
+                    secure.sendall(b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n' + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0]))
+                    gone = secure.recv(1) == b''
+            except OSError:
+                gone = True
+        fired += not points.disarm(armed) and gone
+        for other in writers:
+            put(other, b'a', b'%d' % tries)
+    TAP.equal(fired, n, 'death in %d TLS handshakes: other connections go on' % n)
+    # the raft worker and the writers
+    TAP.ok(wait_for(lambda: len(claviger.children(server)) == 4), 'the dead are gone')
+    more = [claviger.Client(server, ca=cert) for _ in range(5)]
+    TAP.equal([error_of(lambda: put(c, b'x', b'y')) for c in more], [None] * 5, 'and all slots can be used again')
+    TAP.equal(server.stop(signal.SIGINT), 0, 'stops in order')
+
+
+def main():
+    check_backends()
+    check_tls()
+    TAP.done()
+
+
+main()

@@ -1,0 +1,119 @@
+#!/usr/bin/python3
+"""A full or read-only disk, files of the wrong owner and too few descriptors are
+no damage: the log says what to do about them, and never to remove or restore the
+data."""
+import os
+import re
+import resource
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import grpc
+
+P = claviger.load_protos()
+E = P['etcdserverpb']
+TAP = claviger.Tap()
+# "restore a snapshot", "remove the data directory", "remove this member"
+DANGEROUS = re.compile(r'restore (it|the|a)|remove (it|the|this)', re.I)
+
+
+def start(server):
+    """The log of a start, whether it succeeds or not."""
+    open(server.log, 'w').close()
+    try:
+        server.start()
+        server.stop()
+    except RuntimeError:
+        server.kill9()
+    with open(server.log) as log:
+        return log.read()
+
+
+def see(name, text, hint):
+    TAP.ok(hint in text and not DANGEROUS.search(text), '%s: "%s"' % (name, hint), text)
+
+
+def put(client, size):
+    client.call('etcdserverpb.KV/Put', E.PutRequest(key=b'a', value=bytes(size)), E.PutResponse)
+
+
+server = claviger.Server(['--raft-log-segment-bytes=1048576'])
+client = claviger.Client(server.start())
+put(client, 100)
+client.close()
+server.stop()
+
+# ---- too few descriptors: at whatever step that is noticed ----
+texts = []
+for limit in (8, 12, 16, 20, 24, 28, 32, 40):
+    server.popen = {'preexec_fn': lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))}
+    texts.append('limit %d\n%s' % (limit, start(server)))
+see('too few descriptors', '\n'.join(texts), 'raise its limit (ulimit -n')
+
+# ---- fewer than max_connections need: connections are limited, and the server goes on ----
+server.popen = {'preexec_fn': lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (130, 130))}
+open(server.log, 'w').close()
+server.start()
+for i in range(150):
+    client = claviger.Client(server)
+    put(client, 100)
+    client.close()
+server.stop()
+server.popen = {}
+with open(server.log) as log:
+    text = log.read()
+TAP.ok('allows 30 connections instead of 1000' in text and 'Too many open files' not in text,
+       'a low limit on open files limits the connections', text)
+sides = claviger.Server(['--listen-metrics-urls=http://127.0.0.1:%d' % claviger.free_port(),
+                         '--listen-console=postgresql://127.0.0.1:%d' % claviger.free_port(), '--reserved-connections=50'])
+sides.popen = {'preexec_fn': lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 1024))}
+text = start(sides)
+TAP.ok('allows 786 connections instead of 1000' in text and 'ready to serve client requests' in text,
+       'the places for the console, for metrics and for root count as well', text)
+
+if os.geteuid() == 0:
+    # ---- files that somebody else has made ----
+    claviger.let_everybody_run()
+    os.chmod(server.dir, 0o755)
+    user = 54321
+    everything = [os.path.join(path, name) for path, directories, files in os.walk(server.dir)
+                  for name in directories + files if path.startswith(server.data) or name == 'data']
+    for path in everything:
+        os.chown(path, user, user)
+    server.popen = {'user': user, 'group': user, 'extra_groups': []}
+    for path in everything:
+        # the server starts without a spare segment that it cannot open
+        if path.endswith(('claviger.pid', 'claviger.conf', 'data')) or 'log/spare-' in path:
+            continue
+        os.chown(path, 0, 0)
+        see(os.path.relpath(path, server.data) + ' of another user', start(server), 'look at the owner')
+        os.chown(path, user, user)
+    TAP.ok('ready to serve' in start(server), 'with the owner put right it starts')
+
+# ---- a disk that is full, and one that is read-only ----
+disk = os.path.join(server.dir, 'disk')
+os.mkdir(disk)
+if os.geteuid() == 0 and subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=24m', 'tmpfs', disk],
+                                        stderr=subprocess.DEVNULL).returncode == 0:
+    try:
+        server = claviger.Server(['--raft-log-segment-bytes=1048576', '--worker-restart-pause=60s'])
+        server.data = os.path.join(disk, 'data')
+        client = claviger.Client(server.start())
+        try:
+            for _ in range(100):
+                put(client, 1000000)
+        except grpc.RpcError:
+            pass
+        client.close()
+        claviger.wait_until(lambda: 'No space left' in open(server.log).read())
+        server.kill9()
+        see('the disk becomes full', open(server.log).read(), 'make room')
+        see('a start on a full disk', start(server), 'make room')
+        subprocess.run(['mount', '-o', 'remount,ro', disk], check=True)
+        see('a start on a read-only disk', start(server), 'mount it for writing')
+    finally:
+        server.kill9()
+        subprocess.run(['umount', '-l', disk], check=True)
+TAP.done()

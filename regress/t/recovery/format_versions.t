@@ -1,0 +1,47 @@
+#!/usr/bin/python3
+"""Data and members of other releases are refused, as doc/upgrade.md says."""
+import os
+import pathlib
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import document
+import peerwire
+from cluster import Cluster
+
+TAP = claviger.Tap()
+NEW = os.path.abspath(claviger.BINDIR)
+
+
+def refusal(member):
+    return member.log_text() if member.launch().wait_exit() == 1 else ''
+
+
+def test_numbers():
+    member = Cluster(1).start()[0]
+    member.put('k', 'v')
+    TAP.equal(peerwire.greet(peerwire.connect(member), (1, 3)), 'other version', 'a member with format 3 is refused')
+    member.stop()
+    marker = pathlib.Path(member.data, 'claviger.version')
+    for number, age in (3, 'older'), (99, 'newer'):
+        marker.write_text('format %d\n' % number)
+        TAP.ok('has format %d, which is %s' % (number, age) in refusal(member), age + ' data is refused')
+    marker.write_text('format 4\n')
+    TAP.equal(member.start().get('k'), b'v', 'the refused directory is unchanged')
+    member.stop()
+
+
+def test_commands():
+    url = 'http://127.0.0.1:%d' % claviger.free_port()
+    shell = document.Shell(CLAVIGER_LISTEN_CLIENT_URLS=url, ETCDCTL_ENDPOINTS=url, OLD=NEW)
+    shell.run('$OLD/clav_ctl init -D data; $OLD/clav_ctl start -D data -l server.log; etcdctl put k1 v')
+    shell.run(''.join(document.blocks('upgrade.md', 'A single server')) + 'etcdctl put k2 v')
+    shell.run(''.join(document.blocks('upgrade.md', 'Downgrade')))
+    TAP.equal(shell.run('etcdctl get --prefix k').split(), ['k1', 'v', 'k2', 'v'], 'the commands keep the keys')
+    shell.run('clav_ctl stop -D data')
+
+
+test_numbers()
+test_commands()
+TAP.done()

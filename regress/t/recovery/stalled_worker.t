@@ -1,0 +1,122 @@
+#!/usr/bin/python3
+# check-long: no asan
+"""The raft worker makes no progress: clients get errors, /livez says so, and the
+postmaster replaces a worker that is stopped, but not one that waits for its disk.
+(How long each takes, and what a pause of the whole machine does: t_stallwatch.)"""
+import os
+import select
+import signal
+import sys
+import tempfile
+import threading
+import urllib.error
+import urllib.request
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+from faults import claviger, get, log_since, put, raft_worker, wait_for
+
+TAP = claviger.Tap()
+PROGRESS = 'the raft worker makes no progress'
+
+
+def livez(server):
+    """Status and text."""
+    try:
+        with urllib.request.urlopen(server.url + '/livez', timeout=60) as answer:
+            return answer.status, answer.read().decode()
+    except urllib.error.HTTPError as error:
+        return error.code, error.read().decode()
+
+
+def has_logged(server, text):
+    return wait_for(lambda: text in log_since(server, 0), 120, 0.05)
+
+
+def start(**options):
+    server = claviger.Server(**options).start()
+    client = claviger.Client(server)
+    put(client, b'k', b'v')
+    return server, client
+
+
+def stopped(results):
+    """Stopped for a moment, then for too long."""
+    server, client = start(args=['--worker-stall-timeout=1s'])
+    worker = raft_worker(server)
+    os.kill(worker, signal.SIGSTOP)
+    results['stopped: logged'] = has_logged(server, 'its process is stopped')
+    results['stopped: replaced'] = claviger.wait_restart(server, 0, 120) and raft_worker(server) != worker
+    client.close()
+    client = claviger.Client(server)
+    results['stopped: the data is there'] = get(client, b'k').kvs[0].value == b'v'
+    results['stopped: /livez is well again'] = livez(server) == (200, 'ok\n')
+    client.close()
+    results['stopped: ends in order'] = server.stop() == 0
+
+
+def hanging(results):
+    """The disk hangs, and answers again."""
+    hangs = os.path.join(claviger._tmp, 'disk-hangs')
+    server, client = start(args=['--worker-stall-timeout=1s'], env={
+        'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'diskhang.so'), 'DISKHANG_WHILE': hangs})
+    worker = raft_worker(server)
+    with open(hangs, 'w'):
+        pass
+    error = faults.error_of(lambda: put(client, b'k', b'new'))
+    results['disk: a write fails in time'] = error is not None and error[1] == 'etcdserver: request timed out'
+    results['disk: logged'] = has_logged(server, 'the disk does not answer')
+    status, text = livez(server)
+    results['disk: /livez fails'] = status == 503 and PROGRESS in text
+    results['disk: reads go on'] = get(client, b'k', serializable=True).kvs[0].value == b'v'
+    os.unlink(hangs)
+    results['disk: noticed when it answers'] = has_logged(server, 'makes progress again')
+    results['disk: /livez is well again'] = livez(server) == (200, 'ok\n')
+    results['disk: the same worker goes on'] = raft_worker(server) == worker
+    results['disk: what timed out was written'] = get(client, b'k').kvs[0].value == b'new'
+    client.close()
+    results['disk: ends in order'] = server.stop() == 0
+
+
+def hanging_spool(results):
+    """The consensus thread of a sole member hangs in a write for the archive."""
+    hangs = os.path.join(claviger._tmp, 'spool-hangs')
+    server, client = start(args=['--archive-directory=' + tempfile.mkdtemp(dir=claviger._tmp)],
+                           env={'CLAVIGER_INJECT': 'spool-before-write?%s=hold' % hangs})
+    worker = os.pidfd_open(raft_worker(server))
+    with open(hangs, 'w'):
+        pass
+    faults.error_of(lambda: put(client, b'k', b'new'))
+    results['spool: logged'] = has_logged(server, 'the disk does not answer')
+    client.close()
+    server.process.kill()
+    results['spool: the worker ends with the postmaster'] = bool(select.select([worker], [], [], 120)[0])
+    server.kill9()
+
+
+def stopped_at_the_end(results):
+    """A stop of the server wakes a worker that is stopped."""
+    server, client = start()
+    client.close()
+    worker = raft_worker(server)
+    os.kill(worker, signal.SIGSTOP)
+    # the postmaster sees a process as stopped when all its threads are
+    wait_for(lambda: all(faults.is_stopped(int(thread)) for thread in os.listdir('/proc/%d/task' % worker)))
+    results['end: a stopped worker ends in order'] = server.stop() == 0
+
+
+def main():
+    results = {}
+    scenes = [threading.Thread(target=scene, args=(results,))
+              for scene in (stopped, hanging, hanging_spool, stopped_at_the_end)]
+    for scene in scenes:
+        scene.start()
+    for scene in scenes:
+        scene.join()
+    for name, result in sorted(results.items()):
+        TAP.ok(result, name)
+    TAP.equal(len(results), 17, 'nothing was left out')
+    TAP.done()
+
+
+main()

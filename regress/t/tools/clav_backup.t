@@ -1,0 +1,98 @@
+#!/usr/bin/python3
+"""clav_backup: which snapshots stay, and that no failure costs one."""
+import fcntl
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
+from claviger import BINDIR, CHEAP_LOGINS, Server, Tap, etcdctl_environment
+
+tap = Tap()
+server = Server(CHEAP_LOGINS).start()
+environment = dict(etcdctl_environment(), ETCDCTL_ENDPOINTS=server.url)
+store = pathlib.Path(server.dir, 'my snapshots')
+
+
+def backup(*options, **variables):
+    login = {'ETCDCTL_USER': 'backup', 'ETCDCTL_PASSWORD': 'sesame'}
+    return subprocess.run([os.path.join(BINDIR, 'clav_backup'), '--reserve=0', *options, store], text=True,
+                          env=environment | login | variables, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+
+
+def names():
+    return set(os.listdir(store))
+
+
+def refused(name, message, *options, **variables):
+    before = names()
+    done = backup('--keep=1', *options, **variables)
+    tap.ok(done.returncode != 0 and message in done.stdout and 'sesame' not in done.stdout, name + ': fails', done.stdout)
+    tap.equal(names(), before, name + ': the directory is unchanged')
+
+
+def path_with(program, script):
+    """A PATH in which a script stands in for a program."""
+    file = pathlib.Path(server.dir, program, program)
+    file.parent.mkdir(exist_ok=True)
+    file.write_text('#!/bin/sh\n' + script)
+    file.chmod(0o755)
+    return '%s:%s' % (file.parent, os.environ['PATH'])
+
+
+for command in ('put k ' + 'v' * 20000, 'user add root:r', 'user add idle:sesame', 'user add backup:sesame',
+                'user grant-role backup clav_snapshot', 'auth enable'):
+    subprocess.run(['etcdctl'] + command.split(), env=environment, check=True, capture_output=True)
+
+done = backup()
+tap.ok(done.returncode == 0 and 'sesame' not in done.stdout, 'the role clav_snapshot suffices', done.stdout)
+first, = store.iterdir()
+tap.ok(first.name.endswith('Z-r2.snap'), 'the name has the revision', first.name)
+tap.equal([p.stat().st_mode & 0o777 for p in (store, first)], [0o700, 0o600], 'only the owner can read it')
+first.unlink()
+
+old = ['2001010%dT000000Z-r1.snap' % day for day in range(1, 5)]
+lasting = {'before-upgrade.snap', '20000101T000000Z-r10.snap'}
+for name in [*old, *lasting, '.incomplete.part']:
+    (store / name).touch()
+backup('--keep=3')
+tap.equal(names() & set(old), set(old[2:]), 'the oldest snapshots are removed')
+tap.ok(lasting <= names(), 'other files and later revisions stay', names())
+tap.equal(len(names() - lasting), 3, 'the remains of a killed run are removed')
+
+show = path_with('etcdctl', 'echo "waits $ETCDCTL_DIAL_TIMEOUT $ETCDCTL_COMMAND_TIMEOUT."; exit 1')
+refused('a busy server gets time for the login', 'waits 30s 30s.', PATH=show,
+        ETCDCTL_DIAL_TIMEOUT='', ETCDCTL_COMMAND_TIMEOUT='')
+refused("the operator's time limit", 'waits 1s 2s.', PATH=show, ETCDCTL_DIAL_TIMEOUT='1s', ETCDCTL_COMMAND_TIMEOUT='2s')
+refused('--keep=0', '1 or more', '--keep=0')
+refused('wrong password', 'authentication failed', ETCDCTL_PASSWORD='sesame2')
+refused('user without the role', 'permission denied', ETCDCTL_USER='idle')
+refused('full disk', 'no space', '--reserve=999999999999')
+refused('snapshot reaches the reserve', 'space for 8 KiB', '--reserve=1', PATH=path_with('df', 'echo 1032'))
+refused('damaged snapshot', 'damaged', PATH=path_with(
+    'etcdctl', '%s "$@" && if [ "$3" ]; then echo x | dd of="$3" bs=1 seek=9000 conv=notrunc; fi' % shutil.which('etcdctl')))
+lock = os.open(store, os.O_RDONLY)
+fcntl.flock(lock, fcntl.LOCK_EX)
+refused('two at one time', 'another clav_backup')
+os.close(lock)
+
+if os.geteuid() == 0:
+    for name, path in ('in', store), ('below', store.parent):
+        os.chown(path, 54321, -1)
+        refused('root %s the directory of another user' % name, 'belongs to another user')
+        os.chown(path, 0, -1)
+    real, store = store, store.with_name('link')
+    store.symlink_to(real)
+    os.lchown(store, 54321, -1)
+    refused('root behind the link of another user', 'belongs to another user')
+    store = real
+
+(store / '29990101T000000Z-r1.snap').touch()
+backup('--keep=1')
+tap.equal([name[16:] for name in names() - lasting], ['-r2.snap'], 'the new snapshot stays when the clock went back')
+
+server.stop()
+refused('dead server', 'could not ask', ETCDCTL_DIAL_TIMEOUT='100ms', ETCDCTL_COMMAND_TIMEOUT='100ms')
+tap.done()

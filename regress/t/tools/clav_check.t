@@ -1,0 +1,330 @@
+#!/usr/bin/python3
+"""clav_check changes nothing, and its verdict and hashes agree with a server that starts on the same files.
+
+CHECK_DAMAGES=N adds random damage, CHECK_KILLS=N kills under load; SEED chooses them."""
+import collections
+import glob
+import os
+import random
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import time
+import zlib
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+from faults import claviger
+import console
+from cluster import Cluster, call
+from inspecting import ARGS, add_segment, entries, finish, flip, flip_entry, launch, run, segment_path
+
+SOUND, REFUSED, USAGE, UNKNOWN, FLAWED = range(5)
+PAGE = 16384
+TAP = claviger.Tap()
+SERVER = console.Server(args=ARGS)
+DATA = SERVER.data
+TEMP = SERVER.dir + '/temp'
+RANDOM = random.Random(int(os.environ.get('SEED', 1)))
+
+
+def check(**more):
+    return run('clav_check', '-D', DATA, '-T', TEMP, **more)
+
+
+def copy(source, target):
+    subprocess.run(['cp', '-aT', '--sparse=always', source, target], check=True)
+
+
+def restore(state):
+    shutil.rmtree(DATA)
+    copy(DATA + '.' + state, DATA)
+
+
+def take(state, *paths):
+    """Mix files of another time into the data directory."""
+    for path in paths:
+        copy('%s.%s/%s' % (DATA, state, path), DATA + '/' + path)
+
+
+def write(path, text=''):
+    with open(DATA + '/' + path, 'w') as file:
+        file.write(text)
+
+
+def overwrite(path, offset, data):
+    with open(path, 'r+b') as file:
+        os.pwrite(file.fileno(), data, offset)
+
+
+def stamps(with_bytes=False):
+    return {path: (os.lstat(path).st_ctime_ns,
+                   with_bytes and os.path.isfile(path) and zlib.crc32(open(path, 'rb').read()))
+            for path in glob.glob(DATA + '/**', recursive=True)}
+
+
+def as_root():
+    return claviger.Client(SERVER, token=faults.token_of(SERVER, 'root', 'root'))
+
+
+def make_states():
+    """Three copies: new, stopped in order with data, and killed with more data."""
+    SERVER.start().stop()
+    copy(DATA, DATA + '.new')
+    faults.set_up_auth(SERVER.start())
+    root = as_root()
+    for _ in range(11):
+        faults.put(root, b'large', b'v' * 200000)
+    call(root, 'Lease/LeaseGrant', ID=7, TTL=100000)
+    call(root, 'KV/Put', key=b'leased', value=b'v', lease=7)
+    call(root, 'KV/Compact', revision=faults.put(root, b'a', b'1') - 1, physical=True)
+    root.close()
+    SERVER.stop()
+    copy(DATA, DATA + '.stopped')
+    SERVER.start()
+    root = as_root()
+    call(root, 'KV/Txn', success=[dict(request_put=dict(key=key)) for key in (b'a', b'b', b'c')])
+    call(root, 'KV/DeleteRange', key=b'b', range_end=b'd')
+    faults.token_of(SERVER, 'alice', 'alice')
+    sql = console.Client(SERVER, 'root', 'root')
+    sql.ask("REVOKE TOKEN '%s'" % sql.ask("SELECT fingerprint FROM tokens WHERE username = 'alice'")[0][0])
+    faults.put(root, b'b', b'last')
+    root.close()
+    SERVER.kill9()
+    copy(DATA, DATA + '.killed')
+
+
+def disagreement(result):
+    """Start a server.  Returns how it contradicts the result of clav_check, or None."""
+    position = os.path.getsize(SERVER.log)
+    log = lambda: claviger.log_since(SERVER, position)
+    SERVER.launch()
+    try:
+        claviger.wait_until(lambda: SERVER.state() == 'ready' or SERVER.process.poll() is not None, 60)
+        if result.returncode == UNKNOWN and 'signal' in result.stderr and SERVER.state() != 'ready':
+            return None             # the damage crashes both
+        if result.returncode not in ((SOUND, FLAWED) if SERVER.state() == 'ready' else (REFUSED,)):
+            return 'the server says:\n' + log()
+        if result.returncode != SOUND:
+            return None
+        root = as_root()
+        keys, whole = call(root, 'Maintenance/HashKV'), call(root, 'Maintenance/Hash')
+        root.close()
+        wanted = 'with log: .* revision %d, .* hashkv %d, hash %d\n' % (keys.header.revision, keys.hash, whole.hash)
+        return None if re.search(wanted, result.stdout) else wanted
+    finally:
+        SERVER.kill9()
+
+
+def expect(name, status, message, with_server=False, **more):
+    before = stamps()
+    result = check(**more)
+    problem = 'files have changed' if stamps() != before or os.listdir(TEMP) else with_server and disagreement(result)
+    TAP.ok(result.returncode == status and re.search(message, result.stderr) and not problem, name,
+           '%s\n%s' % (result, problem))
+
+
+def free_page(path):
+    """The offset of the first page on Berkeley DB's list of free ones."""
+    with open(path, 'rb') as file:
+        return int.from_bytes(file.read(32)[28:], sys.byteorder) * PAGE
+
+
+def interrupt_swap():
+    """A fetched state waits beside the tables and the log of a member that has lagged."""
+    copy(DATA + '.stopped/tables', DATA + '/tables.new')
+    write('tables.new/fit-log')
+
+
+def check_damage():
+    log = entries(DATA + '.killed', '--offsets')
+    applied = entries(DATA + '.stopped', '--offsets')[-1]
+    index, term = log[-1]['index'], log[-1]['term']
+    vote, keys = DATA + '/log/vote', DATA + '/tables/key.db'
+    first, second, third = (segment_path(DATA, n) for n in (1, 2, 3))
+    for name, state, damage, status, message in (
+            ('a stop in order', 'stopped', lambda: None, SOUND, '^$'),
+            ('kill -9', 'killed', lambda: None, SOUND, '^$'),
+            ('a torn tail', 'killed', lambda: flip_entry(DATA, log[-1]), SOUND, 'was not finished'),
+            ('the same in an applied entry', 'stopped', lambda: flip_entry(DATA, applied), REFUSED, 'log is gone'),
+            ('a damaged entry', 'killed', lambda: flip_entry(DATA, log[-3]), REFUSED,
+             'offset %(offset)d, index %(index)d' % log[-3]),
+            ('a damaged header', 'killed', lambda: flip(second, 20), REFUSED, 'checksum of its header'),
+            ('a short segment', 'killed', lambda: os.truncate(third, 500000), REFUSED, 'shorter'),
+            ('no first segment', 'killed', lambda: os.unlink(first), SOUND, '^$'),
+            ('no second segment', 'killed', lambda: os.unlink(second), REFUSED, '02.log" is missing'),
+            ('a gap before the log', 'new', lambda: (take('killed', 'log'), os.unlink(first)), REFUSED, 'between'),
+            ('a foreign segment', 'killed', lambda: add_segment(DATA, index + 1, term, b'', 2, b'x'), REFUSED,
+             'another cluster'),
+            ('a replaced entry', 'killed', lambda: add_segment(DATA, index, term, b'', 2), SOUND, '^$'),
+            ('an unknown entry', 'killed', lambda: add_segment(DATA, index + 1, term, b'x'), REFUSED, 'decoded'),
+            ('the same if it is applied', 'stopped',
+             lambda: add_segment(DATA, applied['index'], applied['term'], b'x'), FLAWED, 'decoded'),
+            ('a bad configuration', 'killed', lambda: add_segment(DATA, index + 1, term, b'x', 3), REFUSED, 'fit'),
+            ('a bad older vote', 'killed', lambda: flip(vote, 20), SOUND, 'one of the two copies'),
+            ('a bad newer vote', 'killed', lambda: flip(vote, 532), REFUSED, 'older than the log'),
+            ('no vote', 'killed', lambda: os.unlink(vote), REFUSED, 'vote" is missing'),
+            ('another format', 'killed', lambda: write('claviger.version', 'format 99\n'), REFUSED, 'format 99'),
+            ('half a restore', 'stopped', lambda: os.rename(DATA + '/claviger.version', DATA + '/claviger.restore'),
+             REFUSED, 'half restored'),
+            ('half a swap', 'new', interrupt_swap, SOUND, '^$'),
+            ('a damaged page', 'stopped', lambda: flip(keys, 2 * PAGE - 30), REFUSED, 'checksum'),
+            ('a damaged free page', 'stopped', lambda: flip(keys, free_page(keys) + 900), FLAWED, 'table "key"'),
+            ('a page of zeros', 'stopped', lambda: overwrite(keys, PAGE, bytes(PAGE)), REFUSED, 'zeros'),
+            ('a sector of zeros', 'killed', lambda: overwrite(DATA + '/tables/authRoles.db', PAGE, bytes(512)),
+             REFUSED, 'zeros'),
+            ('no roles', 'stopped', lambda: os.unlink(DATA + '/tables/authRoles.db'), REFUSED, 'authRoles'),
+            ('old leases', 'killed', lambda: take('new', 'tables/lease.db'), REFUSED, 'hangs on lease 7'),
+            ('old roles', 'killed', lambda: take('new', 'tables/authRoles.db'), FLAWED, '"alice" has the role "r"'),
+            ('old users', 'killed', lambda: take('new', 'tables/authUsers.db'), FLAWED, 'no user root'),
+            ('old auth state', 'killed', lambda: take('new', 'tables/auth.db'), FLAWED, 'newer than auth revision'),
+            ('old keys', 'killed', lambda: take('new', 'tables/key.db'), FLAWED, 'revisions 14 to 14 are missing')):
+        restore(state)
+        damage()
+        expect(name, status, message, with_server=True)
+
+
+def check_failures():
+    restore('killed')
+    for name, action in (('a full disk', 'error:28'), ('a killed child', 'kill')):
+        expect(name + ' is no damage', UNKNOWN, '', env={'CLAVIGER_INJECT': 'bdb-recovered=' + action})
+    process = launch('clav_check', '-D', DATA, '-T', TEMP, env={'CLAVIGER_INJECT': 'check-copied=stop'})
+    process.stderr.readline()
+    TAP.equal([entry.stat().st_mode & 0o777 for entry in os.scandir(TEMP)], [0o700], 'the copy is private')
+    process.send_signal(signal.SIGTERM)
+    TAP.equal((finish(process).returncode, os.listdir(TEMP)), (UNKNOWN, []), 'a signal removes it')
+    TAP.equal([run('clav_check', *args).returncode for args in ([], ['-D', DATA, '-T', DATA], ['-D', TEMP])],
+              [USAGE, USAGE, UNKNOWN], 'wrong options and directories')
+    SERVER.start()
+    result = check()
+    TAP.ok(result.returncode == UNKNOWN and 'in use' in result.stderr, 'a running server', result)
+    SERVER.kill9()
+    write('tables/differs')
+    expect('a member that has differed', FLAWED, 'differed')
+    write('tables/DB_CONFIG', 'set_lg_dir %s/tables\n' % DATA)
+    expect('Berkeley DB is not led to the original', UNKNOWN, 'DB_CONFIG')
+
+
+def check_spool():
+    restore('new')
+    os.mkdir(SERVER.dir + '/archive')
+    plain = SERVER.args
+    SERVER.args = plain + ['--archive-directory=' + SERVER.dir + '/archive', '--archive-timeout=1h']
+    client = claviger.Client(SERVER.start())
+    faults.put(client, b'a', b'1')
+    client.close()
+    SERVER.kill9()
+    SERVER.args = plain
+    expect('a spool after kill -9', SOUND, '^$')
+    partial = glob.glob(DATA + '/archive/*.partial')[0]
+    flip(partial, os.path.getsize(partial) - 1)
+    expect('a torn spool file', SOUND, 'partial" are unfinished or damaged')
+    write('archive/timeline', 'timel')
+    expect('a damaged timeline', FLAWED, '(?s)does not start.*Remove the file')
+    os.unlink(DATA + '/archive/timeline')
+    expect('the hint helps', SOUND, '')
+    os.mkdir(DATA + '/archive/timeline')
+    expect('a timeline that is no file', UNKNOWN, 'not a regular file')
+    shutil.rmtree(DATA + '/archive')
+    os.symlink('nowhere', DATA + '/archive')
+    expect('a spool on a missing volume', UNKNOWN, 'could not read "archive"')
+
+
+def check_other_user():
+    if os.geteuid() != 0:
+        TAP.ok(True, "another user's directory # SKIP needs root")
+        return
+    restore('killed')
+    subprocess.run(['chown', '-R', '54321:54321', DATA], check=True)
+    before = stamps(with_bytes=True)
+    expect("root checks another user's directory", SOUND, '^$')
+    TAP.equal(stamps(with_bytes=True), before, 'no byte has changed')
+    os.symlink(DATA + '.new/log/vote', DATA + '/log/link')
+    expect('it reads with the rights of that user', UNKNOWN, 'uid 54321: Permission denied')
+
+
+def check_cluster():
+    cluster = Cluster(2, ARGS)
+    cluster.start()
+    cluster[0].call('Cluster/MemberAdd', peerURLs=[cluster.new_member().peer_url], isLearner=True)
+    cluster[0].put('k', 'v')
+    wanted = 'with log: .* hashkv %d, .*\n.* members 3' % cluster[0].call('Maintenance/HashKV').hash
+    cluster[1].kill9()
+    cluster[0].stop()
+    for member in cluster:
+        result = run('clav_check', '-D', member.data, '-T', TEMP)
+        TAP.ok(result.returncode == SOUND and re.search(wanted, result.stdout), 'member %s' % member, result)
+    copy(DATA + '.new/tables/member.db', cluster[0].data + '/tables/member.db')
+    result = run('clav_check', '-D', cluster[0].data, '-T', TEMP)
+    TAP.ok(result.returncode == FLAWED and 'missing in the table of members' in result.stderr, 'other members', result)
+
+
+def damage_at_random():
+    """Returns a description.  Most of a log file is unused, so the place is chosen in the used part."""
+    path = RANDOM.choice(sorted(glob.glob(DATA + '/log/*') + glob.glob(DATA + '/tables/*')))
+    used = len(open(path, 'rb').read().rstrip(b'\0')) + 1
+    offset = min(RANDOM.randrange(RANDOM.choice([0, max(0, used - 2000)]), used), os.path.getsize(path) - 1)
+    kind = RANDOM.choice(['flip', 'flip', 'zeros', 'noise', 'cut', 'remove']) if offset >= 0 else 'remove'
+    if kind == 'flip':
+        flip(path, offset)
+    elif kind == 'cut':
+        os.truncate(path, RANDOM.choice([offset, offset - offset % PAGE]))
+    elif kind == 'remove':
+        os.unlink(path)
+    else:
+        size = RANDOM.choice([512, PAGE])
+        overwrite(path, offset - offset % size, bytes(size) if kind == 'zeros' else RANDOM.randbytes(size))
+    return '%s %s at %d' % (kind, os.path.relpath(path, DATA), offset)
+
+
+def check_random_damage(rounds):
+    statuses = collections.Counter()
+    for _ in range(rounds):
+        state = RANDOM.choice(['stopped', 'killed'])
+        restore(state)
+        name = damage_at_random()
+        result = check()
+        problem = disagreement(result)
+        statuses[result.returncode] += 1
+        TAP.ok(not problem, '%s, %s: %d' % (state, name, result.returncode), '%s\n%s' % (result, problem))
+    print('# exit statuses after random damage: %s' % dict(statuses))
+
+
+def check_random_kills(rounds):
+    """No false alarm after a crash amid writes, checkpoints, compaction and defragmentation."""
+    restore('stopped')
+    SERVER.args = ARGS[:-1] + ['--checkpoint-interval=100ms', '--snapshot-catchup-entries=20']
+    for i in range(rounds):
+        SERVER.start()
+        root = as_root()
+        writers = faults.Writers(SERVER, 3, token=root.token, value=b'v' * RANDOM.choice([10, 3000, 40000]))
+        time.sleep(RANDOM.random() / 3)
+        dump = run('clav_logdump', DATA, '--stats')
+        TAP.ok(dump.returncode == 0, 'clav_logdump beside the writers', dump)
+        call(root, 'KV/DeleteRange', key=b'w/1', range_end=b'w/3')
+        call(root, 'KV/Compact', revision=faults.put(root, b'a', b''), physical=i % 2 == 0)
+        if i % 3 == 0:
+            claviger.error_of(lambda: call(root, 'Maintenance/Defragment', timeout=0.02))
+        time.sleep(RANDOM.random() / 10)
+        SERVER.kill9()
+        writers.end()
+        root.close()
+        expect('kill %d under load' % i, SOUND, '', with_server=True)
+
+
+def main():
+    os.mkdir(TEMP)
+    make_states()
+    check_damage()
+    check_failures()
+    check_spool()
+    check_other_user()
+    check_cluster()
+    check_random_damage(int(os.environ.get('CHECK_DAMAGES', 0)))
+    check_random_kills(int(os.environ.get('CHECK_KILLS', 0)))
+    TAP.done()
+
+
+main()

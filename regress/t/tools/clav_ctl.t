@@ -1,0 +1,153 @@
+#!/usr/bin/python3
+"""clav_ctl: init, start, status, reload, stop; and the installed tree."""
+import os
+import pathlib
+import re
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+
+TAP = claviger.Tap()
+DIR = os.path.realpath(tempfile.mkdtemp(prefix='ctl-'))
+DATA = DIR + '/data'
+PORT = claviger.free_port()
+URL = 'https://127.0.0.1:%d' % PORT
+URLS = ['--listen-client-urls', URL, '--advertise-client-urls', URL]
+IS_INSTALLED = 'CLAVIGER_BINDIR' in os.environ
+ENVIRONMENT = {**claviger.SANITIZER_ENV, 'CLAVIGER_LOG_FOR_PEOPLE': '1', **os.environ}
+
+
+def ctl(*arguments, cwd=None, **environment):
+    return claviger.run(os.path.abspath(os.path.join(claviger.BINDIR, 'clav_ctl')), *arguments, cwd=cwd,
+                        env={**ENVIRONMENT, **environment})
+
+
+def expect(arguments, want_status, pattern, **more):
+    """Check the exit status and the output of clav_ctl, and return the output."""
+    status, output = ctl(*arguments, **more)
+    TAP.like(output, pattern, 'clav_ctl ' + ' '.join(arguments))
+    TAP.equal(status, want_status, '  exit status %d' % want_status)
+    return output
+
+
+def etcdctl(arguments):
+    return claviger.etcdctl('--endpoints=' + URL, '--cacert', DATA + '/tls/ca.crt', '--cert', DATA + '/tls/root.crt',
+                            '--key', DATA + '/tls/root.key', *arguments.split())[1]
+
+
+def test_usage():
+    expect(['status', '-D', DATA], 3, 'no server runs')
+    expect(['stop', '-D', DATA], 3, 'no server runs')
+    expect(['frobnicate', '-D', DATA], 2, 'unknown command "frobnicate"')
+    expect(['start'], 2, 'no data directory')
+    expect(['start', '-D', DATA, 'x'], 2, 'behind "--"')
+
+    # A settings file of etcd names the data directory itself.
+    pathlib.Path(DIR, 'etcd.yaml').write_text('data-dir: %s/other\n' % DIR)
+    expect(['start', '-D', DATA, '--', '--config-file', DIR + '/etcd.yaml'], 1, 'names the data directory .*other, not')
+    TAP.ok(not os.path.exists(DIR + '/other'), 'no server was started')
+
+
+def test_init_and_start():
+    # Most people type a relative name.  The settings must hold in any working directory.
+    shown = expect(['init', '-D', 'data', '--tls'], 0, 'data directory %s is ready' % re.escape(DATA), cwd=DIR)
+    for name in 'claviger.conf tls/ca.crt tls/ca.key tls/server.crt tls/server.key tls/root.crt tls/root.key'.split():
+        TAP.ok(os.path.isfile(os.path.join(DATA, name)), name + ' is there')
+    TAP.equal(os.stat(DATA + '/tls/ca.key').st_mode & 0o777, 0o600, 'keys are for the owner only')
+    TAP.equal(os.stat(DATA).st_mode & 0o777, 0o700, 'and so is the directory')
+    expect(['init', '-D', DATA, '--tls'], 1, 'has certificates already')
+
+    expect(['start', '-D', DATA, '-l', DIR + '/log', '--', *URLS, '--log-outputs', 'default'], 0,
+           r'server started \(process \d+\), listening on ' + re.escape(URL))
+    TAP.ok(not os.path.exists('default'), 'the log output "default" is no file')
+    expect(['start', '-D', DATA], 1, 'already runs')
+    command = re.search(r'(?m)^  etcdctl (--endpoints=.*)$', shown)[1].replace('localhost:2379', '127.0.0.1:%d' % PORT)
+    TAP.like(claviger.etcdctl(*command.split())[1], 'is healthy', 'the command that init shows connects')
+    expect(['status', '-D', DATA], 0, 'ready, listening on https:')
+
+    TAP.equal(etcdctl('user add root --no-password'), 'User root created\n', 'the certificates work')
+    TAP.equal(etcdctl('auth enable'), 'Authentication Enabled\n', 'CN=root is the administrator')
+    TAP.equal(etcdctl('put a b'), 'OK\n', 'and may write')
+
+
+def test_reload():
+    """A good change takes effect, a mistake changes nothing, and clav_ctl says which happened."""
+    reload = ['reload', '-D', DATA]
+    conf = pathlib.Path(DATA, 'claviger.conf')
+    good = conf.read_text() + 'log_level = "debug";\n'
+    conf.write_text(good)
+    expect(reload, 0, r'\Asettings reloaded\n\Z')
+    conf.write_text(good + 'max_txn_ops = 7;\n')
+    expect(reload, 0, 'these changes need a restart: max_txn_ops$')
+    conf.write_text(good + 'max_txn_ops = "many";\n')
+    expect(reload, 1, r'not reloaded: .*claviger\.conf:\d+: .*max_txn_ops')
+    TAP.equal(etcdctl('get a'), 'a\nb\n', 'and the server goes on')
+    conf.write_text(good)
+
+    certificate = pathlib.Path(DATA, 'tls/server.crt')
+    kept = certificate.rename(DATA + '/tls/kept.crt')
+    certificate.write_text('garbage\n')
+    expect(reload, 1, r'not reloaded: .*server\.crt')
+    TAP.equal(etcdctl('get a'), 'a\nb\n', 'and new connections get the old certificate')
+    kept.rename(certificate)
+    expect(reload, 0, 'settings reloaded')
+
+    # clav_ctl does not wait for ever for a stopped postmaster.
+    pid = int(re.search(r'process (\d+)', ctl('status', '-D', DATA)[1])[1])
+    os.kill(pid, signal.SIGSTOP)
+    expect(reload + ['-t', '1'], 1, 'has not said within 1 seconds')
+    os.kill(pid, signal.SIGCONT)
+
+
+def test_stop():
+    expect(['stop', '-D', DATA, '-m', 'gently'], 2, 'unknown mode')
+    expect(['stop', '-D', DATA], 0, 'server stopped')
+    expect(['status', '-D', DATA], 3, 'no server runs')
+
+
+def test_failed_start():
+    """clav_ctl says why, wherever the log goes, and does not repeat the lines of earlier starts."""
+    expect(['start', '-D', DATA, '-l', DIR + '/log2', '--', '--max-txn-ops=none'], 1, 'max.txn.ops')
+    expect(['start', '-D', DATA, '--', '--max-txn-ops=none'], 1, 'max.txn.ops')
+    elsewhere = ['--', *URLS, '--log-outputs=%s/log2' % DIR]
+    with socket.create_server(('127.0.0.1', PORT)):
+        output = expect(['start', '-D', DATA, *elsewhere], 1, 'could not listen on .*:%d' % PORT)
+    TAP.unlike(output, 'max.txn.ops', '  without the earlier error')
+
+    if IS_INSTALLED:
+        return TAP.skip('an installed server has no injection points')
+    expect(['start', '-D', DATA, '-t', '2', *elsewhere], 1, '(?s)does not serve after 2 seconds.*tables stand at index',
+           CLAVIGER_INJECT='consensus-before-ready=sleep:600000')
+    ctl('stop', '-D', DATA, '-m', 'immediate')
+
+
+def test_make_install():
+    if IS_INSTALLED:
+        return TAP.skip('the tests run against an installed tree')
+    prefix = DIR + '/installed'
+    flavour = ['FLAVOUR=' + name for name in re.findall(r'build-(\w+)$', claviger.BUILDDIR)]
+    # without the time limit of claviger.run(), because make may have to build a whole flavour
+    status = subprocess.run(['make', '-s', '-C', claviger.TOP, 'install', 'prefix=' + prefix, *flavour],
+                            stdout=sys.stderr).returncode
+    TAP.equal(status, 0, 'make install')
+    for name in 'claviger', 'clav_ctl', 'clav_bench':
+        TAP.ok(os.access(prefix + '/bin/' + name, os.X_OK), 'bin/%s is there' % name)
+    TAP.like(claviger.run(prefix + '/bin/claviger', '--version', env=ENVIRONMENT)[1],
+             r'^etcd Version: 3\.\d+\.\d+\nGit SHA: \S+\nclaviger \d+\.\d+\.\d+ \(commit \S+, Linux \S+\)\n$',
+             "and runs; etcd's lines come first")
+    TAP.equal(b'CLAVIGER_INJECT names' in pathlib.Path(prefix, 'bin/claviger').read_bytes(), bool(claviger.SANITIZER),
+              'the server has injection points only in a flavour that was asked for by name')
+
+
+test_usage()
+test_init_and_start()
+test_reload()
+test_stop()
+test_failed_start()
+test_make_install()
+TAP.done()

@@ -1,0 +1,268 @@
+#!/usr/bin/python3
+"""The move of a running etcd, by the commands in doc/migration.md, with TLS and authentication."""
+import concurrent.futures
+import os
+import re
+import shutil
+import subprocess
+import sys
+import threading
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
+import claviger
+import etcd
+import grpc
+from claviger import wait_until
+from watching import E, P, Stream
+
+TAP = claviger.Tap()
+ALL = dict(key=b'\0', range_end=b'\0')
+SHORT_LEASE, LONG_LEASE = 7, -8
+
+with open(os.path.join(claviger.TOP, 'doc', 'migration.md')) as page:
+    SECTION = page.read().split('\n## Moving a running etcd\n')[1].split('\n## ')[0]
+TRIAL, RUN, CHECK_KEYS, KEEP, SWITCH, CHECK, BACK, CHECK_BACK = re.findall(r'```sh\n(.*?)\n```', SECTION, re.S)
+
+new = claviger.Server(tls=True)
+BINDIR = os.path.abspath(claviger.BINDIR)
+os.chdir(new.dir)
+CA = claviger.make_certificates(new.dir, 'root')
+TLS = ['--cert-file', new.dir + '/server.crt', '--key-file', new.dir + '/server.key', '--trusted-ca-file', CA,
+       '--client-cert-auth']
+old = etcd.EtcdServer(TLS + ['--heartbeat-interval=10', '--election-timeout=100'], tls=True)
+
+
+def side(name, server):
+    return '--X {} --X-cacert ca.crt --X-cert root.crt --X-key root.key --X-login root.login'.replace(
+        'X', name).format(server.url)
+
+
+ENV = dict(claviger.etcdctl_environment(), PATH=BINDIR + ':' + os.environ['PATH'], FROM=side('from', old),
+           TO=side('to', new), ETCDCTL_ENDPOINTS=old.url, ETCDCTL_CACERT=CA, ETCDCTL_CERT='root.crt',
+           ETCDCTL_KEY='root.key', SETTINGS=' '.join(['--listen-client-urls', new.url] + TLS + claviger.CHEAP_LOGINS))
+new.env.update(ENV)
+
+
+def shell(commands, **env):
+    return subprocess.run(['sh', '-ec', commands.rstrip('&')], env=dict(ENV, **env), text=True,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=120 * claviger.SLOW)
+
+
+def expect(commands, status, text, name, **env):
+    result = shell(commands, **env)
+    TAP.ok(result.returncode == status and re.search(text, result.stdout), name, result.stdout)
+
+
+def in_foreground(command):
+    return ['sh', '-c', 'exec ' + command.rstrip('&')]
+
+
+class Background(subprocess.Popen):
+    def __init__(self, command):
+        with open('background.log', 'w') as log:
+            super().__init__(in_foreground(command), env=ENV, stdout=log, stderr=log)
+
+    def text(self):
+        with open('background.log') as log:
+            return log.read()
+
+    def says(self, text, name):
+        wait_until(lambda: text in self.text() or self.poll() is not None, 60)
+        TAP.ok(text in self.text(), name, self.text())
+
+    def end(self):
+        self.kill()
+        self.wait()
+
+
+class Root(claviger.Client):
+    """Known by the certificate; root('KV/Put', key=...) is a call."""
+
+    def __init__(self, server):
+        super().__init__(server, CA, 'root.crt', 'root.key')
+
+    def __call__(self, method, **fields):
+        service, stem = method.split('/')
+        stem = next(s for s in (stem, service + stem, stem + 'ion') if hasattr(E, s + 'Request'))
+        return self.call('etcdserverpb.' + method, getattr(E, stem + 'Request')(**fields), getattr(E, stem + 'Response'))
+
+    def revision(self):
+        return self('KV/Range', key=b'x').header.revision
+
+    def events(self, first):
+        last, events, stream = self.revision(), [], Stream(self)
+        stream.create(start_revision=first, **ALL)
+        while not events or events[-1].kv.mod_revision < last:
+            events += stream.get().events
+        stream.close()
+        return events
+
+
+class Writer:
+    """Puts, transactions, deletions and leases at etcd during a with statement."""
+
+    def __enter__(self):
+        self.is_over = threading.Event()
+        self.root = Root(old)
+        self.writing = concurrent.futures.ThreadPoolExecutor().submit(self.write)
+
+    def write(self):
+        while not self.is_over.wait(0.05):
+            lease = self.call('Lease/LeaseGrant', TTL=600).ID
+            self.call('KV/Put', key=b'/app/%d' % (lease % 7), value=os.urandom(20))
+            self.call('KV/Txn', success=[dict(request_put=dict(key=b'/z', lease=lease)),
+                                         dict(request_delete_range=dict(key=b'/app/2', range_end=b'/app/5')),
+                                         dict(request_put=dict(key=b'\0', lease=lease))])
+            self.call('Lease/LeaseRevoke', ID=lease)
+
+    def call(self, method, **fields):
+        """etcd refuses a write that a change of any user overtakes; its clients send it again."""
+        while True:
+            try:
+                return self.root(method, **fields)
+            except grpc.RpcError as error:
+                if 'revision of auth store is old' not in error.details():
+                    raise
+
+    def __exit__(self, *error):
+        self.is_over.set()
+        self.writing.result()
+
+
+def make_server(commands, directory):
+    """The last of the commands starts the server."""
+    new.kill9()
+    shutil.rmtree(directory, ignore_errors=True)
+    restore, start = commands.rsplit('\n', 1)
+    expect(restore, 0, 'restored revision', 'a snapshot becomes the directory ' + directory)
+    new.data = os.path.abspath(directory)
+    new.command = lambda: in_foreground(start)
+    return Root(new.start())
+
+
+def catches_up(follower, name):
+    revision = Root(old)('KV/Put', key=b'/mark').header.revision
+    copy = Root(new)
+    wait_until(lambda: copy.revision() >= revision or follower.poll() is not None, 60, 0.05)
+    TAP.ok(follower.poll() is None and copy.revision() >= revision, name, follower.text())
+
+
+def fill(root):
+    for name, text in ('root.login', 'root:se:cret\n'), ('root.password', 'se:cret\n'), ('bad.login', 'root:x'):
+        with open(name, 'w') as file:
+            file.write(text)
+    for user, role in ('root', 'root'), ('alice', 'app'):
+        root('Auth/UserAdd', name=user, password='se:cret')
+        root('Auth/RoleAdd', name=role)
+        root('Auth/UserGrantRole', user=user, role=role)
+    root('Auth/RoleGrantPermission', name='app', perm=P['authpb'].Permission(key=b'/app/', range_end=b'/app0'))
+    root('Auth/AuthEnable')
+    root('Lease/LeaseGrant', ID=LONG_LEASE, TTL=3000)
+    root('KV/Put', key=b'/long', lease=LONG_LEASE)
+    for i in range(4):
+        root('KV/Txn', success=[dict(request_put=dict(key=b'/many/%d/%d' % (i, j))) for j in range(100)])
+
+
+def test_trial():
+    root = Root(old)
+    with Writer():
+        copy = make_server(TRIAL, 'trial')
+        follower = Background(RUN)
+        root('KV/DeleteRange', key=b'/many/0', range_end=b'/many/2')
+        root('KV/Put', key=b'/large', value=b'x' * 1000000)
+        catches_up(follower, 'the copy follows a writer')
+        expect(CHECK_KEYS, 0, r'equal: 2\d\d keys', 'keys are compared meanwhile')
+        for server in root, copy:
+            server('Auth/UserChangePassword', name='root', password='se:cret')
+        catches_up(follower, 'after its tokens became invalid')
+        new.kill9()
+        new.start()
+        catches_up(follower, 'after a crash of the copy')
+        follower.end()
+    follower = Background(RUN)
+    catches_up(follower, 'after the follower was killed')
+    old.process.kill()
+    old.process.wait()
+    root, copy = Root(old.start()), Root(new)
+    catches_up(follower, 'after a crash of etcd')
+    TAP.ok(copy.events(2) == root.events(2), 'a watch sees the same events at both')
+    TAP.ok(copy('Lease/LeaseTimeToLive', ID=LONG_LEASE).TTL > 10 ** 8, 'leases of the copy do not expire')
+    follower.end()
+    follower = Background(RUN)
+    TAP.ok(wait_until(lambda: len(copy('Lease/LeaseLeases').leases) == 2, 60, 0.05), 'ended leases are removed')
+    expect(CHECK, 1, 'mark of a trial copy', 'the check refuses a trial copy')
+    copy('KV/Put', key=b'/zz\n', value=b'foreign')
+    follower.says('the copy has changes that etcd lacks', 'a foreign write ends the follower')
+    TAP.equal(follower.wait(), 1, 'with status 1')
+
+
+def test_refusals(root):
+    root('KV/Put', key=b'/zz\n', value=b'own')
+    expect(RUN, 1, r'key "/zz\\x0a": differs', 'a foreign write is found at the same revision too')
+    expect(CHECK, 1, 'key "/zz', 'also by the check')
+    root('KV/Compact', revision=root('KV/DeleteRange', key=b'/large').header.revision)
+    expect(RUN, 1, 'too far behind', 'a compaction of the next revision ends the follower')
+    expect(RUN, 1, 'not a trial copy', 'etcd is not written to', FROM=side('from', new), TO=side('to', old))
+    expect(CHECK, 1, 'is not Claviger', 'etcd is not compared with itself', TO=side('to', old))
+    expect(RUN, 1, 'authentication failed', 'a wrong password', FROM=ENV['FROM'] + ' --from-login bad.login')
+    expect(RUN, 1, 'certificate verify failed', 'an unknown CA', FROM='--from ' + old.url)
+    new.stop()
+
+
+def test_switch_over(root):
+    seen = root.revision()
+    with Writer():
+        keeper = Background(KEEP)
+        keeper.says('renewing the leases of "%s"' % old.url, 'leases are renewed while the new server is down')
+        root('Auth/UserChangePassword', name='alice', password='late')
+        root('Lease/LeaseGrant', ID=SHORT_LEASE, TTL=60)
+        root('KV/Put', key=b'/short', lease=SHORT_LEASE)
+    real = make_server(SWITCH, 'data')
+    expect(CHECK, 0, '2 leases, 2 users, 2 roles\nthe servers are equal', 'the check passes')
+    TAP.ok(real.events(seen + 1) == root.events(seen + 1), 'a watch resumes')
+    alice = real.with_token(real('Auth/Authenticate', name='alice', password='late').token)
+    TAP.equal([claviger.error_of(lambda: alice('KV/Range', key=key)) is None for key in (b'/app/1', b'/long')],
+              [True, False], 'a user has the latest password, and the same rights')
+    expect(CHECK, 0, 'are equal', 'a login does not disturb the check')
+    expect(RUN, 1, 'not a trial copy', 'a forgotten follower leaves the real server alone')
+
+    keeper.end()
+    leases = lambda: [server('Lease/LeaseTimeToLive', ID=SHORT_LEASE, keys=True) for server in (root, real)]
+    TAP.equal([(lease.grantedTTL, lease.keys) for lease in leases()], [(60, [b'/short'])] * 2, 'a lease has its time and keys')
+    wait_until(lambda: all(lease.TTL < 59 for lease in leases()), step=0.2)
+    keeper = Background(KEEP)
+    TAP.ok(wait_until(lambda: all(lease.TTL >= 59 for lease in leases()), step=0.05), 'both servers renew it')
+    return keeper
+
+
+def test_late_changes(root, real):
+    root('Lease/LeaseGrant', ID=9, TTL=600)
+    expect(CHECK, 1, 'lease "0+9": only at --from', 'the check finds a late lease')
+    real('Lease/LeaseGrant', ID=9, TTL=601)
+    expect(CHECK, 1, 'lease "0+9": differs', 'a lease with another time')
+    root('Auth/UserChangePassword', name='alice', password='later')
+    expect(CHECK, 1, '(?m)^auth .*differs', 'a late password')
+    for server, value in (root, b'a'), (real, b'b'):
+        server('KV/Put', key=b'/mark', value=value)
+        server('KV/Put', key=b'/mark')
+    expect(CHECK, 1, 'history of key "/mark"', 'another history')
+    real('KV/Put', key=b'/after')
+    expect(CHECK, 1, 'revision: ', 'a late write')
+
+
+def test_way_back(real):
+    old.kill9()
+    expect(BACK, 0, 'alice', 'the data moves out', ETCDCTL_ENDPOINTS=new.url)
+    shell('etcdctl snapshot restore back.db --data-dir %s/data' % old.dir).check_returncode()
+    old.start()
+    expect(CHECK_BACK, 0, 'revision {0}; --from is at {0}'.format(real.revision()), 'etcd has the keys again')
+
+
+fill(Root(old.start()))
+test_trial()
+test_refusals(Root(old))
+lease_keeper = test_switch_over(Root(old))
+test_late_changes(Root(old), Root(new))
+test_way_back(Root(new))
+lease_keeper.end()
+TAP.done()

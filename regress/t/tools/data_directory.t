@@ -1,0 +1,92 @@
+#!/usr/bin/python3
+"""Data directories as volumes provide them: a lost+found, missing parents, a
+root who stays the owner, and rights for a group."""
+import os
+import stat
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+
+P = claviger.load_protos()
+E = P['etcdserverpb']
+TAP = claviger.Tap()
+USER, GROUP = 54321, 54322      # of nobody on this machine
+
+
+def mode(*path):
+    return stat.S_IMODE(os.stat(os.path.join(*path)).st_mode) & 0o777
+
+
+def put(server, key):
+    client = claviger.Client(server)
+    revision = client.call('etcdserverpb.KV/Put', E.PutRequest(key=key, value=b'v'), E.PutResponse).header.revision
+    client.close()
+    return revision
+
+
+def refusal(server):
+    """The log of a server that does not start."""
+    try:
+        server.start()
+        return 'it has started'
+    except RuntimeError as error:
+        return str(error)
+
+
+def see_volume(name, directory_mode, **popen):
+    server = claviger.Server()
+    os.chmod(server.dir, 0o755)
+    os.mkdir(server.data)
+    os.mkdir(os.path.join(server.data, 'lost+found'), 0o700)
+    os.mkdir(os.path.join(server.data, '.snapshot'))
+    if popen:
+        os.chown(server.data, 0, GROUP)
+    os.chmod(server.data, directory_mode)
+    server.popen = popen
+    first = put(server.start(), b'a')
+    with open(server.log) as log:
+        TAP.ok('is open to other users (mode %04o)' % directory_mode in log.read(), name + ': starts, and warns')
+    TAP.equal((mode(server.data, 'tables'), mode(server.data, 'log')), (0o700, 0o700), '  the data is closed to others')
+    twin = claviger.Server()
+    twin.data, twin.popen = server.data, popen
+    TAP.ok('in use by process %d' % server.process.pid in refusal(twin), '  a second server stays out')
+    server.stop()
+
+    # what Kubernetes does to a volume with fsGroup each time that it is mounted
+    for path, directories, files in os.walk(server.data):
+        for entry in directories + files:
+            entry = os.path.join(path, entry)
+            os.chmod(entry, mode(entry) | (0o2070 if os.path.isdir(entry) else 0o060))
+    TAP.equal(put(server.start(), b'a'), first + 1, '  it goes on after the volume was mounted again')
+    TAP.equal((mode(server.data, 'tables'), mode(server.data, 'log')), (0o700, 0o700), '  and closes the data again')
+    server.stop()
+
+
+see_volume('mode 0750', 0o750)
+see_volume('mode 0755', 0o755)
+if os.geteuid() == 0:
+    claviger.let_everybody_run()
+    see_volume('mode 2770 of root, and a group', 0o2770, user=USER, group=USER, extra_groups=[GROUP])
+
+    server = claviger.Server()
+    os.chmod(server.dir, 0o755)
+    os.mkdir(server.data, 0o755)
+    server.popen = {'user': USER, 'group': USER, 'extra_groups': []}
+    text = refusal(server)
+    TAP.ok('Permission denied; HINT: ' in text and 'look at the owner' in text, 'a volume without rights: a hint at the owner',
+           text)
+
+server = claviger.Server()
+server.data = os.path.join(server.dir, 'var', 'lib', 'etcd', 'default.etcd')
+put(server.start(), b'a')
+TAP.equal({mode(server.dir, 'var'), mode(server.dir, 'var/lib/etcd'), mode(server.data)}, {0o700},
+          'missing parents are made, for the owner only')
+server.stop()
+
+server = claviger.Server()
+os.makedirs(os.path.join(server.data, 'member', 'snap'))
+text = refusal(server)
+TAP.ok('holds the data of an etcd' in text and 'HINT' in text, 'the directory of an etcd is refused', text)
+TAP.equal(os.listdir(server.data), ['member'], 'and stays as it was')
+TAP.done()

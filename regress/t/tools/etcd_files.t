@@ -1,0 +1,169 @@
+#!/usr/bin/python3
+# build: asan
+"""Files of etcd that are damaged or odd, and conversions that fail."""
+import glob
+import hashlib
+import json
+import os
+import struct
+import subprocess
+import sys
+import tarfile
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+from lagging import tool
+from moving import SAMPLES, Session, history, move_in, new_path, refusal, sample
+
+TAP = claviger.Tap()
+GOOD = sample('3.7-full')
+BCRYPT = b'$2a$04$' + b'.' * 53
+PAGE = 16384
+
+
+def varint(n):
+    return bytes([n]) if n < 128 else bytes([n & 127 | 128]) + varint(n >> 7)
+
+
+def message(*fields):
+    """Protobuf fields 1, 2, ...; a list is a repeated field."""
+    return b''.join(varint(n << 3) + varint(v) if isinstance(v, int) else varint(n << 3 | 2) + varint(len(v)) + v
+                    for n, field in enumerate(fields, 1) for v in (field if isinstance(field, list) else [field]))
+
+
+def revision(n):
+    return struct.pack('>QcQ', n, b'_', 0)
+
+
+def leaf(number, pairs, flags=0):
+    elements, data = b'', b''
+    for key, value in sorted(pairs.items()):
+        elements += struct.pack('<4I', flags, 16 * len(pairs) - len(elements) + len(data), len(key), len(value))
+        data += key + value
+    return struct.pack('<QHHI', number, 2, len(pairs), 0) + elements + data
+
+
+def sealed(body):
+    return body + hashlib.sha256(body).digest()
+
+
+def snapshot(root=None, **buckets):
+    """A file with these buckets, or with this root page."""
+    root = root or leaf(2, {name.encode(): bytes(16) + leaf(0, buckets.get(name, {}))
+                            for name in 'alarm auth authRoles authUsers key lease meta'.split()}, 1)
+    meta = struct.pack('<4I5Q', 0xED0CDAED, 2, PAGE, 0, 2, 0, 2**64 - 1, 3, 1)
+    checksum = 0xcbf29ce484222325
+    for byte in meta:
+        checksum = (checksum ^ byte) * 0x100000001b3 % 2**64
+    metas = [struct.pack('<QHHI56sQ', n, 4, 0, 0, meta, checksum) for n in range(2)]
+    return sealed(b''.join(page.ljust(PAGE, b'\0') for page in metas + [root]))
+
+
+def dump(path, *options):
+    """(the records, the messages)"""
+    status, text = tool('clav_dump', path, *options)
+    assert status == 0, text
+    return [json.loads(line) for line in text.split('\n') if line.startswith('{')], text
+
+
+def test_damage():
+    body = GOOD[:-32]
+    branch = lambda child: struct.pack('<QHHIIIQc', 2, 1, 1, 0, 16, 1, child, b'a')
+    for contents, reason in (
+            (GOOD.replace(b'BBBB', b'BBBC'), 'do not match the SHA-256'),
+            (body, 'has no SHA-256'),
+            (GOOD[:20000], 'end of the file is missing'),
+            (GOOD[:16] + GOOD[19:15:-1] + GOOD[20:], 'big-endian'),
+            (sealed(body[:4160] + b'?' + body[4161:]), 'meta page is damaged'),
+            (sealed(body.replace(b'authEnabled', b'authEnablex')), 'state of authentication'),
+            (sealed(body.replace(b'authUsers', b'authUserx')), 'bucket is missing'),
+            (sealed(body.replace(revision(40), revision(4))), 'out of order'),
+            (snapshot(branch(2)), 'do not form a tree'),
+            (snapshot(branch(2**62)), 'beyond the file'),
+            (snapshot(key={revision(2): message(b'k', 2, 3, 1)}), 'key is malformed'),
+            (snapshot(lease={bytes(7) + b'\1': message(1, 0)}), 'lease is malformed'),
+            (snapshot(authUsers={b'u': message(b'u', BCRYPT, [b'root', b'app'])}), 'user is malformed'),
+            (snapshot(authRoles={b'r' * 1025: message(b'r' * 1025)}), 'more than 1024 bytes')):
+        text = refusal(new_path(contents))
+        TAP.ok(reason in text, 'refused: ' + reason, text)
+    TAP.ok(dump(new_path(body), '--skip-hash-check') == dump(new_path(GOOD)), 'a bare database, on request')
+    for name in 'etcd-3.4-killed', 'etcd-3.7-killed':
+        directory = new_path()
+        tarfile.open(os.path.join(SAMPLES, name + '.tar.gz')).extractall(directory)
+        # as if the database had been copied last
+        os.utime(os.path.join(directory, name, 'member/snap/db'), (2**32, 2**32))
+        text = refusal(os.path.join(directory, name), '--skip-hash-check')
+        TAP.ok('to 14 are only' in text and 'etcdctl snapshot save' in text, 'refused: ' + name, text)
+
+
+def test_odd_users():
+    argon = b'$argon2id$v=19$m=64,t=1,p=1$' + b'A' * 22 + b'$' + b'A' * 43
+    users = {b'argon': (argon,), b'pair': (BCRYPT + b'\n9999999999 ' + BCRYPT,), b'none': (BCRYPT, [], message(1)),
+             b'slow': (BCRYPT.replace(b'04', b'16'),), b'sly': (BCRYPT, [b'clav_snapshot', b'root\0x', b'\xff'])}
+    path = new_path(snapshot(auth={b'authRevision': struct.pack('>Q', 77)}, authRoles={b'\xff': message(b'\xff')},
+                             authUsers={name: message(name, *rest) for name, rest in users.items()}))
+    output = new_path()
+    _, text = dump(path, '--format=etcd', '-o', output)
+    TAP.ok(all(part in text for part in ('"slow" needs a new password', 'loses role "clav_snapshot"',
+                                         'role "\\xff" is left out')), 'losses are named', text)
+    found = [record for record in dump(output)[0] if record.get('table') == 'user']
+    TAP.equal([(user['name'], user['roles']) for user in found if user['has_password']], [('sly', [])],
+              'hashes and roles that give nothing in etcd do not come along')
+    TAP.equal({user['credential_revision'] for user in found}, {78}, 'credentials are newer than stale JWTs')
+
+
+def test_odd_keys():
+    versions = {revision(n): message(b'k', 2, n, n - 1, b'v', 9) for n in (2, 3, 4)}
+    server, text = move_in(new_path(snapshot(key=versions, meta={b'scheduledCompactRev': revision(3),
+                                                                  b'finishedCompactRev': revision(2)})))
+    TAP.equal({n: kvs[0].lease for n, kvs in history(Session(server))[0].items()}, {3: 9, 4: 0},
+              'a compaction is finished, and a key loses a lease that does not exist')
+    TAP.equal(text.count('"k" stays without a lease'), 1, 'which is said once')
+
+
+def test_full_disk():
+    small = new_path()
+    os.mkdir(small)
+    inside = ['unshare', '--map-root-user', '--mount', 'sh', '-c',
+              'mount -t tmpfs -o size=8k none "$0" && cd "$0" && { env "$@"; echo $? $(ls); }', small]
+    if subprocess.run(inside + ['true'], capture_output=True).returncode != 0:
+        TAP.ok(True, '# SKIP a small file system cannot be mounted here')
+        return
+    for name, command in (('import', ['TMPDIR=.', os.path.abspath(claviger.BINDIR + '/clav_restore'), '-D', 'new']),
+                          ('export', [os.path.abspath(claviger.BINDIR + '/clav_dump'), '--format=etcd', '-o', 'new'])):
+        done = subprocess.run(inside + command + [new_path(GOOD)], capture_output=True, text=True)
+        TAP.ok(done.stdout == '1\n' and 'No space left' in done.stderr, name + ' leaves nothing on a full disk', done)
+
+
+def test_failures():
+    good, output, taken = new_path(GOOD), new_path() + '.db', new_path(b'mine')
+    export = ['clav_dump', good, '--format=etcd', '-o', output]
+    for (status, text), reason in (
+            (tool('clav_restore', new_path(GOOD), '-D', new_path(), '--archive', '.'), 'a snapshot of etcd'),
+            (tool(*export, '--root-password-file', new_path(b'\n')), "root's password"),
+            (tool(*export, '--root-password-file', new_path(b'x' * 73)), '72 bytes'),
+            (tool(*export, '--root-password-file', new_path(b'pw\r\n')), 'carriage return'),
+            (tool(*export[:-1], taken), 'exists already'),
+            (tool(*export[:-2]), 'needs --output')):
+        TAP.ok(status > 0 and reason in text and not glob.glob(output + '*'), 'nothing is left: ' + reason, text)
+
+
+def test_root():
+    """The package's empty directory belongs to the server's user, who could not read root's files."""
+    for command in ('clav_restore', new_path(GOOD)), ('clav_ctl', 'init'):
+        target = new_path()
+        os.mkdir(target, 0o700)
+        os.chown(target, 54321, -1)
+        status, text = tool(*command, '-D', target)
+        TAP.ok(status == 1 and 'runuser' in text and not os.listdir(target),
+               command[0] + ' as root refuses the directory of another user', text)
+
+
+if os.geteuid() == 0:
+    test_root()
+test_damage()
+test_odd_users()
+test_odd_keys()
+test_full_disk()
+test_failures()
+TAP.done()

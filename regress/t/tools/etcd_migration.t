@@ -1,0 +1,161 @@
+#!/usr/bin/python3
+"""Data moves from etcd to Claviger and back, and clients see the same."""
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import console
+from cluster import Cluster
+from lagging import FLAGS, are_equal, tool
+from moving import (ALL, SAMPLE_USERS, Session, accounts, compare, history, login, move_in, new_etcd, new_path,
+                    refusal, rights, sample, start_etcd, view)
+
+TAP = claviger.Tap()
+READ, WRITE = 0, 1
+
+
+def move_out(server, *options):
+    """(the file or None, the messages)"""
+    path = new_path()
+    status, text = tool('clav_dump', '--format=etcd', '-o', path, '--endpoint', server.endpoint, *options)
+    assert (status == 0) == os.path.exists(path), text
+    return path if status == 0 else None, text
+
+
+def add_user(root, name, *roles, **fields):
+    root('Auth/UserAdd', name=name, **(fields or dict(password=name + '-pw')))
+    for role in roles:
+        root('Auth/UserGrantRole', user=name, role=role)
+
+
+def add_role(root, name, *permissions):
+    root('Auth/RoleAdd', name=name)
+    for kind, key, end in permissions:
+        root('Auth/RoleGrantPermission', name=name, perm=dict(permType=kind, key=key, range_end=end))
+
+
+def test_sample(name):
+    path = new_path(sample(name))
+    before = start_etcd(path)
+    want = view(before, SAMPLE_USERS)
+    server, _ = move_in(path)
+    # the login of clav_dump gives root a hash that etcd cannot check
+    path, text = move_out(server, '--user=root:root-pw', '--root-password-file', new_path(b'root-pw\n'))
+    TAP.ok('new password' not in text, 'users who have not logged in here keep their passwords', text)
+    compare(TAP, view(server, SAMPLE_USERS), want, name + ' in Claviger')
+    after = start_etcd(path)
+    compare(TAP, view(after, SAMPLE_USERS), want, name + ' back in etcd')
+    for each in before, server, after:
+        each.kill9()
+
+
+def test_cluster():
+    cluster = Cluster(3, FLAGS)
+    path = new_path(sample('3.7-bumped-alarm'))
+    for member in cluster:
+        _, text = tool('clav_restore', path, '-D', member.data, '--name', member.name, '--initial-cluster',
+                       cluster.initial_cluster(), '--initial-advertise-peer-urls', member.peer_url)
+    TAP.ok('NOSPACE is left out' in text, 'an alarm is named', text)
+    cluster.start()
+    TAP.equal([cluster[0].get(key) for key in 'abc'], [b'3', b'2', b'4'], 'three members form a cluster')
+    TAP.equal(sorted(history(Session(cluster[0]))[0]), [1000004, 1000005], 'with the bumped revision')
+    TAP.ok(cluster[1].put('d', '5') and are_equal(cluster), 'and accept writes')
+    cluster.kill9()
+
+
+def test_directory():
+    old = new_etcd().start()
+    data = os.path.join(old.dir, 'data')
+    root = Session(old)
+    for lease in 7, 8:
+        root('Lease/LeaseGrant', ID=lease, TTL=5000)
+        root('KV/Put', key=b'l/%d' % lease, lease=lease)
+    root('Lease/LeaseRevoke', ID=7)
+    text = refusal(data)
+    TAP.ok('etcd is running' in text and 'etcdctl snapshot save' in text, 'a running etcd is refused', text)
+    old.process.kill()
+    old.process.wait()
+    text = refusal(data)
+    TAP.ok('not stop cleanly' in text and 'etcdctl snapshot save' in text, 'and a killed one', text)
+
+    # etcd 3.4 does not save its index for any of these
+    root = Session(old.start())
+    root('Lease/LeaseGrant', ID=9, TTL=6000)
+    add_role(root, 'clav_compact', (READ, b'z', b''))
+    add_role(root, 'etcd_clav_compact', (WRITE, b'z', b''))
+    add_role(root, 'twice', (READ, b'a', b''), (WRITE, b'a', b'b'), (READ, b'a', b'b'))
+    # only early releases accept a permission without a key
+    claviger.error_of(lambda: add_role(root, 'keyless', (READ, b'', b'\0')))
+    add_user(root, 'root', 'root')
+    add_user(root, 'ann', 'clav_compact', 'twice', 'keyless')
+    root('Auth/AuthEnable')
+    passwords = dict(root='root-pw', ann='ann-pw')
+    want = view(old, passwords)
+    old.process.terminate()
+    old.process.wait()
+    server, text = move_in(data)
+    del want['users and roles']
+    compare(TAP, view(server, passwords), want, 'the directory of a stopped etcd')
+    TAP.ok('renamed to "etcd_etcd_clav_compact"' in text and
+           not login(server, 'ann', 'ann-pw').may('KV/Compact', revision=2), 'a predefined name gives nothing', text)
+    root = login(server, 'root', 'root-pw')
+    root('Lease/LeaseRevoke', ID=8)
+    TAP.equal(root('KV/Range', **ALL).count, 0, 'a key ends with its lease')
+
+    with open(os.path.join(data, 'member/wal/%016x-%016x.wal' % (0, 0)), 'r+b') as log:
+        log.seek(log.read(10000).index(b'l/7'))
+        log.write(b'x')
+    TAP.ok('is damaged' in refusal(data), 'a damaged log is refused')
+    server.kill9()
+
+
+def test_tree(server):
+    """123 pages fit below a branch.  With 124 leaves the last must not be left without a sibling."""
+    root = Session(server)
+    for first in range(0, 124 * 8, 124):
+        root('KV/Txn', success=[dict(request_put=dict(key=b'%03d' % n, value=b'v' * 450))
+                                for n in range(first, first + 124)])
+    new = start_etcd(move_out(server)[0])
+    for side in root, Session(new):
+        revision = side('KV/DeleteRange', key=b'001', range_end=b'991').header.revision
+        side('KV/Compact', revision=revision, physical=True)
+    compare(TAP, view(new, {}), view(server, {}), 'etcd has compacted a tree of ours')
+    new.kill9()
+
+
+def test_accounts(server):
+    root = Session(server)
+    add_role(root, 'app', (READ, b'a/', b'a0'))
+    add_user(root, 'root', 'root', 'app')
+    add_user(root, 'ann', 'app', 'clav_snapshot')
+    add_user(root, 'machine', 'root', options=dict(no_password=True))
+    root('Auth/AuthEnable')
+    user = '--user=ann:ann-pw'
+    TAP.ok('no administrator can log in' in move_out(server, user)[1], 'a locked etcd is announced')
+    console.Client(server, 'root', 'root-pw').ask("ALTER ROLE app LIMIT '1MB' ON PREFIX 'a/'")
+    path, text = move_out(server, user)
+    TAP.ok(path is None and 'role "app"' in text and '--drop-limits' in text, 'limits need consent', text)
+    path, text = move_out(server, user, '--drop-limits', '--root-password-file', new_path('nöu'.encode()))
+    TAP.ok(text.count('needs a new password') == 1 and '"ann" needs' in text and '"clav_snapshot"' in text,
+           'lost passwords and rights are listed', text)
+    TAP.equal(os.stat(path).st_mode & 0o777, 0o600, 'only the owner can read the file')
+
+    new = start_etcd(path)
+    TAP.ok(not any(login(new, name, typed) for name in ('root', 'ann', 'machine') for typed in ('', name + '-pw')),
+           'no old or empty password is accepted')
+    root = login(new, 'root', 'nöu')
+    TAP.equal(accounts(root)[0], dict(root=['app', 'root'], ann=['app'], machine=['root']), 'root has the new one')
+    TAP.ok(history(root) == history(login(server, 'root', 'root-pw')), 'the revision of a compacted deletion stays')
+    root('Auth/UserChangePassword', name='ann', password='other')
+    TAP.equal(rights(login(new, 'ann', 'other')), rights(login(server, 'ann', 'ann-pw')), 'so do the rights')
+
+
+for sample_name in os.environ.get('ETCD_SAMPLES', '3.4-full 3.5-compacted 3.6-compacted 3.7-compacted').split():
+    test_sample(sample_name)
+test_cluster()
+test_directory()
+ours = console.Server().start()
+test_tree(ours)
+test_accounts(ours)
+TAP.done()

@@ -1,0 +1,51 @@
+#!/usr/bin/python3
+"""make install and make uninstall, with DESTDIR.  regress/package tests the packages."""
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
+from claviger import BUILDDIR, TOP, Tap
+
+tap = Tap()
+destdir = pathlib.Path(tempfile.mkdtemp())
+prefix = destdir / 'opt/kv'
+
+
+def make(*targets):
+    """-o keeps make from linking programs again that other tests are running."""
+    build = os.path.basename(BUILDDIR)
+    built = ['-o%s' % p.relative_to(TOP) for p in pathlib.Path(TOP, build, 'bin').iterdir()]
+    subprocess.run(['make', '-s', '-C', TOP, 'MAKE=make ' + ' '.join(built), 'FLAVOUR=' + build.split('-')[-1],
+                    'DESTDIR=%s' % destdir, 'prefix=/opt/kv', *targets], check=True, umask=0o077)
+
+
+def files(directory):
+    return {str(p.relative_to(directory)) for p in directory.rglob('*') if not p.is_dir()}
+
+
+make('install', 'install-contrib')
+tap.equal({'bin/claviger', 'bin/clav_backup', 'include/claviger/module.h', 'lib/claviger/audit_log.so'} - files(prefix),
+          set(), 'programs, headers and modules are installed')
+tap.equal(files(pathlib.Path(TOP, 'doc')) - files(prefix / 'share/doc/claviger'), set(), 'all documents are installed')
+tap.equal([p for p in destdir.rglob('*') if p.stat().st_mode & 0o7777 not in (0o644, 0o755)], [],
+          'modes do not depend on the umask')
+
+units = {p.name: p.read_text() for p in (prefix / 'lib/systemd/system').iterdir()}
+tap.equal(len(units), 6, 'six units')
+for name, text in sorted(units.items()):
+    tap.ok(not re.search(r'@\w+@|[<>]', text) and ('%i' in text) == ('@' in name), name + ' has no marks left', text)
+    if name.endswith('.service'):
+        tap.ok('ExecStart=/opt/kv/bin/' in text and 'ProtectSystem=strict' in text,
+               name + ' has the prefix and the hardening', text)
+
+foreign = {'opt/kv/bin/clav_mine', 'opt/kv/lib/claviger/mine.so', 'opt/kv/share/doc/claviger/notes'}
+for name in foreign:
+    (destdir / name).touch()
+make('uninstall')
+tap.equal(files(destdir), foreign, 'uninstall removes all of our files, and no others')
+tap.ok(not (prefix / 'include/claviger').exists(), 'and our empty directories')
+tap.done()

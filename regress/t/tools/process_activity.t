@@ -1,0 +1,144 @@
+#!/usr/bin/python3
+"""Process titles, and slow requests in the log."""
+import json
+import os
+import re
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+from faults import claviger
+import console
+from claviger import error_of, wait_until
+from cluster import call, pb
+from jsonclient import JsonClient
+
+TAP = claviger.Tap()
+LOCKS = claviger.load_protos()['v3lockpb']
+LINE = re.compile(r'(LOG|WARNING): duration: \d+\.\d{3} ms  (?:rpc|statement)="([\w ]+)" outcome=(\w+) '
+                  r'address=127\.0\.0\.1:\d+ user=(".*")$', re.M)
+NO_WARNINGS = '--warning-unary-request-duration=1h'
+HOSTILE = 'e ve\n\x1b[2J"%n' + 'x' * 100
+ENDLESS = 'WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r) SELECT count(*) FROM r'
+
+
+def title(pid):
+    try:
+        with open('/proc/%d/cmdline' % pid) as file:
+            return file.read().rstrip('\0')
+    except OSError:
+        return ''
+
+
+def titles(server):
+    return {title(p.pid) for p in claviger.processes(server)}
+
+
+def shows(server, text):
+    TAP.ok(wait_until(lambda: 'claviger: ' + text in titles(server)), 'a title is: ' + text, titles(server))
+
+
+def logged(server, action):
+    """(level, name, outcome, user) of the new lines.  The server logs before it answers."""
+    position = os.path.getsize(server.log)
+    action()
+    return [(*line[:3], json.loads(line[3])) for line in LINE.findall(claviger.log_since(server, position))]
+
+
+def log_in(server, name):
+    client = claviger.Client(server)
+    return client.with_token(call(client, 'Auth/Authenticate', name=name, password='hush').token)
+
+
+def change(root, name, value):
+    root.ask("ALTER SYSTEM SET %s = '%s'; RELOAD" % (name, value))
+
+
+def change_file(server, root, text):
+    with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
+        file.write(text + '\n')
+    root.ask('RELOAD')
+
+
+def check_titles(server, alice, eve):
+    for name in ('raft worker', 'lessor', 'compactor', 'authenticator', 'steward'):
+        shows(server, name)
+    TAP.equal(title(server.process.pid).split('\0'), server.command(), 'the postmaster keeps its command line')
+    TAP.equal(logged(server, lambda: call(alice, 'KV/Range', key=b'a')), [], 'by default nothing is logged')
+    shows(server, 'alice 127.0.0.1 idle')
+    error_of(lambda: call(eve, 'KV/Range', key=b'a'))
+    shows(server, 'e?ve??[2J"%n'.ljust(63, 'x') + ' 127.0.0.1 idle')
+    error_of(lambda: call(eve.with_token(None), 'KV/Range', key=b'a'))
+    shows(server, '- 127.0.0.1 idle')
+
+
+def check_lines(server, root, alice, eve):
+    def put(client):
+        return logged(server, lambda: error_of(lambda: call(client, 'KV/Put', key=b'hush', value=b'hush')))
+
+    change(root, 'log_min_duration', 0)
+    TAP.equal(wait_until(lambda: [line for line in put(alice) if line[1] == 'Put']), [('LOG', 'Put', 'OK', 'alice')],
+              'a reload reaches open connections')
+    TAP.equal(put(JsonClient(server, token=alice.token)), [('LOG', 'Put', 'OK', 'alice')], 'JSON')
+    TAP.equal(wait_until(lambda: put(eve)), [('LOG', 'Put', 'PermissionDenied', HOSTILE[:63])], 'a hostile name')
+    TAP.equal(logged(server, lambda: error_of(lambda: log_in(server, 'hush'))),
+              [('LOG', 'Authenticate', 'InvalidArgument', '')], 'a name without proof is left out')
+    wait_until(lambda: logged(server, lambda: root.ask('SELECT 1')))
+    for outcome in ('OK', '42710'):
+        TAP.equal(logged(server, lambda: root.error("CREATE USER bob PASSWORD 'hush'")),
+                  [('LOG', 'CREATE ROLE', outcome, 'root')], 'one line for a statement: ' + outcome)
+    lines = logged(server, lambda: root.ask('BEGIN; DECLARE c CURSOR FOR SELECT 1; FETCH 1 FROM c; COMMIT'))
+    TAP.equal([line[1] for line in lines], ['BEGIN', 'DECLARE CURSOR', 'FETCH', 'COMMIT'], 'a cursor')
+
+    busy = console.Client(server, 'alice', 'hush')
+    busy.send(ENDLESS)
+    shows(server, 'alice 127.0.0.1 SELECT')
+    busy.close()
+    TAP.ok(wait_until(lambda: 'statement="SELECT" outcome=57014' in claviger.log_since(server, 0)), 'a query that is left')
+
+    alice.call('v3lockpb.Lock/Lock', LOCKS.LockRequest(name=b'l'), LOCKS.LockResponse)
+    alice.first('etcdserverpb.Watch/Watch', pb.WatchRequest(create_request=dict(key=b'a')), pb.WatchResponse, True)
+    wait_until(lambda: claviger.metric(server, 'etcd_debugging_mvcc_watch_stream_total') == 0)
+    change(root, 'log_min_duration', '1h')
+    TAP.ok(wait_until(lambda: not put(alice)), 'faster requests are not logged')
+    text = '\n'.join(re.findall('duration: .*', claviger.log_since(server, 0)))
+    TAP.equal([word for word in ('Lock', 'Watch', 'hush', alice.token) if word in text], [], 'nor locks, streams or secrets')
+
+
+def in_the_sandbox():
+    server = console.Server([NO_WARNINGS]).start()
+    server.set_up()
+    root = console.Client(server)
+    root.ask("CREATE USER alice PASSWORD 'hush' IN ROLE root")
+    alice = log_in(server, 'alice')
+    call(alice, 'Auth/UserAdd', name=HOSTILE, password='hush')
+    eve = log_in(server, HOSTILE)
+    check_titles(server, alice, eve)
+    check_lines(server, root, alice, eve)
+    change_file(server, root, 'update_process_title = false;')
+    TAP.ok(wait_until(lambda: not any('127.0.0.1' in text for text in titles(server))), 'titles can be turned off')
+    shows(server, 'backend')
+    change_file(server, root, 'update_process_title = true;')
+    shows(server, 'alice 127.0.0.1 idle')
+    server.stop()
+
+
+def client_gives_up():
+    points = faults.Points([('apply-before-batch', 'hold')])
+    server = claviger.Server(['--warning-unary-request-duration=1', '--log-min-duration=1'], env=points.env()).start()
+    client = claviger.Client(server)
+    held = points.arm('apply-before-batch', 'hold')
+    put = client.channel.unary_unary('/etcdserverpb.KV/Put').future(pb.PutRequest(key=b'a').SerializeToString())
+    shows(server, '- 127.0.0.1 Put')
+    time.sleep(0.002)           # the put must reach both limits
+    lines = logged(server, lambda: put.cancel() and shows(server, '- 127.0.0.1 idle'))
+    TAP.equal(lines, [('WARNING', 'Put', 'Canceled', '')], 'one line for both limits, also if the client gives up')
+    points.disarm(held)
+    server.stop()
+
+
+in_the_sandbox()
+if 'CLAVIGER_BINDIR' not in os.environ:
+    client_gives_up()
+TAP.done()

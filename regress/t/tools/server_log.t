@@ -1,0 +1,183 @@
+#!/usr/bin/python3
+"""The log as other programs read it: etcd's JSON, the journal's priorities, and
+files that are moved away while the server writes to them."""
+import datetime
+import json
+import os
+import signal
+import socket
+import ssl
+import struct
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import rawhttp2
+from claviger import wait_until
+
+TAP = claviger.Tap()
+
+
+def lines(path):
+    with open(path, 'rb') as file:
+        return file.read().split(b'\n')[:-1]
+
+
+def problem(line):
+    """What is wrong with a line, by the rules of etcd's test of its own log."""
+    try:
+        entry = json.loads(line.decode())
+        datetime.datetime.strptime(entry['ts'], '%Y-%m-%dT%H:%M:%S.%fZ')
+        known = entry['level'] in ('debug', 'info', 'warn', 'error')
+        return None if known and entry['caller'] and entry['msg'] and entry['pid'] and entry['process'] else 'a field'
+    except (ValueError, KeyError) as error:
+        return repr(error)
+
+
+# ---- JSON, from the first line on ----
+json_server = claviger.Server(['--logger=zap', '--log-format=json', '--log-level=debug'])
+json_server.start()
+json_server.stop()
+entries = lines(json_server.log)
+TAP.equal([(problem(line), line) for line in entries if problem(line)], [], 'each line is an object with etcd\'s fields')
+entries = [json.loads(line) for line in entries]
+TAP.equal({'postmaster', 'raft worker'} - {entry['process'] for entry in entries}, set(),
+          'those of other processes too')
+texts = '\n'.join(entry['msg'] for entry in entries)
+TAP.ok('ready to serve client requests' in texts and 'serving client traffic insecurely' in texts,
+       'with the texts that etcd\'s tests wait for', texts)
+TAP.ok(any('"logger" is accepted and ignored' in entry['msg'] for entry in entries),
+       'and with what was said before the settings were known', texts)
+
+# ---- a file that is moved away ----
+server = claviger.Server()
+log = os.path.join(server.dir, 'claviger.log')
+server.args += ['--log-outputs', log]
+server.start()
+connection, backend = claviger.connect(server, first=b'GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n')
+TAP.ok(connection.recv(100).startswith(b'HTTP/1.1 200'), 'a connection is served')
+TAP.equal(lines(server.log), [], 'with a log file nothing goes to standard error')
+
+
+def writers(path):
+    """Processes of the server that have this file open."""
+    found = set()
+    for pid in [server.process.pid] + [p.pid for p in claviger.processes(server)]:
+        for fd in os.listdir('/proc/%d/fd' % pid):
+            try:
+                if os.path.samefile('/proc/%d/fd/%s' % (pid, fd), path):
+                    found.add(pid)
+            except OSError:         # closed meanwhile, or no file
+                pass
+    return found
+
+
+def rotate(to):
+    before = writers(log)
+    os.rename(log, to)
+    server.process.send_signal(signal.SIGHUP)
+    wait_until(lambda: os.path.exists(log) and writers(log) == before)
+    return before, writers(log), writers(to)
+
+
+FLOOD = rawhttp2.PREFACE[1:] + rawhttp2.frame(rawhttp2.SETTINGS) * 300
+# it is at its first byte when the file is moved, and has a reason for a line afterwards
+rude, rude_backend = claviger.connect(server)
+before, after, left = rotate(log + '.1')
+TAP.ok(not {backend, rude_backend} & before and len(before) >= 5,
+       'postmaster, worker and auxiliaries have the file open, backends do not', repr(before))
+TAP.equal((after, left), (before, set()), 'all of them open it again on reload')
+rude.sendall(FLOOD)
+TAP.ok(wait_until(lambda: any(b'closing a connection' in line and b'[%d]' % rude_backend in line
+                              for line in lines(log))), 'the line of a backend comes into the new file', repr(lines(log)))
+rude.close()
+
+# ---- a backend writes while nobody copies its lines ----
+rude, rude_backend = claviger.connect(server)
+killed = claviger.auxiliary(server, 'logger')
+os.kill(killed, signal.SIGSTOP)
+rude.sendall(FLOOD)
+TAP.ok(claviger.are_gone(server, [rude_backend]), 'a backend does not wait for the logger')
+os.kill(killed, signal.SIGKILL)
+TAP.ok(wait_until(lambda: any(b'[%d]' % rude_backend in line for line in lines(log))),
+       'the next logger copies what the killed one has not', repr(lines(log)))
+rude.close()
+with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
+    file.write('max_txn_ops = "many";\n')
+before, after, left = rotate(log + '.2')
+TAP.equal((after, left), (before, set()), 'also when the settings have a mistake')
+TAP.ok(wait_until(lambda: any(b'settings not reloaded' in line for line in lines(log))), 'which the new file names')
+connection.close()
+server.stop()
+
+# ---- checks of a load balancer ----
+ca = claviger.make_certificates(server.dir)
+server = claviger.Server(['--cert-file', os.path.join(server.dir, 'server.crt'), '--key-file',
+                          os.path.join(server.dir, 'server.key')], tls=True)
+plain_port = claviger.free_port()
+server.args += ['--listen-client-urls', '%s,http://127.0.0.1:%d' % (server.url, plain_port)]
+server.start()
+P = claviger.load_protos()
+
+
+def check(port, goodbye, hello=b''):
+    """Connect, perhaps begin with TLS, and go: with FIN or with RST."""
+    checker = socket.create_connection(('127.0.0.1', port))
+    checker.sendall(hello)
+    if hello:
+        checker.recv(1)
+    if goodbye == 'reset':
+        checker.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0))
+    checker.close()
+
+
+def client_hello():
+    context = ssl.create_default_context(cafile=ca)
+    out = ssl.MemoryBIO()
+    try:
+        context.wrap_bio(ssl.MemoryBIO(), out, server_hostname='localhost').do_handshake()
+    except ssl.SSLWantReadError:
+        return out.read()
+
+
+def secured(context):
+    with socket.create_connection(('127.0.0.1', server.port)) as raw:
+        try:
+            context.wrap_socket(raw, server_hostname='localhost').close()
+        except ssl.SSLError:        # it is the point of one
+            pass
+
+
+probe = claviger.Client(server, ca=ca)
+before = lines(server.log)
+for port in (server.port, plain_port):
+    for goodbye in ('close', 'reset'):
+        check(port, goodbye)
+for goodbye in ('close', 'reset'):
+    check(server.port, goodbye, client_hello())
+secured(ssl.create_default_context(cafile=ca))
+answer = probe.call('grpc.health.v1.Health/Check', P['health'].HealthCheckRequest(),
+                    P['health'].HealthCheckResponse)
+probe.close()
+wait_until(lambda: len(claviger.children(server)) == 1)
+TAP.equal((answer.status, lines(server.log)), (1, before), 'checks of a load balancer leave no line in the log')
+secured(ssl.create_default_context())
+TAP.ok(wait_until(lambda: b'rejected connection on client endpoint' in b'\n'.join(lines(server.log))),
+       'a client that refuses the certificate does')
+server.stop()
+
+# ---- the journal ----
+journal = claviger.Server()
+reader, writer = os.pipe()
+st = os.fstat(writer)
+output = subprocess.Popen(
+    [os.path.join(claviger.BINDIR, 'claviger'), '--data-dir', journal.data, '--listen-client-urls', 'http://192.0.2.1:2379'],
+    stderr=writer, env=dict(journal.env, JOURNAL_STREAM='%d:%d' % (st.st_dev, st.st_ino)))
+output.wait()
+os.close(writer)
+with os.fdopen(reader) as stream:
+    text = stream.read()
+TAP.ok(text != '' and all(line[0] == '<' and line[2] == '>' for line in text.splitlines()),
+       'lines for the journal begin with their priority', text)
+TAP.done()

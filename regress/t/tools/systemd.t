@@ -1,0 +1,122 @@
+#!/usr/bin/python3
+"""The server as a unit of systemd: what it tells the manager, and which system
+calls it can do without."""
+import os
+import re
+import signal
+import socket
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import seccomp
+from claviger import wait_until
+
+P = claviger.load_protos()
+E = P['etcdserverpb']
+TAP = claviger.Tap()
+KV, AU, MA, LE = ('etcdserverpb.%s/' % name for name in ('KV', 'Auth', 'Maintenance', 'Lease'))
+
+
+class Manager:
+    """The other end of NOTIFY_SOCKET."""
+
+    def __init__(self, address):
+        self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        self.socket.bind(address)
+        self.messages = []
+
+    def next(self, seconds=60):
+        """The next message that is no ping; None if there is none."""
+        while True:
+            self.socket.settimeout(seconds * claviger.SLOW)
+            try:
+                message = self.socket.recv(4096).decode()
+            except socket.timeout:
+                return None
+            if message != 'WATCHDOG=1':
+                return message
+
+    def is_pinged(self, seconds):
+        self.socket.settimeout(seconds)
+        try:
+            return self.socket.recv(4096) == b'WATCHDOG=1'
+        except socket.timeout:
+            return False
+
+    def forget(self):
+        self.socket.settimeout(0)
+        try:
+            while True:
+                self.socket.recv(4096)
+        except BlockingIOError:
+            pass
+
+
+server = claviger.Server()
+path = os.path.join(server.dir, 'notify')
+manager = Manager(path)
+server.env.update(NOTIFY_SOCKET=path, WATCHDOG_USEC='300000')
+server.start()
+TAP.ok(manager.next().startswith('READY=1\n'), 'the manager is told when the server is ready')
+server.process.send_signal(signal.SIGHUP)
+TAP.ok(re.match(r'RELOADING=1\nMONOTONIC_USEC=\d+$', manager.next()), 'when it reloads')
+TAP.equal(manager.next(), 'READY=1', 'and when that is done')
+TAP.ok(manager.is_pinged(60), 'the watchdog is pinged')
+
+worker = claviger.raft_worker(server)
+os.kill(worker, signal.SIGSTOP)
+wait_until(lambda: 'has made no progress' in open(server.log).read(), 60)
+manager.forget()
+TAP.ok(not manager.is_pinged(1), 'but not while the raft worker makes no progress')
+os.kill(worker, signal.SIGCONT)
+TAP.ok(manager.is_pinged(60), 'and again when it does')
+
+server.process.send_signal(signal.SIGTERM)
+TAP.ok(manager.next().startswith('STOPPING=1\n'), 'the manager is told when it stops')
+TAP.equal(server.process.wait(60 * claviger.SLOW), 0, 'which it does')
+
+# ---- a stop as systemd does it: SIGTERM to all processes of the unit ----
+server = claviger.Server().start()
+connection, backend = claviger.connect(server)
+own = [p.pid for p in claviger.processes(server) if p.pid != backend]
+for pid in own:
+    os.kill(pid, signal.SIGTERM)
+client = claviger.Client(server)
+client.call(KV + 'Put', E.PutRequest(key=b'a', value=b'b'), E.PutResponse)
+TAP.ok(set(own) <= {p.pid for p in claviger.processes(server)}, 'the raft worker and its helpers end after the clients')
+client.close()
+connection.close()
+os.killpg(server.process.pid, signal.SIGTERM)
+TAP.equal(server.process.wait(60 * claviger.SLOW), 0, 'so that the server stops in order')
+
+# ---- a hardened unit ----
+if seccomp.is_possible():
+    server = claviger.Server(claviger.CHEAP_LOGINS)
+    name = 'claviger-test-%d' % os.getpid()
+    manager = Manager('\0' + name)
+    server.env['NOTIFY_SOCKET'] = '@' + name
+    # at its end, the leak sanitizer traces the process
+    server.env['ASAN_OPTIONS'] = server.env.get('ASAN_OPTIONS', '') + ':detect_leaks=0'
+    server.popen = {'preexec_fn': seccomp.hardened()}
+    server.start()
+    TAP.ok(manager.next().startswith('READY=1\n'), 'a server with the filter of a hardened unit is ready')
+    client = claviger.Client(server)
+    lease = client.call(LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=100), E.LeaseGrantResponse).ID
+    client.call(KV + 'Put', E.PutRequest(key=b'a', value=b'b', lease=lease), E.PutResponse)
+    client.call(MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse)
+    TAP.ok(client.stream(MA + 'Snapshot', E.SnapshotRequest(), E.SnapshotResponse), '  takes a snapshot')
+    client.call(AU + 'UserAdd', E.AuthUserAddRequest(name='root', password='x'), E.AuthUserAddResponse)
+    client.call(AU + 'UserGrantRole', E.AuthUserGrantRoleRequest(user='root', role='root'), E.AuthUserGrantRoleResponse)
+    client.call(AU + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse)
+    client.token = client.call(AU + 'Authenticate', E.AuthenticateRequest(name='root', password='x'),
+                               E.AuthenticateResponse).token
+    answer = client.call(KV + 'Range', E.RangeRequest(key=b'a'), E.RangeResponse)
+    TAP.equal(answer.kvs[0].value, b'b', '  and answers after a login')
+    client.close()
+    os.kill(claviger.raft_worker(server), signal.SIGKILL)
+    TAP.ok(claviger.wait_restart(server, 0), '  starts over')
+    TAP.equal(server.stop(), 0, '  and stops')
+    with open(server.log) as log:
+        TAP.ok('not permitted' not in log.read(), '  the log has nothing about calls that were refused')
+TAP.done()

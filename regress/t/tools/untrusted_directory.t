@@ -1,0 +1,66 @@
+#!/usr/bin/python3
+"""A data directory that another user has prepared: the server uses nothing of it,
+and what symbolic links in it lead to stays as it is.  Needs root."""
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+
+TAP = claviger.Tap()
+STRANGER = 54321                # nobody on this machine
+
+
+def refusal(server):
+    """The log of a server that does not start."""
+    try:
+        server.start()
+        return 'it has started'
+    except RuntimeError as error:
+        return str(error)
+
+
+def prepare(name, text=None, target=None):
+    """A server whose directory is open to everybody, with a file or a link by a stranger."""
+    server = claviger.Server()
+    os.mkdir(server.data)
+    os.chmod(server.data, 0o777)
+    path = os.path.join(server.data, name)
+    if target:
+        os.symlink(target, path)
+    else:
+        with open(path, 'w') as file:
+            file.write(text)
+    os.lchown(path, STRANGER, STRANGER)
+    return server
+
+
+def see_refusal(server, what):
+    text = refusal(server)
+    TAP.ok('belongs to another user (uid %d)' % STRANGER in text, what, text)
+
+
+if os.geteuid() != 0:
+    print('1..0 # SKIP needs root')
+    sys.exit(0)
+
+server = prepare('claviger.init', 'x')
+precious = os.path.join(server.dir, 'precious')
+os.makedirs(os.path.join(precious, 'kept'))
+os.symlink(precious, os.path.join(server.data, 'log'))
+see_refusal(server, 'an initialisation that a stranger has begun is not completed')
+TAP.equal(os.listdir(precious), ['kept'], 'and nothing is removed where a link leads')
+
+victim = os.path.join(server.dir, 'victim')
+with open(victim, 'w') as file:
+    file.write('precious')
+see_refusal(prepare('claviger.lock', target=victim), 'a link in the place of the lock is not followed')
+TAP.equal(open(victim).read(), 'precious', 'and the file keeps its contents')
+
+see_refusal(prepare('claviger.conf', 'max_connections = 7;'), 'a stranger cannot give settings')
+
+server = prepare('claviger.conf', 'max_connections = 7;')
+os.chmod(server.data, 0o755)
+server.start()
+TAP.equal(server.stop(), 0, 'where nobody else can write, the administrator has put the file there')
+TAP.done()
