@@ -23,7 +23,7 @@ GRAMMAR_C := $(BUILDDIR)/gen/console/grammar.c
 GRAMMAR_H := $(GRAMMAR_C:.c=.h)
 GRAMMAR_OBJ := $(GRAMMAR_C:.c=.o)
 
-MAIN_OBJ := $(BUILDDIR)/src/backend/main/main.o
+MAIN_OBJ := $(BUILDDIR)/src/backend/postmaster/main.o
 SERVER_OBJ := $(call objects_in,src/backend src/common) $(GRAMMAR_OBJ) $(PROTO_OBJ)
 ARCHIVE := $(BUILDDIR)/libclaviger.a
 # what the tools share; tests of a tool's files link all of src/frontend
@@ -51,7 +51,7 @@ all: $(PROGRAMS)  ## build the server and its tools
 
 # Thin archives name their objects and do not copy them.
 $(ARCHIVE): $(filter-out $(MAIN_OBJ),$(SERVER_OBJ))
-$(TOOLS_ARCHIVE): $(call objects_in,$(addprefix src/frontend/,etcdfile remote secretline snapinput))
+$(TOOLS_ARCHIVE): $(call objects_in,src/frontend/common)
 $(FRONTEND_ARCHIVE): $(call objects_in,src/frontend)
 $(BUILDDIR)/%.a:
 	@rm -f $@
@@ -114,13 +114,13 @@ $(BUILDDIR)/gen/proto/%.pb-c.c $(BUILDDIR)/gen/proto/%.pb-c.h &: src/common/prot
 $(BUILDDIR)/gen/%.o: $(BUILDDIR)/gen/%.c $(PROTO_H) | $(LIBRARIES_FOUND)
 	$(CC) $(CPPFLAGS_ALL) -I$(BUILDDIR)/gen/proto -std=gnu11 $(OPTIMIZE) $(LTO) $(HARDENING) $(SANITIZE) -w -c -o $@ $<
 
-$(GRAMMAR_C) $(GRAMMAR_H) &: src/backend/console/sql/grammar.y
+$(GRAMMAR_C) $(GRAMMAR_H) &: src/backend/console/parser/grammar.y
 	@mkdir -p $(@D)
 	$(BISON) -Wall -Werror -o $(GRAMMAR_C) --defines=$(GRAMMAR_H) $<
 
 # its actions are our code
 $(GRAMMAR_OBJ): $(GRAMMAR_C)
-	$(CC) $(CPPFLAGS_ALL) -Isrc/backend/console/sql $(CFLAGS_ALL) -MMD -MP -c -o $@ $<
+	$(CC) $(CPPFLAGS_ALL) -Isrc/backend/console/parser $(CFLAGS_ALL) -MMD -MP -c -o $@ $<
 
 $(BUILDDIR)/%.o: %.c | $(LIBRARIES_FOUND) $(PROTO_H) $(GRAMMAR_H)
 	@mkdir -p $(@D)

@@ -15,8 +15,8 @@
 #include "utils/clock.h"
 
 /* this layer and below */
-#include "auth/authorize.h"
-#include "auth/authstate.h"
+#include "authstore/authstore.h"
+#include "authz/authorize.h"
 
 #include "../unit/unit_auth.h"
 

@@ -21,7 +21,7 @@
 #include "utils/clock.h"
 
 /* this layer and below */
-#include "auth/jwt.h"
+#include "authn/jwt/token_jwt.h"
 
 #define NOW INT64_C(1700000000)
 

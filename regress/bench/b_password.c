@@ -19,7 +19,7 @@
 #include "utils/clock.h"
 
 /* this layer and below */
-#include "auth/password.h"
+#include "authn/password.h"
 
 #define MAX_PROCESSES 64
 

@@ -9,8 +9,8 @@
 #include "utils/clock.h"
 
 /* this layer and below */
-#include "mvcc/mvcc.h"
-#include "mvcc/vlog.h"
+#include "state/mvcc/mvcc.h"
+#include "state/mvcc/vlog.h"
 
 #define STORE_BYTES ((size_t) 4096 * 1024 * 1024)
 #define NKEYS 100000

@@ -12,7 +12,7 @@
 #include <isa-l/crc.h>
 
 /* this layer and below */
-#include "raft/archive.h"
+#include "raftworker/archive/archive.h"
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -15,7 +15,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "auth/authstate.h"
+#include "authstore/authstore.h"
 
 #define NAME BYTES_LITERAL("fuzz")
 
@@ -42,7 +42,7 @@ start_once(void)
 	store_draft()->auth_revision = 1;
 }
 
-/* authrecord.c: over length of the name, name and record */
+/* record.c: over length of the name, name and record */
 static void
 put_crc(Buf *record)
 {

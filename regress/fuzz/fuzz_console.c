@@ -1,7 +1,7 @@
 /*
  * fuzz_console.c
  *	  Sequences of messages into a whole console session: protocol, execute,
- *	  grammar and engine, on a real store.  Only ask.h is a double.
+ *	  grammar and engine, on a real store.  Only subrequest.h is a double.
  *
  * The first byte has the OPTION bits.  Each further line is one step.  In it, s
  * and p are one character each, the name of a statement and of a portal; a space
@@ -36,10 +36,10 @@
 
 /* this layer and below */
 #include "common/modulewire.h"
-#include "console/ask.h"
 #include "console/engine/fiber.h"
 #include "console/pgsession.h"
-#include "console/protocol/pgmessage.h"
+#include "console/pgwire/pgmessage.h"
+#include "console/subrequest.h"
 #include "request/identify.h"
 
 #include "../unit/console_store.h"

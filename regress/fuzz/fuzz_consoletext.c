@@ -10,9 +10,9 @@
 #include "lib/buf.h"
 
 /* this layer and below */
+#include "common/keytext.h"
+#include "common/timetext.h"
 #include "console/engine/arraytext.h"
-#include "console/keytext.h"
-#include "console/timetext.h"
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -16,8 +16,8 @@
 #include "utils/elog.h"
 
 /* the program */
-#include "../../src/frontend/etcdfile/etcdwal.h"
-#include "../../src/frontend/etcdfile/importauth.h"
+#include "frontend/common/etcdfile/etcdwal.h"
+#include "frontend/common/etcdfile/importauth.h"
 
 #define PAGE_BYTES 64
 

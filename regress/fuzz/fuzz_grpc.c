@@ -14,7 +14,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "rpc/grpc.h"
+#include "protocol/grpc/grpc.h"
 
 #include "../unit/grpc_double.h"
 #include "../unit/http_echo.h"

@@ -15,9 +15,9 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "dispatch/decode.h"
-#include "gateway/json.h"
-#include "gateway/jsonsplit.h"
+#include "protocol/http/json.h"
+#include "protocol/http/jsonsplit.h"
+#include "request/dispatch/decode.h"
 
 int64_t		guc_max_txn_ops = 128;
 

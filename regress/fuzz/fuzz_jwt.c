@@ -25,7 +25,7 @@
 #include "lib/utf8.h"
 
 /* this layer and below */
-#include "auth/jwt.h"
+#include "authn/jwt/token_jwt.h"
 #include "claviger/jose.h"
 
 #define SECRET "0123456789abcdef0123456789abcdef"

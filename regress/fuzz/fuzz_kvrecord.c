@@ -7,7 +7,7 @@
 #include "server.h"
 
 /* this layer and below */
-#include "mvcc/kvrecord.h"
+#include "state/mvcc/kvrecord.h"
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

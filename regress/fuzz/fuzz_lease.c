@@ -11,8 +11,8 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "lease/lease.h"
-#include "lease/renewal.h"
+#include "state/lease/lease.h"
+#include "state/lease/renewal.h"
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

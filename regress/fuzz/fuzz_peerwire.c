@@ -8,7 +8,7 @@
 #include "server.h"
 
 /* this layer and below */
-#include "../../src/backend/peer/wire.h"
+#include "raftworker/transport/wire.h"
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -8,7 +8,7 @@
 #include "server.h"
 
 /* this layer and below */
-#include "console/protocol/pgtypes.h"
+#include "console/pgwire/pgtypes.h"
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

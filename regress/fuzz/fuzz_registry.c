@@ -9,10 +9,10 @@
 #include "server.h"
 
 /* this layer and below */
+#include "state/watch/registry.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
-#include "watch/registry.h"
 
 #define SLOTS 4
 

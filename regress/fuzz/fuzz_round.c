@@ -6,7 +6,7 @@
 #include "server.h"
 
 /* this layer and below */
-#include "compare/round.h"
+#include "raftworker/corrupt/round.h"
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -8,7 +8,7 @@
 #include "server.h"
 
 /* this layer and below */
-#include "comm/signing.h"
+#include "net/tls/signing.h"
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -13,7 +13,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "snapshot/snapfile.h"
+#include "state/snapshot/snapfile.h"
 
 #define PREAMBLE_BYTES 12
 #define BLOCK_HEADER_BYTES 9

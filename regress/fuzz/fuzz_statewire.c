@@ -6,7 +6,7 @@
 #include "server.h"
 
 /* this layer and below */
-#include "snapshot/statewire.h"
+#include "state/snapshot/statewire.h"
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -14,7 +14,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "gateway/route.h"
+#include "protocol/http/route.h"
 
 #include "http_feed.h"
 

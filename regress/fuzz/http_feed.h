@@ -9,7 +9,7 @@
 #ifndef HTTP_FEED_H
 #define HTTP_FEED_H
 
-#include "gateway/http.h"
+#include "protocol/http/http.h"
 #include "utils/clock.h"
 
 #include "../unit/gateway_double.h"

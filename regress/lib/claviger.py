@@ -120,7 +120,7 @@ def free_port():
     raise RuntimeError('no free port from %d to %d' % (first, beyond - 1))
 
 
-# auxiliary/auxlist.h; the names by which top shows them
+# storage/ipc/auxlist.h; the names by which top shows them
 AUXILIARIES = ('clav lessor', 'clav compactor', 'clav signer', 'clav authentica', 'clav logger',
                'clav steward')
 RAFT_WORKER = 'clav consensus'

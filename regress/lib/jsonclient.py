@@ -32,7 +32,7 @@ def routes():
     methods = {symbol: method for symbol, method, _, _ in rpcs()}
     found = {}
     for path, symbol in re.findall(r'ROUTE\("([^"]+)", (\w+)\)',
-                                   open(os.path.join(claviger.TOP, 'src/backend/gateway/routelist.h')).read()):
+                                   open(os.path.join(claviger.TOP, 'src/backend/protocol/http/routelist.h')).read()):
         found.setdefault(methods[symbol], []).append(path)
     return found
 

@@ -1,4 +1,4 @@
-"""The hello of the protocol between members (src/backend/peer/wire.c)."""
+"""The hello of the protocol between members (src/backend/raftworker/transport/wire.c)."""
 import socket
 import ssl
 import struct

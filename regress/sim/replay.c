@@ -16,13 +16,13 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "apply/apply.h"
-#include "auth/authstate.h"
-#include "lease/lease.h"
-#include "member/member.h"
-#include "mvcc/mvcc.h"
+#include "authstore/authstore.h"
 #include "postmaster/subsystems.h"
 #include "sim.h"
+#include "state/apply/apply.h"
+#include "state/lease/lease.h"
+#include "state/membership/member.h"
+#include "state/mvcc/mvcc.h"
 #include "storage/bdb/persist.h"
 #include "storage/ipc/control.h"
 

@@ -15,10 +15,10 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "console/engine.h"
-#include "lease/lease.h"
-#include "mvcc/mvcc.h"
+#include "console/sqlexec.h"
 #include "request/callhistory.h"
+#include "state/lease/lease.h"
+#include "state/mvcc/mvcc.h"
 #include "storage/ipc/namedcounter.h"
 #include "subsystem_doubles.h"
 #include "unit_auth.h"

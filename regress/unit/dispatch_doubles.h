@@ -13,33 +13,33 @@
 #ifndef DISPATCH_DOUBLES_H
 #define DISPATCH_DOUBLES_H
 
-#include "auth/authstate.h"
-#include "auth/freshness.h"
-#include "auth/hashcipher.h"
-#include "auth/password.h"
-#include "auth/login.h"
-#include "auth/permhistory.h"
-#include "auth/proof.h"
-#include "auth/sessiontoken.h"
-#include "auth/rules.h"
-#include "auth/denials.h"
-#include "auth/usage.h"
-#include "storage/ipc/watchboard.h"
+#include "authn/hba/hba_check.h"
+#include "authn/password.h"
+#include "authn/sessionauth.h"
+#include "authn/sessiontoken.h"
+#include "authn/staleness.h"
+#include "authstore/authstore.h"
+#include "authstore/hashcipher.h"
+#include "authstore/permhistory.h"
+#include "authstore/simpletoken.h"
+#include "authz/denials.h"
+#include "authz/keyusage.h"
 #include "command/command.h"
-#include "dispatch/dispatch.h"
-#include "lease/lease.h"
 #include "lib/pbwire.h"
-#include "member/member.h"
-#include "mvcc/mvcc.h"
-#include "mvcc/vlog.h"
+#include "request/dispatch/dispatch.h"
 #include "request/handler.h"
 #include "request/lifecycle.h"
-#include "snapshot/walk.h"
+#include "state/lease/lease.h"
+#include "state/membership/member.h"
+#include "state/mvcc/mvcc.h"
+#include "state/mvcc/vlog.h"
+#include "state/snapshot/walk.h"
+#include "state/watch/watch.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
+#include "storage/ipc/procstat_watch.h"
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
-#include "watch/watch.h"
 
 #include "guc_double.h"
 
@@ -407,7 +407,7 @@ ring_submit(SubmitKind kind, uint64_t request_id, Bytes payload)
 }
 
 bool
-permhistory_was_readable(const StoreVersion *v, uint64_t since,
+authorize_read_since(const StoreVersion *v, uint64_t since,
 						 const Identity *identity, const KeyRange *range)
 {
 	return true;

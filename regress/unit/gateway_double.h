@@ -16,11 +16,11 @@
 #include "v3electionpb.pb-c.h"
 #include "v3lockpb.pb-c.h"
 
-#include "alarm/alarm.h"
 #include "command/command.h"
-#include "dispatch/dispatch.h"
-#include "gateway/metrics.h"
+#include "protocol/http/metrics.h"
+#include "request/dispatch/dispatch.h"
 #include "request/lifecycle.h"
+#include "state/alarm/alarm.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
 

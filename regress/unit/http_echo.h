@@ -1,6 +1,6 @@
 /*
  * http_echo.h
- *	  A handler of comm/http.h that answers with the body it got, for the tests
+ *	  A handler of protocol/httptransport.h that answers with the body it got, for the tests
  *	  of its carriers.
  *
  * The path says what else: /early is answered before the body, /wait not at
@@ -10,8 +10,8 @@
 #ifndef HTTP_ECHO_H
 #define HTTP_ECHO_H
 
-#include "comm/http.h"
 #include "lib/buf.h"
+#include "protocol/httptransport.h"
 
 struct HttpExchange
 {

@@ -9,8 +9,8 @@
 #ifndef PG_CLIENT_H
 #define PG_CLIENT_H
 
-#include "console/protocol/pgmessage.h"
 #include "console/pgsession.h"
+#include "console/pgwire/pgmessage.h"
 #include "utils/clock.h"
 
 #include "execute_double.h"

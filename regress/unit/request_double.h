@@ -6,7 +6,7 @@
 #ifndef REQUEST_DOUBLE_H
 #define REQUEST_DOUBLE_H
 
-#include "dispatch/dispatch.h"
+#include "request/dispatch/dispatch.h"
 #include "request/lifecycle.h"
 
 #define DOUBLE_MAX 4096

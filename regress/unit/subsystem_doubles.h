@@ -9,8 +9,8 @@
 #define SUBSYSTEM_DOUBLES_H
 
 #include "storage/ipc/control.h"
-#include "storage/ipc/board.h"
 #include "storage/ipc/mailbox.h"
+#include "storage/ipc/procstat.h"
 #include "storage/ipc/published.h"
 #include "storage/ipc/ring.h"
 

@@ -21,7 +21,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "auth/authstate.h"
+#include "authstore/authstore.h"
 #include "common/keyrange.h"
 #include "common/logop.h"
 #include "storage/cow/store.h"

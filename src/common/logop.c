@@ -21,7 +21,7 @@
  * regress/fuzz/fuzz_logop.c checks this.
  *
  * A build reads and writes one format.  Any change of it needs a new
- * ENTRY_VERSION and a new DATA_FORMAT (raft/worker/datadir.h).
+ * ENTRY_VERSION and a new DATA_FORMAT (raftworker/bootstrap/datadir.h).
  */
 #include "server.h"
 
@@ -29,8 +29,8 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "common/limits.h"
 #include "common/logop.h"
+#include "common/policy.h"
 
 /* Versions 1 to 4 have been on disks, and are not used again. */
 #define ENTRY_VERSION 5

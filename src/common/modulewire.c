@@ -13,9 +13,9 @@
 #include "server.h"
 
 /* this layer and below */
-#include "common/limits.h"
 #include "common/logop.h"
 #include "common/modulewire.h"
+#include "common/policy.h"
 
 void
 module_question_encode(const ModuleQuestion *question, Buf *out)

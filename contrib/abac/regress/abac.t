@@ -19,7 +19,7 @@ def rules(*lines):
 
 
 def limits(module, user, *roles, address='192.0.2.7'):
-    """The result, and (deny or allow, access, key, end) for each range; see src/include/common/limits.h."""
+    """The result, and (deny or allow, access, key, end) for each range; see src/include/common/policy.h."""
     answer = module.ask('limit', user, roles=roles, address=address)
     reader = Reader(answer.limits[1:])
     found = []

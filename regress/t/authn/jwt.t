@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Transcript T3: signed tokens (JWT), with etcdctl and openssl as the other side.
 
-What a token must be is tested by t_jwt; here a running server makes, checks and
+What a token must be is tested by t_token_jwt; here a running server makes, checks and
 refuses them, exchanges keys, and goes on without its authenticator.
 """
 import base64

@@ -69,7 +69,7 @@ def missing_server_tests():
 
 
 def missing_unit_tests():
-    """The manual cites a program as `t_token`, and some of its cases as `t_token`: `first`, `second`."""
+    """The manual cites a program as `t_token_simple`, and some of its cases as `t_token_simple`: `first`, `second`."""
     for path, text in DOCUMENTS.items():
         for program, cases in re.findall(r'`(?:\w+/)*(t_\w+)`(?:: ((?:`\w+`(?:, )?)+))?', text):
             if program not in UNIT_TESTS:

@@ -99,7 +99,7 @@ def test_targets():
 
 
 def set_format(path, number):
-    """Rewrite the header of an archive file (raft/archive/format.c), with its CRC32C."""
+    """Rewrite the header of an archive file (raftworker/archive/format.c), with its CRC32C."""
     with open(path, 'r+b') as file:
         frame = bytearray(file.read(52)[12:])
         frame[4] = number

@@ -4,7 +4,7 @@ next one grow, and begin anew when one has served well.  A server that waits can
 be stopped, and a client's connection waits.
 
 "Soon" is twice worker_restart_pause, so that is long here: a starved machine may
-take seconds from one death to the next.  (That pauses grow no further: t_restartpause.)"""
+take seconds from one death to the next.  (That pauses grow no further: t_backoff.)"""
 import os
 import re
 import resource

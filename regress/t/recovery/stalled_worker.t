@@ -2,7 +2,7 @@
 # check-long: no asan
 """The raft worker makes no progress: clients get errors, /livez says so, and the
 postmaster replaces a worker that is stopped, but not one that waits for its disk.
-(How long each takes, and what a pause of the whole machine does: t_stallwatch.)"""
+(How long each takes, and what a pause of the whole machine does: t_watchdog.)"""
 import os
 import select
 import signal

@@ -3,7 +3,7 @@
  *	  The RPCs for users, roles and permissions, and AuthEnable and AuthDisable.
  *
  * authenticate.c has Authenticate.  A change becomes a log operation.  Apply
- * checks the rules that depend on existing users and roles (auth/authstate.h);
+ * checks the rules that depend on existing users and roles (authstore/authstore.h);
  * this file checks only what the log operation does not contain.  The client's
  * rights are checked first, so that a client without them learns nothing and
  * costs no time for hashing a password.
@@ -19,11 +19,11 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "answer.h"
-#include "auth/authstate.h"
-#include "auth/password.h"
+#include "authn/password.h"
+#include "authstore/authstore.h"
 #include "command/command.h"
 #include "pbbytes.h"
+#include "readpinned.h"
 #include "request/handler.h"
 #include "request/status.h"
 #include "secret.h"
@@ -359,7 +359,7 @@ on_hashed(Request *req, const Verdict *verdict)
 	return request_propose(req, op, NULL);
 }
 
-/* Let the earlier password go on for password_grace; see auth/passwordpair.h. */
+/* Let the earlier password go on for password_grace; see authstore/passwordpair.h. */
 static Bytes
 with_grace(Request *req, Bytes phc)
 {

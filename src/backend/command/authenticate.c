@@ -6,7 +6,7 @@
  *	  |  read barrier: another member may have changed the password
  *	ask                     is authentication on?
  *	  |  the authenticator hashes the password, and makes the token known to all
- *	  |  members (auxiliary/authenticator.c)
+ *	  |  members (authn/authenticator/authenticator.c)
  *	on_verdict              answers with the token, or with one error for an unknown
  *	                        user, a user without a password and a wrong password
  */
@@ -19,9 +19,9 @@
 #include "lib/pbwire.h"
 
 /* this layer and below */
-#include "auth/authstate.h"
-#include "auth/denials.h"
-#include "auth/rules.h"
+#include "authn/hba/hba_check.h"
+#include "authstore/authstore.h"
+#include "authz/denials.h"
 #include "command/command.h"
 #include "request/handler.h"
 #include "secret.h"

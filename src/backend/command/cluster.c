@@ -3,7 +3,7 @@
  *	  MemberAdd, MemberRemove, MemberUpdate and MemberPromote.
  *
  * Each is a log operation on the member table, and apply has the last word on
- * it (member/change.c).  This file adds what only a running member knows: which
+ * it (state/membership/change.c).  This file adds what only a running member knows: which
  * of the others are alive, and how far they have come.
  *
  *	barrier -> rights -> judge -> propose -> wait for raft -> answer
@@ -31,10 +31,10 @@
 
 /* this layer and below */
 #include "command/command.h"
-#include "member/change.h"
-#include "member/urls.h"
 #include "memberlist.h"
 #include "request/handler.h"
+#include "state/membership/change.h"
+#include "state/membership/urls.h"
 #include "storage/ipc/raftstatus.h"
 
 typedef struct Change

@@ -16,13 +16,13 @@
 #include "lib/pbwire.h"
 
 /* this layer and below */
-#include "answer.h"
 #include "command/command.h"
-#include "contend.h"
-#include "mvcc/mvcc.h"
+#include "mutex.h"
 #include "pbbytes.h"
+#include "readpinned.h"
 #include "request/handler.h"
-#include "watch/watch.h"
+#include "state/mvcc/mvcc.h"
+#include "state/watch/watch.h"
 
 enum
 {

@@ -24,11 +24,11 @@
 #include "lib/pbwire.h"
 
 /* this layer and below */
-#include "auth/authstate.h"
+#include "authstore/authstore.h"
 #include "command/command.h"
-#include "mvcc/mvcc.h"
 #include "request/handler.h"
-#include "snapshot/walk.h"
+#include "state/mvcc/mvcc.h"
+#include "state/snapshot/walk.h"
 
 /* about half a millisecond */
 #define SLICE_RECORDS 1000

@@ -16,8 +16,8 @@
 #include "lib/pbwire.h"
 
 /* this layer and below */
-#include "answer.h"
 #include "command/command.h"
+#include "readpinned.h"
 #include "request/handler.h"
 
 #define SERVICE_UNKNOWN \

@@ -8,7 +8,7 @@
  * of 0 and the stream goes on.  Any other error ends the stream.
  *
  * In a cluster each keepalive is a log entry.  A single member makes none
- * (lease/renewal.h), with one exception: after a checkpoint has saved a shorter
+ * (state/lease/renewal.h), with one exception: after a checkpoint has saved a shorter
  * remaining time, the renewal goes through the log once.  Otherwise a restart
  * would return to the shorter time.
  *
@@ -25,8 +25,8 @@
 
 /* this layer and below */
 #include "command/command.h"
-#include "lease/lease.h"
 #include "request/handler.h"
+#include "state/lease/lease.h"
 
 /* tries of a renewal, if rights or keys of the lease change at the same time */
 #define MAX_TRIES 16

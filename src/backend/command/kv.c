@@ -17,11 +17,11 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "answer.h"
 #include "command/command.h"
 #include "kvrequest.h"
-#include "mvcc/mvcc.h"
+#include "readpinned.h"
 #include "request/handler.h"
+#include "state/mvcc/mvcc.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
 

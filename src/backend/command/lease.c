@@ -20,11 +20,11 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "answer.h"
 #include "command/command.h"
-#include "lease/lease.h"
 #include "leaserequest.h"
+#include "readpinned.h"
 #include "request/handler.h"
+#include "state/lease/lease.h"
 #include "storage/ipc/raftstatus.h"
 
 /* LeaseGrantResponse, LeaseTimeToLiveResponse, LeaseLeasesResponse */

@@ -12,7 +12,7 @@
 
 /* this layer and below */
 #include "command/command.h"
-#include "contend.h"
+#include "mutex.h"
 #include "pbbytes.h"
 #include "request/handler.h"
 

@@ -14,12 +14,12 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "alarm/alarm.h"
-#include "answer.h"
-#include "auth/authstate.h"
+#include "authstore/authstore.h"
 #include "command/command.h"
-#include "member/member.h"
+#include "readpinned.h"
 #include "request/handler.h"
+#include "state/alarm/alarm.h"
+#include "state/membership/member.h"
 #include "storage/ipc/raftstatus.h"
 
 enum

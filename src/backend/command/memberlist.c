@@ -11,11 +11,11 @@
 #include "lib/pbwire.h"
 
 /* this layer and below */
-#include "answer.h"
 #include "command/command.h"
-#include "member/urls.h"
 #include "memberlist.h"
+#include "readpinned.h"
 #include "request/handler.h"
+#include "state/membership/urls.h"
 
 enum
 {

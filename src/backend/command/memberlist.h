@@ -6,7 +6,7 @@
 #define COMMAND_MEMBERLIST_H
 
 #include "lib/buf.h"
-#include "member/member.h"
+#include "state/membership/member.h"
 
 extern void memberlist_put_one(Buf *out, unsigned field,
 							   const MemberInfo *member);

@@ -31,11 +31,11 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "answer.h"
 #include "command/command.h"
 #include "kvrequest.h"
-#include "mvcc/mvcc.h"
+#include "readpinned.h"
 #include "request/handler.h"
+#include "state/mvcc/mvcc.h"
 #include "storage/ipc/control.h"
 
 #define FIRST_KEYS 10

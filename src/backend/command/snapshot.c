@@ -30,12 +30,12 @@
 #include "utils/injection.h"
 
 /* this layer and below */
-#include "answer.h"
-#include "auth/authstate.h"
-#include "auth/hashcipher.h"
+#include "authstore/authstore.h"
+#include "authstore/hashcipher.h"
 #include "command/command.h"
+#include "readpinned.h"
 #include "request/handler.h"
-#include "snapshot/walk.h"
+#include "state/snapshot/walk.h"
 #include "storage/ipc/raftstatus.h"
 
 /* the size of etcd's chunks */

@@ -2,7 +2,7 @@
  * watch.c
  *	  The Watch stream, which carries many watches.
  *
- *	client                          here                         watch/hub.c
+ *	client                          here                         state/watch/watchergroup.c
  *	create  -> right? shape? ->     created                      watch_start
  *	cancel  ->                      canceled                     watch_stop
  *	progress ->                     progress (at a turn's end) <- turn_end
@@ -35,15 +35,15 @@
 
 /* this layer and below */
 #include "command/command.h"
-#include "mvcc/mvcc.h"
-#include "mvcc/vlog.h"
 #include "pbbytes.h"
-#include "request/arrival.h"
 #include "request/handler.h"
+#include "request/recvlimit.h"
 #include "request/rpcstats.h"
+#include "state/mvcc/mvcc.h"
+#include "state/mvcc/vlog.h"
+#include "state/watch/watch.h"
 #include "storage/ipc/control.h"
-#include "watch/watch.h"
-#include "storage/ipc/watchboard.h"
+#include "storage/ipc/procstat_watch.h"
 
 /* limit for the memory of all watches of one connection */
 #define WATCHES_MAX_BYTES ((size_t) 64 * 1024 * 1024)
@@ -81,7 +81,7 @@ typedef struct StreamWatch
 	bool		no_delete;
 	bool		was_told;		/* got events since the last periodic progress */
 	size_t		bytes;			/* counted in total_bytes */
-	int			board_place;	/* see storage/ipc/watchboard.h */
+	int			board_place;	/* see storage/ipc/procstat_watch.h */
 	LIST_ENTRY(StreamWatch) bucket_link;
 	LIST_ENTRY(StreamWatch) link;	/* watches of the stream */
 	uint8_t		key[];			/* begin and end of the range */

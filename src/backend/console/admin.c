@@ -16,7 +16,7 @@
 
 /* this layer and below */
 #include "admin.h"
-#include "auth/authstate.h"
+#include "authstore/authstore.h"
 
 typedef struct Planner
 {

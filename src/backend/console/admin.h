@@ -7,10 +7,10 @@
 
 #include <protobuf-c/protobuf-c.h>
 
-#include "auth/inquiry.h"
+#include "authn/authmsg.h"
 #include "console/console.h"
-#include "request/request.h"
 #include "console/sql.h"
+#include "request/request.h"
 
 typedef struct AdminStep
 {

@@ -12,8 +12,8 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "auth/authorize.h"
-#include "auth/authstate.h"
+#include "authstore/authstore.h"
+#include "authz/authorize.h"
 #include "console/pgsession.h"
 #include "execute_internal.h"
 #include "request/identify.h"

@@ -22,11 +22,11 @@
 #include <sys/queue.h>
 
 #include "admin.h"
-#include "ask.h"
-#include "console/engine.h"
 #include "console/execute.h"
+#include "console/sqlexec.h"
 #include "reports.h"
 #include "settings.h"
+#include "subrequest.h"
 
 #define NAMEDATALEN 64
 

@@ -13,10 +13,10 @@
 #include "lib/array.h"
 
 /* this layer and below */
-#include "auth/authorize.h"
-#include "auth/authstate.h"
-#include "auth/usage.h"
-#include "console/keytext.h"
+#include "authstore/authstore.h"
+#include "authz/authorize.h"
+#include "authz/keyusage.h"
+#include "common/keytext.h"
 #include "reports.h"
 
 /* the parts of the requested range that the user's roles permit */

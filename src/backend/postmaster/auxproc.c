@@ -2,7 +2,7 @@
  * auxproc.c
  *	  Starts the auxiliary processes, and starts them again.
  *
- * One entry for each line of auxiliary/auxlist.h.  An auxiliary process changes
+ * One entry for each line of storage/ipc/auxlist.h.  An auxiliary process changes
  * nothing by itself, so its death is like a backend's: the slot is put right,
  * and a new process finds out from the store what there is to do.
  */
@@ -22,10 +22,10 @@
 
 /* this layer and below */
 #include "auxproc.h"
-#include "certwatch.h"
-#include "stallwatch.h"
+#include "postmaster/tlsreload.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
+#include "watchdog.h"
 
 #define PAUSE_MIN_MS 100
 /* a process that has run for so long is started again at once */
@@ -47,7 +47,7 @@ static AuxProc procs[AUX_COUNT] = {
 #define AUXILIARY(symbol, name_, main_fn, pause_max) \
 	{.name = name_, .main = main_fn, \
 	.pause_max_ms = pause_max},
-#include "auxiliary/auxlist.h"
+#include "storage/ipc/auxlist.h"
 #undef AUXILIARY
 };
 

@@ -1,6 +1,6 @@
 /*
  * auxproc.h
- *	  The postmaster's side of the auxiliary processes (auxiliary/auxlist.h).
+ *	  The postmaster's side of the auxiliary processes (storage/ipc/auxlist.h).
  *
  * Started when the raft worker is ready, and started again when they die.  The
  * pause before that grows from 0.1 s up to the bound in the list, so that a
@@ -11,8 +11,8 @@
 
 #include <stdbool.h>
 
-#include "auxiliary/auxiliary.h"
-#include "children.h"
+#include "postmaster/pmchild.h"
+#include "storage/ipc/auxprocess.h"
 
 /* fork those that are not there and whose time has come; PM_RUNNING only */
 extern void auxproc_start_due(void);

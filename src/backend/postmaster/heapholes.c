@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 /* this layer and below */
-#include "heapholes.h"
+#include "postmaster/heapholes.h"
 
 /* glibc caches free pieces of these sizes, each for its own size only */
 #define LARGEST_BYTES 1032

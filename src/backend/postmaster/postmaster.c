@@ -4,7 +4,7 @@
  *
  * It listens, starts the child processes and creates the shared memory.  It
  * never reads a client's bytes, opens no store and takes no lock, so that
- * errors of its children cannot affect it.  door.c decides which connections
+ * errors of its children cannot affect it.  postmaster/admission/admission.c decides which connections
  * get a process.
  *
  *	STARTING --worker ready--> RUNNING --SIGTERM/SIGINT--> DRAINING
@@ -28,7 +28,7 @@
  *
  * The server ends if the worker dies before it was ready once, because a new
  * one would fail in the same way.  If a worker dies soon after it was ready,
- * the pause before the next start grows (restartpause.c): on a full disk, for
+ * the pause before the next start grows (backoff.c): on a full disk, for
  * example, starts would otherwise keep the machine busy.  No worker starts if a
  * stop signal comes in CRASHED.
  *
@@ -64,38 +64,38 @@
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/injection.h"
+#include "utils/runchild.h"
 
 /* this layer and below */
-#include "auxiliary/modules.h"
+#include "authn/module/manager.h"
 #include "auxproc.h"
-#include "certwatch.h"
-#include "children.h"
-#include "consolelimit.h"
-#include "door.h"
-#include "errand.h"
-#include "exposure.h"
-#include "heapholes.h"
-#include "memguard.h"
+#include "backoff.h"
+#include "hbareload.h"
 #include "memlimit.h"
-#include "peer/peer.h"
+#include "oom.h"
+#include "postmaster/admission/admission.h"
+#include "postmaster/admission/clientaddr.h"
+#include "postmaster/heapholes.h"
 #include "postmaster/pidfile.h"
+#include "postmaster/pmchild.h"
 #include "postmaster/postmaster.h"
 #include "postmaster/subsystems.h"
-#include "raft/worker.h"
-#include "restartpause.h"
-#include "rulesfile.h"
+#include "postmaster/tlsreload.h"
+#include "raftworker/transport/peer.h"
+#include "raftworker/worker.h"
 #include "sdnotify.h"
-#include "sandbox.h"
 #include "selfcert.h"
-#include "source.h"
-#include "stallwatch.h"
+#include "session/consolelimit.h"
+#include "session/sandbox.h"
+#include "startwarn.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/procstat_log.h"
 #include "storage/ipc/published.h"
-#include "storage/ipc/logboard.h"
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 #include "tokencheck.h"
+#include "watchdog.h"
 
 #define MAX_LISTENERS 32
 #define AUXILIARY_SLOTS (1 + AUX_COUNT)	/* raft worker and auxiliaries */

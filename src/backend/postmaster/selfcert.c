@@ -25,11 +25,11 @@
 #include "lib/errtext.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/runchild.h"
 
 /* this layer and below */
-#include "comm/certmake.h"
-#include "comm/tls.h"
-#include "errand.h"
+#include "net/tls/certmake.h"
+#include "net/tls/tls.h"
 #include "selfcert.h"
 
 #define DAYS_A_YEAR 365
@@ -93,7 +93,7 @@ is_asked_for(void)
 	return guc_auto_tls && guc_cert_file[0] == '\0' && guc_key_file[0] == '\0';
 }
 
-/* Runs in a child of the postmaster; see errand.h. */
+/* Runs in a child of the postmaster; see utils/runchild.h. */
 static bool
 make_certificate(const void *names, char *error, size_t error_size)
 {

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "comm/listen.h"
+#include "net/listen.h"
 
 /*
  * Make the files for the hosts of these listeners unless they are there.  False

@@ -19,17 +19,17 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "auxiliary/modules.h"
-#include "certwatch.h"
-#include "comm/listen.h"
-#include "comm/validity.h"
-#include "door.h"
+#include "authn/module/manager.h"
+#include "hbareload.h"
 #include "memlimit.h"
-#include "peer/peer.h"
+#include "net/listen.h"
+#include "net/tls/expiry.h"
+#include "postmaster/admission/admission.h"
+#include "postmaster/admission/clientaddr.h"
 #include "postmaster/postmaster.h"
-#include "raft/worker.h"
-#include "rulesfile.h"
-#include "source.h"
+#include "postmaster/tlsreload.h"
+#include "raftworker/transport/peer.h"
+#include "raftworker/worker.h"
 #include "tokencheck.h"
 
 static bool check_addresses(void);

@@ -10,10 +10,10 @@
 
 /* lib and utils */
 #include "utils/guc.h"
+#include "utils/runchild.h"
 
 /* this layer and below */
-#include "auth/jwt.h"
-#include "errand.h"
+#include "authn/jwt/token_jwt.h"
 #include "tokencheck.h"
 
 static bool open_jwt(const void *setting, char *error, size_t error_size);

@@ -2,8 +2,8 @@
  * engine_internal.h
  *	  What the files of the engine share.
  */
-#ifndef ENGINE_INTERNAL_H
-#define ENGINE_INTERNAL_H
+#ifndef RAFT_ENGINE_INTERNAL_H
+#define RAFT_ENGINE_INTERNAL_H
 
 /* libraries */
 #include <raft.h>
@@ -168,4 +168,4 @@ extern bool guard13_may_take_over(const RaftEngine *engine, uint64_t id);
 extern bool guard14_leader_is_gone(const RaftEngine *engine, uint64_t now_ms);
 extern bool guard0_needs_round(void);
 
-#endif							/* ENGINE_INTERNAL_H */
+#endif							/* RAFT_ENGINE_INTERNAL_H */

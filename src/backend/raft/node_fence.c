@@ -10,7 +10,7 @@
  * again with a newer base index (request/request.c).
  *
  * Changes from the command's own member do not count, because a member keeps
- * the order of its proposals (raft/worker/authfence.c).  So many changes of one
+ * the order of its proposals (raftworker/authfence.c).  So many changes of one
  * role can be under way.
  *
  * A member that changes an object again and again would overtake each attempt of

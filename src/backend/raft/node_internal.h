@@ -2,8 +2,8 @@
  * node_internal.h
  *	  What the files of the node share.
  */
-#ifndef NODE_INTERNAL_H
-#define NODE_INTERNAL_H
+#ifndef RAFT_NODE_INTERNAL_H
+#define RAFT_NODE_INTERNAL_H
 
 #include "raft/node.h"
 #include "readround.h"
@@ -149,4 +149,4 @@ extern void reads_receive(RaftNode *node, const EngineMessage *message);
 extern void reads_advance(RaftNode *node);
 extern uint64_t reads_deadline_ms(const RaftNode *node);
 
-#endif							/* NODE_INTERNAL_H */
+#endif							/* RAFT_NODE_INTERNAL_H */

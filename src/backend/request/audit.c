@@ -4,10 +4,10 @@
  *
  * An event is sent when the decision falls, before anything is carried out, so
  * that it is not lost with a client that goes away.  The authenticator writes
- * the event of each login that it is asked about (auxiliary/logins.c).
+ * the event of each login that it is asked about (authn/authenticator/login.c).
  *
  * The backend writes what was asked and decided.  The authenticator adds the
- * user and the address, because it knows them better (auxiliary/audits.c).
+ * user and the address, because it knows them better (authn/authenticator/auditqueue.c).
  *
  * A permitted request names all of its keys, in several events if necessary, so
  * that padding hides none.  A refused request names only what was refused, and
@@ -32,13 +32,13 @@
 
 /* this layer and below */
 #include "audit.h"
-#include "auth/authstate.h"
-#include "auth/denials.h"
+#include "authstore/authstore.h"
+#include "authz/denials.h"
 #include "common/modulewire.h"
-#include "consult.h"
 #include "request/handler.h"
 #include "request/lifecycle.h"
 #include "request/request_internal.h"
+#include "servicecall.h"
 #include "storage/ipc/control.h"
 
 #define MAX_EVENTS 1000

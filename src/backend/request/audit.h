@@ -11,7 +11,7 @@
 #ifndef REQUEST_AUDIT_H
 #define REQUEST_AUDIT_H
 
-#include "auth/authorize.h"
+#include "authz/authorize.h"
 #include "request/request.h"
 
 /*

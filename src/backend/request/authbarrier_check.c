@@ -3,7 +3,7 @@
  *	  Tells whether a member that may lag can decide about a request alone.
  *
  * request_authorize() and request_permit() ask here.  If the member cannot
- * decide, confirm.c passes the auth barrier and runs the handler again.
+ * decide, authbarrier.c passes the auth barrier and runs the handler again.
  */
 #include "server.h"
 
@@ -11,9 +11,9 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "auth/authstate.h"
-#include "auth/freshness.h"
-#include "confirm.h"
+#include "authbarrier.h"
+#include "authn/staleness.h"
+#include "authstore/authstore.h"
 #include "request/handler.h"
 #include "storage/ipc/raftstatus.h"
 

@@ -25,19 +25,18 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "auth/login.h"
-#include "auth/permhistory.h"
-#include "auth/proof.h"
-#include "auth/sessiontoken.h"
-#include "auth/usage.h"
 #include "audit.h"
-#include "confirm.h"
-#include "consult.h"
+#include "authbarrier.h"
+#include "authn/sessionauth.h"
+#include "authn/sessiontoken.h"
+#include "authstore/simpletoken.h"
+#include "authz/keyusage.h"
 #include "request/activity.h"
 #include "request/handler.h"
 #include "request/identify.h"
 #include "request/lifecycle.h"
 #include "request/request_internal.h"
+#include "servicecall.h"
 #include "storage/ipc/control.h"
 
 /* a token of this length, with the rest of the inquiry, fits into a mailbox */
@@ -198,7 +197,7 @@ request_recheck(Request *req, const StoreVersion *v, const KeyRange *range, uint
 		error = identity_error(req, v);
 	if (error == ERR_NONE)
 		error = authorize(v, &req->auth.identity, &(AccessList) {.ops = &read,.n = 1});
-	if (error == ERR_NONE && !permhistory_was_readable(v, since, &req->auth.identity, range))
+	if (error == ERR_NONE && !authorize_read_since(v, since, &req->auth.identity, range))
 		error = ERR_PERMISSION_DENIED;
 	return error;
 }
@@ -220,7 +219,7 @@ requests_report_identity(const IdentityOps *ops)
 
 /*
  * Tell the authenticator if the user reads or writes keys that are new in the
- * user's summary (auth/usage.h).
+ * user's summary (authz/keyusage.h).
  */
 static void
 note_usage(const Request *req, const AccessList *access)

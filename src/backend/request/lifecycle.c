@@ -19,8 +19,7 @@
 
 /* this layer and below */
 #include "audit.h"
-#include "confirm.h"
-#include "consult.h"
+#include "authbarrier.h"
 #include "request/activity.h"
 #include "request/handler.h"
 #include "request/identify.h"
@@ -29,10 +28,11 @@
 #include "request/request_internal.h"
 #include "request/rpcstats.h"
 #include "request/status.h"
+#include "servicecall.h"
 #include "settle.h"
+#include "state/watch/watch.h"
 #include "storage/ipc/control.h"
 #include "timer.h"
-#include "watch/watch.h"
 
 /* the backend reads no input while more than this waits for room in the ring */
 #define UNSENT_MAX_BYTES ((size_t) 1024 * 1024)

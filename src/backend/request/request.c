@@ -24,16 +24,16 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "alarm/alarm.h"
-#include "lease/renewal.h"
-#include "confirm.h"
-#include "consult.h"
-#include "limits.h"
+#include "authbarrier.h"
+#include "quota.h"
 #include "request/handler.h"
 #include "request/lifecycle.h"
 #include "request/pending.h"
 #include "request/request_internal.h"
 #include "result.h"
+#include "servicecall.h"
+#include "state/alarm/alarm.h"
+#include "state/lease/renewal.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
 

@@ -2,7 +2,7 @@
  * result.c
  *	  Makes the answer of a request from the result of its log entry.
  *
- * A large result points to keys and values in the store (common/loan.h), and
+ * A large result points to keys and values in the store (common/valueref.h), and
  * this process copies them.  Apply can make such results much faster than a
  * client reads them.  So a result waits, with its loans, until the connection
  * has room.  It does not wait in the ring, where short answers are behind it.
@@ -17,7 +17,7 @@
 #include "utils/clock.h"
 
 /* this layer and below */
-#include "common/loan.h"
+#include "common/valueref.h"
 #include "result.h"
 
 /* as for reads: a connection could not send more */

@@ -17,7 +17,6 @@
 
 /* some clients accept 8 kB of headers; encoding may triple the length */
 #define MESSAGE_MAX_BYTES 2048
-#define QUOTE_MAX_BYTES 1024
 
 static GrpcStatus prevent_retry(const Request *req, GrpcStatus status);
 
@@ -75,28 +74,6 @@ status_encode_message(MemContext *mcx, const char *text)
 		out[n++] = (uint8_t) hex[c & 15];
 	}
 	return bytes_make(out, n);
-}
-
-const char *
-status_quote(MemContext *mcx, Bytes text)
-{
-	Buf			out;
-
-	buf_init(&out, mcx);
-	buf_put_u8(&out, '"');
-	for (size_t i = 0; i < size_min(text.len, QUOTE_MAX_BYTES); i++)
-	{
-		uint8_t		c = text.data[i];
-
-		if (c == '"' || c == '\\')
-			buf_put_u8(&out, '\\');
-		if (c >= 0x20 && c <= 0x7e)
-			buf_put_u8(&out, c);
-		else
-			buf_printf(&out, "\\x%02x", c);
-	}
-	buf_append(&out, "\"", 2);
-	return (const char *) out.data;
 }
 
 /*

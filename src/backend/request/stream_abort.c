@@ -15,7 +15,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "auth/sessiontoken.h"
+#include "authn/sessiontoken.h"
 #include "request/handler.h"
 #include "request/identify.h"
 #include "request/pending.h"

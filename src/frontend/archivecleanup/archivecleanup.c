@@ -18,10 +18,10 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "raft/archive.h"
+#include "raftworker/archive/archive.h"
 
 /* this program */
-#include "../snapinput/snapinput.h"
+#include "../common/snapinput.h"
 
 #define EXIT_USAGE 2
 

@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "../remote/remote.h"
+#include "../common/remote.h"
 #include "histogram.h"
 #include "lib/buf.h"
 

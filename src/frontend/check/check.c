@@ -25,7 +25,7 @@
 #include "utils/guc.h"
 
 /* this program */
-#include "../snapinput/snapinput.h"
+#include "../common/snapinput.h"
 #include "check.h"
 
 #define EXIT_USAGE 2

@@ -25,9 +25,9 @@
 #include "utils/injection.h"
 
 /* this layer and below */
-#include "../../backend/raft/worker/datadir.h"
-#include "raft/archive.h"
-#include "raft/worker.h"
+#include "raftworker/archive/archive.h"
+#include "raftworker/bootstrap/datadir.h"
+#include "raftworker/worker.h"
 
 /* this program */
 #include "check.h"

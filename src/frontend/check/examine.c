@@ -8,14 +8,14 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "alarm/alarm.h"
-#include "raft/archive.h"
-#include "raft/rehearsal.h"
-#include "raft/worker.h"
-#include "snapshot/walk.h"
+#include "raftworker/archive/archive.h"
+#include "raftworker/bootstrap/dryrun.h"
+#include "raftworker/worker.h"
+#include "state/alarm/alarm.h"
+#include "state/snapshot/walk.h"
 
 /* this program */
-#include "../snapinput/snapinput.h"
+#include "../common/snapinput.h"
 #include "check.h"
 
 static volatile Verdict *verdict;

@@ -16,11 +16,11 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "auth/authstate.h"
-#include "member/member.h"
-#include "mvcc/kvversion.h"
-#include "mvcc/vlog.h"
+#include "authstore/authstore.h"
 #include "raft/engine.h"
+#include "state/membership/member.h"
+#include "state/mvcc/kvversion.h"
+#include "state/mvcc/vlog.h"
 
 /* this program */
 #include "check.h"

@@ -20,7 +20,7 @@
 #include "utils/mmgr.h"
 
 /* this program */
-#include "../secretline/secretline.h"
+#include "../common/secretline.h"
 #include "clavsql.h"
 #include "interrupt.h"
 #include "safetext.h"

@@ -4,7 +4,7 @@
  *
  *	STATEMENT(name, syntax, what it does, example)
  *
- * The syntax is that of src/backend/console/sql/grammar.y.  No include guard:
+ * The syntax is that of src/backend/console/parser/grammar.y.  No include guard:
  * expanded where needed.
  */
 STATEMENT("SELECT",

@@ -16,7 +16,7 @@
 #include <openssl/x509.h>
 
 /* server's */
-#include "comm/certmake.h"
+#include "net/tls/certmake.h"
 
 /* this program */
 #include "ctl.h"

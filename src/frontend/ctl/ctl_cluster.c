@@ -34,8 +34,8 @@
 #include "utils/mmgr.h"
 
 /* server's */
-#include "comm/certmake.h"
-#include "peer/peer.h"
+#include "net/tls/certmake.h"
+#include "raftworker/transport/peer.h"
 
 /* this program */
 #include "ctl.h"

@@ -12,7 +12,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "auth/hba.h"
+#include "authn/hba/hba.h"
 
 /* this program */
 #include "ctl.h"

@@ -4,7 +4,7 @@
  *
  * A person who can write to the data directory has all power over the server
  * anyway.  clav_ctl leaves the hash of the new password there, and the server
- * carries it out at its next start (auxiliary/rescue.c): through the log, like
+ * carries it out at its next start (authn/authenticator/rescue.c): through the log, like
  * every change of a user.
  */
 #include "server.h"
@@ -19,12 +19,12 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "auth/authstate.h"
-#include "auth/password.h"
-#include "auxiliary/rescue.h"
+#include "authn/authenticator/rescue.h"
+#include "authn/password.h"
+#include "authstore/authstore.h"
 
 /* this program */
-#include "../secretline/secretline.h"
+#include "../common/secretline.h"
 #include "ctl.h"
 
 static char *read_password(void);

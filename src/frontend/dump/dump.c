@@ -7,7 +7,7 @@
  * under a name that ends in _base64.  Hashes of passwords are printed only with
  * --show-password-hashes.
  *
- * With --format etcd, etcdfile/export.c writes a snapshot for etcd instead.
+ * With --format etcd, frontend/common/etcdfile/export.c writes a snapshot for etcd instead.
  */
 #include "server.h"
 
@@ -24,16 +24,16 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "auth/authstate.h"
-#include "auth/passwordpair.h"
-#include "lease/lease.h"
-#include "mvcc/kvrecord.h"
+#include "authstore/authstore.h"
+#include "authstore/passwordpair.h"
+#include "state/lease/lease.h"
+#include "state/mvcc/kvrecord.h"
 #include "storage/cow/store.h"
 
 /* this program */
-#include "../etcdfile/export.h"
-#include "../etcdfile/import.h"
-#include "../snapinput/snapinput.h"
+#include "../common/etcdfile/export.h"
+#include "../common/etcdfile/import.h"
+#include "../common/snapinput.h"
 
 #define EXIT_USAGE 2
 

@@ -14,16 +14,16 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "auth/authstate.h"
-#include "lease/lease.h"
-#include "mvcc/kvrecord.h"
+#include "authstore/authstore.h"
+#include "state/lease/lease.h"
+#include "state/mvcc/kvrecord.h"
 
 /* this program */
-#include "../etcdfile/etcdrecord.h"
-#include "../etcdfile/etcdsource.h"
-#include "../etcdfile/import.h"
+#include "../common/etcdfile/etcdrecord.h"
+#include "../common/etcdfile/etcdsource.h"
+#include "../common/etcdfile/import.h"
+#include "../common/snapinput.h"
 #include "../restore/trial.h"
-#include "../snapinput/snapinput.h"
 #include "follow.h"
 
 /* etcd counts all remaining keys for each page, so pages are large */

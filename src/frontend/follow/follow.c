@@ -11,7 +11,7 @@
 #include "utils/elog.h"
 
 /* this program */
-#include "../secretline/secretline.h"
+#include "../common/secretline.h"
 #include "follow.h"
 
 #define EXIT_USAGE 2

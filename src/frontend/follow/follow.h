@@ -7,7 +7,7 @@
 
 #include "proto/etcdserverpb.pb-c.h"
 
-#include "../remote/remote.h"
+#include "../common/remote.h"
 
 /* as key and as range_end: all keys */
 #define ALL_KEYS ((ProtobufCBinaryData) {1, (uint8_t *) ""})

@@ -1,6 +1,6 @@
 /*
  * archivereader.c
- *	  Reads an archive (raft/archive.h), one timeline after the other.
+ *	  Reads an archive (raftworker/archive/archive.h), one timeline after the other.
  *
  * Entries that no file of their timeline has count as damage.
  */

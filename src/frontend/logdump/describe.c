@@ -8,10 +8,10 @@
 #include "server.h"
 
 /* this layer and below */
-#include "alarm/alarm.h"
-#include "auth/authstate.h"
-#include "common/limits.h"
+#include "authstore/authstore.h"
+#include "common/policy.h"
 #include "raft/node.h"
+#include "state/alarm/alarm.h"
 
 /* this program */
 #include "describe.h"

@@ -4,7 +4,7 @@
  *
  * Clients choose keys and names, so a line has printable ASCII only.  Strings
  * are those of JSON in both forms.  Bytes that are not text appear as in the
- * console (console/keytext.h), so no two keys look the same.
+ * console (common/keytext.h), so no two keys look the same.
  */
 #include "server.h"
 
@@ -12,7 +12,7 @@
 #include "lib/utf8.h"
 
 /* this layer and below */
-#include "console/keytext.h"
+#include "common/keytext.h"
 
 /* this program */
 #include "line.h"

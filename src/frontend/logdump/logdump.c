@@ -16,8 +16,8 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "console/keytext.h"
-#include "console/timetext.h"
+#include "common/keytext.h"
+#include "common/timetext.h"
 #include "raft/segment.h"
 
 /* this program */

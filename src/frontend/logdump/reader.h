@@ -5,8 +5,8 @@
 #ifndef LOGDUMP_READER_H
 #define LOGDUMP_READER_H
 
-#include "raft/archive.h"
 #include "raft/log.h"
+#include "raftworker/archive/archive.h"
 
 typedef struct EntryPlace
 {

@@ -15,8 +15,8 @@
 #include "utils/mmgr.h"
 
 /* this program */
-#include "common/limits.h"
 #include "common/logop.h"
+#include "common/policy.h"
 #include "host.h"
 
 /* shorter user names are no tokens */
@@ -59,7 +59,7 @@ struct ClavSubject
 
 struct ClavPolicy
 {
-	Buf			limits;			/* common/limits.h */
+	Buf			limits;			/* common/policy.h */
 	int64_t		recheck_s;
 };
 

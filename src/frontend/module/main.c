@@ -27,8 +27,8 @@
 #include "utils/mmgr.h"
 
 /* this program */
-#include "common/limits.h"
 #include "common/logop.h"
+#include "common/policy.h"
 #include "host.h"
 
 #define DIR_FROM_PROGRAM "../lib/claviger"

@@ -20,11 +20,11 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "console/timetext.h"
-#include "raft/worker.h"
+#include "common/timetext.h"
+#include "raftworker/worker.h"
 
 /* this program */
-#include "../snapinput/snapinput.h"
+#include "../common/snapinput.h"
 #include "recover.h"
 #include "replay.h"
 

@@ -5,7 +5,7 @@
 #ifndef RECOVER_H
 #define RECOVER_H
 
-#include "raft/archive.h"
+#include "raftworker/archive/archive.h"
 
 typedef enum TargetKind
 {

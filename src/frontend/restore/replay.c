@@ -16,16 +16,16 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "apply/apply.h"
-#include "auth/authstate.h"
+#include "authstore/authstore.h"
 #include "common/logop.h"
-#include "lease/lease.h"
-#include "mvcc/mvcc.h"
 #include "raft/node.h"
-#include "snapshot/walk.h"
+#include "state/apply/apply.h"
+#include "state/lease/lease.h"
+#include "state/mvcc/mvcc.h"
+#include "state/snapshot/walk.h"
 
 /* this program */
-#include "../snapinput/snapinput.h"
+#include "../common/snapinput.h"
 #include "replay.h"
 
 static ApplyState *apply;

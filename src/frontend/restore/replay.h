@@ -5,8 +5,8 @@
 #ifndef REPLAY_H
 #define REPLAY_H
 
-#include "raft/archive.h"
-#include "snapshot/snapfile.h"
+#include "raftworker/archive/archive.h"
+#include "state/snapshot/snapfile.h"
 
 extern void replay_begin(const char *path, Bytes file, SnapMeta *meta);
 extern bool replay_record(const ArchiveRecord *record);

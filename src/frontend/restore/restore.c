@@ -3,7 +3,7 @@
  *	  clav_restore: makes a new data directory from a snapshot.
  *
  *	1. Check the whole file: hash, blocks, records.  The data of an etcd is
- *	   converted to such a file first (etcdfile/import.c).
+ *	   converted to such a file first (frontend/common/etcdfile/import.c).
  *	   With an archive, recover.c makes the file of the target first.
  *	2. A child process creates the directory as the server creates an empty one,
  *	   and fills the tables.
@@ -34,12 +34,12 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "raft/worker.h"
-#include "snapshot/check.h"
+#include "raftworker/worker.h"
+#include "state/snapshot/snapcheck.h"
 
 /* this program */
-#include "../etcdfile/import.h"
-#include "../snapinput/snapinput.h"
+#include "../common/etcdfile/import.h"
+#include "../common/snapinput.h"
 #include "recover.h"
 #include "trial.h"
 

@@ -5,8 +5,8 @@
 #include "server.h"
 
 /* this layer and below */
-#include "lease/lease.h"
-#include "snapshot/check.h"
+#include "state/lease/lease.h"
+#include "state/snapshot/snapcheck.h"
 
 /* this program */
 #include "trial.h"

@@ -59,11 +59,11 @@ typedef struct LeaseCheckpoint
 	int64_t		remaining_sec;	/* 0: all of it */
 } LeaseCheckpoint;
 
-/* A change of the member table; member/change.c has the rules. */
+/* A change of the member table; state/membership/change.c has the rules. */
 typedef struct MemberChangeOp
 {
 	uint64_t	id;
-	Bytes		peer_urls;		/* add, update: in normal form (member/urls.h) */
+	Bytes		peer_urls;		/* add, update: in normal form (state/membership/urls.h) */
 	bool		is_learner;		/* add */
 
 	/* the settings of the member that was asked */

@@ -3,7 +3,7 @@
  *	  Kinds of log operations: LOGOP(symbol, number, name, submitter).
  *
  * The numbers stand in logs on disk and are never reused; 31 and 33 are taken.
- * The submitter is a LogOpSubmitter (logop.h), which raft/worker/submission.c
+ * The submitter is a LogOpSubmitter (logop.h), which raftworker/submission.c
  * enforces.  No include guard.
  */
 LOGOP(LOGOP_PUT, 1, "put", BY_BACKEND)

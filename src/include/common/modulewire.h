@@ -64,7 +64,7 @@ typedef struct ModuleReport
 	Bytes		user;
 	Bytes		roles;			/* as role_names_add() writes them, sorted; ANSWER to LIMIT:
 								 * those that the module has asked for and the user lacks */
-	Bytes		limits;			/* ANSWER to LIMIT: see common/limits.h */
+	Bytes		limits;			/* ANSWER to LIMIT: see common/policy.h */
 	int64_t		expires_s;		/* seconds since 1970; 0: never */
 	int64_t		recheck_s;		/* 0: by default */
 	Bytes		text;			/* ANSWER: the reason for the client; LOG: the line;

@@ -3,7 +3,7 @@
  *	  PostgreSQL's protocol, version 3, on the server's side: bytes in, bytes out.
  *
  * No I/O: the event loop of the backend passes bytes between the socket and these functions, as for the other
- * protocols (postmaster/session.c).
+ * protocols (session/protocol.c).
  */
 #ifndef CONSOLE_PGSESSION_H
 #define CONSOLE_PGSESSION_H
@@ -23,7 +23,7 @@ typedef struct PgConn
 {
 	Bytes		common_name;	/* user of the connection, or empty */
 	bool		is_tls;
-	bool		offers_tls;		/* the client came in clear, but could have asked for TLS (comm/conn.h) */
+	bool		offers_tls;		/* the client came in clear, but could have asked for TLS (net/conn.h) */
 	bool		is_local;		/* a Unix socket, or a loopback address: passwords may come in clear */
 	/* the client came in clear, but the server demands this of each client */
 	bool		lacks_tls;

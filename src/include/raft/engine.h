@@ -76,7 +76,7 @@ typedef enum EngineMessageKind
 	MESSAGE_FORWARD_RESULT = 13
 } EngineMessageKind;
 
-/* The leader has applied a forwarded command; see raft/worker/renewals.c. */
+/* The leader has applied a forwarded command; see raftworker/renewals.c. */
 typedef struct ForwardResult
 {
 	uint64_t	origin;			/* as in the MESSAGE_FORWARD */

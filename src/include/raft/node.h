@@ -6,7 +6,7 @@
  * surroundings.  It keeps the entries that are not committed yet, knows which
  * of them are on disk, brings proposals and reads to the leader, and says how
  * much of the log may go.  It does no I/O, reads no clock, takes no lock and
- * starts no thread.  The raft worker (raft/worker/consensus.c) and the simulator
+ * starts no thread.  The raft worker (raftworker/consensus.c) and the simulator
  * (regress/sim/member.c) are its two surroundings, so the simulated code is the
  * code that runs.
  *
@@ -31,7 +31,7 @@ typedef struct RaftWaiter
 	uint32_t	slot;
 	uint64_t	generation;
 	uint64_t	request_id;
-	struct Account *account;	/* raft/worker/admission.c; NULL: none */
+	struct Account *account;	/* raftworker/fairqueue.c; NULL: none */
 	uint64_t	charge;
 } RaftWaiter;
 

@@ -65,7 +65,7 @@ extern ReqResult request_ask_worker(Request *req, ReqReadFn on_read);
 /*
  * Renew a lease, without a log entry.  The client needs WRITE on all keys of
  * the lease.  on_completion gets the granted seconds in count
- * (lease/renewal.h).  It gets ERR_AUTH_OLD_REVISION if rights or keys have
+ * (state/lease/renewal.h).  It gets ERR_AUTH_OLD_REVISION if rights or keys have
  * changed since they were checked here; then the handler calls this again.
  */
 extern ReqResult request_renew_lease(Request *req, int64_t id,

@@ -39,7 +39,7 @@ extern void pending_send_unsent(void);
 /* payload bytes in the queue */
 extern size_t pending_unsent_bytes(void);
 
-/* Add a request that waits for a verdict of the authenticator (consult.h). */
+/* Add a request that waits for a verdict of the authenticator (servicecall.h). */
 extern void pending_consultation(PendingCaller *caller, int64_t timeout_ms);
 
 /* Change the time when a request in the table expires. */

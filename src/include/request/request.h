@@ -20,7 +20,7 @@
  *
  * A handler never waits.  It returns DONE (the answer is complete), PENDING (a
  * continuation will be called) or FAILED (it has called request_fail()).  In a cluster, a
- * handler whose rights were refused runs a second time (request/confirm.c).
+ * handler whose rights were refused runs a second time (request/authbarrier.c).
  *
  * Streams.  A request of kind RPC_BIDI or RPC_SERVER_STREAM sends any number of
  * messages with request_send(), and ends with DONE or FAILED like any other.
@@ -39,9 +39,9 @@
 
 #include <protobuf-c/protobuf-c.h>
 
-#include "auth/authorize.h"
-#include "auth/identity.h"
-#include "auth/inquiry.h"
+#include "authn/authmsg.h"
+#include "authn/identity.h"
+#include "authz/authorize.h"
 #include "common/logop.h"
 #include "lib/buf.h"
 #include "storage/ipc/ring.h"
@@ -60,7 +60,7 @@ typedef enum ReqState
 	REQ_ANSWERED
 } ReqState;
 
-/* on a member that may lag; request/confirm.c has the diagram */
+/* on a member that may lag; request/authbarrier.c has the diagram */
 typedef enum Confirmation
 {
 	CONFIRM_SETTLED,			/* decisions are final */
@@ -197,7 +197,7 @@ typedef struct ReqAuth
 	MemContext *identity_mcx;	/* has a stream's user name; NULL: none yet */
 } ReqAuth;
 
-/* Owner: request/confirm.c, with authbarrier_check.c. */
+/* Owner: request/authbarrier.c, with authbarrier_check.c. */
 typedef struct ReqAuthBarrier
 {
 	Confirmation state;
@@ -257,7 +257,7 @@ typedef struct ReqAudit
 	Bytes		members;
 
 	/*
-	 * Set by the handler of a login.  consult.c clears it when the
+	 * Set by the handler of a login.  servicecall.c clears it when the
 	 * authenticator gets the login, because that process then writes the event.
 	 */
 	const char *login_name;

@@ -2,8 +2,8 @@
  * request_internal.h
  *	  How a request moves from state to state: for request/ and dispatch/.
  */
-#ifndef REQUEST_INTERNAL_H
-#define REQUEST_INTERNAL_H
+#ifndef REQUEST_REQUEST_INTERNAL_H
+#define REQUEST_REQUEST_INTERNAL_H
 
 #include "request/request.h"
 
@@ -75,4 +75,4 @@ request_is_stream(const Request *req)
 	return req->rpc->kind != RPC_UNARY;
 }
 
-#endif							/* REQUEST_INTERNAL_H */
+#endif							/* REQUEST_REQUEST_INTERNAL_H */

@@ -45,7 +45,4 @@ extern GrpcStatus status_of_interruption(const Request *req, ErrCode error);
 /* The value of the header grpc-message.  Cut to a length that clients accept. */
 extern Bytes status_encode_message(MemContext *mcx, const char *text);
 
-/* Quotes a text of a client for a message or a log line, as Go's %q does. */
-extern const char *status_quote(MemContext *mcx, Bytes text);
-
 #endif							/* REQUEST_STATUS_H */

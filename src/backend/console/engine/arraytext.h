@@ -2,8 +2,8 @@
  * arraytext.h
  *	  PostgreSQL's arrays as text: {a,"b c",NULL}.
  */
-#ifndef CONSOLE_ARRAYTEXT_H
-#define CONSOLE_ARRAYTEXT_H
+#ifndef CONSOLE_ENGINE_ARRAYTEXT_H
+#define CONSOLE_ENGINE_ARRAYTEXT_H
 
 #include <stdbool.h>
 
@@ -33,4 +33,4 @@ extern void arraytext_open(ArrayReader *reader, Bytes text);
 extern bool arraytext_next(ArrayReader *reader, Bytes *element);
 extern void arraytext_close(ArrayReader *reader);
 
-#endif							/* CONSOLE_ARRAYTEXT_H */
+#endif							/* CONSOLE_ENGINE_ARRAYTEXT_H */

@@ -10,7 +10,7 @@
 #include "server.h"
 
 /* this layer and below */
-#include "auth/authstate.h"
+#include "authstore/authstore.h"
 #include "catalogue.h"
 
 /* oid of the first user; see catalogue_user_oid() */

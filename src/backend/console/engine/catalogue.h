@@ -2,8 +2,8 @@
  * catalogue.h
  *	  PostgreSQL's catalogue: what its clients ask to learn which tables, types and users there are.
  */
-#ifndef CONSOLE_CATALOGUE_H
-#define CONSOLE_CATALOGUE_H
+#ifndef CONSOLE_ENGINE_CATALOGUE_H
+#define CONSOLE_ENGINE_CATALOGUE_H
 
 #include "rowsource.h"
 #include "storage/cow/cowtree.h"
@@ -81,4 +81,4 @@ extern Bytes catalogue_person(const StoreVersion *v, int64_t oid, bool *is_user)
 /* The value in pg_settings, which may be in mcx; NULL: there is no such setting. */
 extern const char *catalogue_setting(const RowView *view, const char *name, MemContext *mcx);
 
-#endif							/* CONSOLE_CATALOGUE_H */
+#endif							/* CONSOLE_ENGINE_CATALOGUE_H */

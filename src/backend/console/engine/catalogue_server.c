@@ -16,7 +16,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "auth/authstate.h"
+#include "authstore/authstore.h"
 #include "catalogue.h"
 #include "rowaccess.h"
 #include "tables.h"

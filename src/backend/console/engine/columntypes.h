@@ -2,8 +2,8 @@
  * columntypes.h
  *	  What the grammar has to know of a column, by its name alone.
  */
-#ifndef CONSOLE_COLUMNTYPES_H
-#define CONSOLE_COLUMNTYPES_H
+#ifndef CONSOLE_ENGINE_COLUMNTYPES_H
+#define CONSOLE_ENGINE_COLUMNTYPES_H
 
 /*
  * Collect the columns of all tables, and answer sql_column_hook.  Once in a
@@ -11,4 +11,4 @@
  */
 extern void columntypes_prepare(void);
 
-#endif							/* CONSOLE_COLUMNTYPES_H */
+#endif							/* CONSOLE_ENGINE_COLUMNTYPES_H */

@@ -9,8 +9,8 @@
  *
  * A process has one fiber.  It is no thread: only one of the two stacks runs at a time.
  */
-#ifndef CONSOLE_FIBER_H
-#define CONSOLE_FIBER_H
+#ifndef CONSOLE_ENGINE_FIBER_H
+#define CONSOLE_ENGINE_FIBER_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -42,4 +42,4 @@ extern bool fiber_rest(void);
 /* The same, but pause whatever the time is. */
 extern bool fiber_pause(void);
 
-#endif							/* CONSOLE_FIBER_H */
+#endif							/* CONSOLE_ENGINE_FIBER_H */

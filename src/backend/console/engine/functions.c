@@ -11,8 +11,8 @@
 #include <sqlite3.h>
 
 /* this layer and below */
-#include "engine_internal.h"
 #include "functions.h"
+#include "sqlexec_internal.h"
 
 typedef struct Function
 {

@@ -4,15 +4,15 @@
  *
  * sqlfunctionlist.h has all of them.  The function NAME is fn_NAME(), whatever its number
  * of arguments.  It must leave its result or an error in the context; without either, the
- * result is NULL.  The first words of an error decide its SQLSTATE (engineerror.c).
+ * result is NULL.  The first words of an error decide its SQLSTATE (sqlexec_error.c).
  *
  *	functions_catalogue.c	what the catalogue knows of tables, types and users
  *	functions_array.c		arrays and sets
  *	functions_text.c		texts, LIKE and ~
  *	functions_time.c		times and intervals
  */
-#ifndef CONSOLE_FUNCTIONS_H
-#define CONSOLE_FUNCTIONS_H
+#ifndef CONSOLE_ENGINE_FUNCTIONS_H
+#define CONSOLE_ENGINE_FUNCTIONS_H
 
 #include <sqlite3.h>
 
@@ -51,4 +51,4 @@ extern bool fn_append(sqlite3_context *context, Buf *out, Bytes text);
 extern void fn_fail(sqlite3_context *context, const char *format,...)
 			__attribute__((format(printf, 2, 3)));
 
-#endif							/* CONSOLE_FUNCTIONS_H */
+#endif							/* CONSOLE_ENGINE_FUNCTIONS_H */

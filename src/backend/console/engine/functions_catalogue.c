@@ -16,9 +16,9 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "auth/authstate.h"
+#include "authstore/authstore.h"
 #include "catalogue.h"
-#include "console/timetext.h"
+#include "common/timetext.h"
 #include "functions.h"
 #include "rowaccess.h"
 #include "storage/ipc/raftstatus.h"

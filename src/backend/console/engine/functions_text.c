@@ -13,9 +13,9 @@
 #include "lib/utf8.h"
 
 /* this layer and below */
+#include "common/keytext.h"
 #include "fiber.h"
 #include "functions.h"
-#include "console/keytext.h"
 
 #define STEPS_BETWEEN_RESTS 100000
 

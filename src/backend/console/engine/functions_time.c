@@ -12,7 +12,7 @@
 #include <time.h>
 
 /* this layer and below */
-#include "console/timetext.h"
+#include "common/timetext.h"
 #include "functions.h"
 
 /* far beyond the years that a time can have, and no overflow in ms */

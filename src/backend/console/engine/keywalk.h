@@ -5,11 +5,11 @@
  * The walk touches no other keys.  So the time of a query tells nothing about keys that are hidden from the reader,
  * and a reader with few keys does not wait for those of others.
  */
-#ifndef CONSOLE_KEYWALK_H
-#define CONSOLE_KEYWALK_H
+#ifndef CONSOLE_ENGINE_KEYWALK_H
+#define CONSOLE_ENGINE_KEYWALK_H
 
-#include "mvcc/kvversion.h"
 #include "rowsource.h"
+#include "state/mvcc/kvversion.h"
 
 typedef struct KeyWalk
 {
@@ -26,4 +26,4 @@ extern void keywalk_begin(KeyWalk *walk, RowScan *scan, bool has_deleted);
 /* The newest version of the next key; NULL: that was the last one. */
 extern const KvVersion *keywalk_next(KeyWalk *walk, const RowScan *scan);
 
-#endif							/* CONSOLE_KEYWALK_H */
+#endif							/* CONSOLE_ENGINE_KEYWALK_H */

@@ -5,11 +5,11 @@
  * authorize() decides, on the version that the query reads: an administrator sees all, and
  * so does everyone while authentication is off.
  */
-#ifndef CONSOLE_ROWACCESS_H
-#define CONSOLE_ROWACCESS_H
+#ifndef CONSOLE_ENGINE_ROWACCESS_H
+#define CONSOLE_ENGINE_ROWACCESS_H
 
-#include "auth/authorize.h"
-#include "auth/authstate.h"
+#include "authstore/authstore.h"
+#include "authz/authorize.h"
 #include "rowsource.h"
 #include "storage/ipc/control.h"
 
@@ -67,4 +67,4 @@ row_access_server(const RowView *view)
 	return row_access_role(view, BYTES_LITERAL(AUTH_ROLE_STATUS));
 }
 
-#endif							/* CONSOLE_ROWACCESS_H */
+#endif							/* CONSOLE_ENGINE_ROWACCESS_H */

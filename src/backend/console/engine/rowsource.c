@@ -23,8 +23,8 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "console/keytext.h"
-#include "console/timetext.h"
+#include "common/keytext.h"
+#include "common/timetext.h"
 #include "fiber.h"
 #include "rowsource.h"
 

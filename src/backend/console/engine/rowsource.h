@@ -5,8 +5,8 @@
  * Each table is a RowSource: its columns, and two functions.  rowsource.c makes a virtual
  * table of SQLite from it, and catalogue.c describes it to PostgreSQL's clients.
  */
-#ifndef CONSOLE_ROWSOURCE_H
-#define CONSOLE_ROWSOURCE_H
+#ifndef CONSOLE_ENGINE_ROWSOURCE_H
+#define CONSOLE_ENGINE_ROWSOURCE_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -193,4 +193,4 @@ row_stored(Bytes bytes)
 	return (RowValue) {.kind = ROW_BYTES,.is_lasting = true,.bytes = bytes};
 }
 
-#endif							/* CONSOLE_ROWSOURCE_H */
+#endif							/* CONSOLE_ENGINE_ROWSOURCE_H */

@@ -32,11 +32,11 @@ TABLE(modules)
 TABLE(tokens)
 TABLE(denials)
 
-/* tables_board.c */
+/* tables_procstat.c */
 TABLE(watches)
 TABLE(log)
 
-/* tables_compare.c */
+/* tables_corrupt.c */
 TABLE(comparisons)
 
 /* tables_cluster.c */

@@ -2,8 +2,8 @@
  * tables.h
  *	  The tables of the console (tablelist.h).
  */
-#ifndef CONSOLE_TABLES_H
-#define CONSOLE_TABLES_H
+#ifndef CONSOLE_ENGINE_TABLES_H
+#define CONSOLE_ENGINE_TABLES_H
 
 #include "rowsource.h"
 
@@ -46,4 +46,4 @@ extern Bytes tables_without_secrets(MemContext *mcx, Bytes text);
 /* "etcdserverpb.KV/Put"; NULL for no RPC, or if another process has written nonsense. */
 extern const char *tables_rpc_name(uint32_t rpc);
 
-#endif							/* CONSOLE_TABLES_H */
+#endif							/* CONSOLE_ENGINE_TABLES_H */

@@ -13,9 +13,9 @@
 #include "utils/clock.h"
 
 /* this layer and below */
-#include "auth/denials.h"
-#include "auth/tokenlist.h"
-#include "console/keytext.h"
+#include "authn/tokenlist.h"
+#include "authz/denials.h"
+#include "common/keytext.h"
 #include "request/request.h"
 #include "rowaccess.h"
 #include "tables.h"

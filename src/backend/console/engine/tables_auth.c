@@ -13,10 +13,10 @@
 
 /* this layer and below */
 #include "arraytext.h"
-#include "auth/authstate.h"
-#include "console/keytext.h"
-#include "mvcc/meter.h"
+#include "authstore/authstore.h"
+#include "common/keytext.h"
 #include "rowaccess.h"
+#include "state/mvcc/prefixusage.h"
 #include "tables.h"
 
 /* a walk over users or roles, and over what each of them has */

@@ -11,11 +11,11 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "alarm/alarm.h"
-#include "member/member.h"
 #include "request/callhistory.h"
 #include "request/rpcstats.h"
 #include "rowaccess.h"
+#include "state/alarm/alarm.h"
+#include "state/membership/member.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/namedcounter.h"
 #include "storage/ipc/raftstatus.h"

@@ -8,14 +8,14 @@
  *
  * history has every version that is kept.  A compaction removes versions in
  * place: at or below the compacted revision, only the newest version of a key
- * may be read (mvcc/compact.c).
+ * may be read (state/mvcc/compact.c).
  */
 #include "server.h"
 
 /* this layer and below */
 #include "keywalk.h"
-#include "mvcc/vlog.h"
 #include "rowaccess.h"
+#include "state/mvcc/vlog.h"
 #include "tables.h"
 
 /* ---- keys ---- */

@@ -11,8 +11,8 @@
 #include "utils/clock.h"
 
 /* this layer and below */
-#include "lease/lease.h"
 #include "rowaccess.h"
+#include "state/lease/lease.h"
 #include "storage/ipc/raftstatus.h"
 #include "tables.h"
 

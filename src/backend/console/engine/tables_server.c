@@ -12,7 +12,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "auth/rules.h"
+#include "authn/hba/hba_check.h"
 #include "common/modulewire.h"
 #include "request/request.h"
 #include "rowaccess.h"

@@ -2,8 +2,8 @@
  * persist_internal.h
  *	  What the files of this directory share.
  */
-#ifndef PERSIST_INTERNAL_H
-#define PERSIST_INTERNAL_H
+#ifndef STORAGE_BDB_PERSIST_INTERNAL_H
+#define STORAGE_BDB_PERSIST_INTERNAL_H
 
 #include "storage/bdb/persist.h"
 #include "utils/elog.h"
@@ -40,4 +40,4 @@ extern void tables_read_meta(const TableReader *reader, PersistMeta *meta);
 typedef int (*MetaPutFn) (void *arg, Bytes key, Bytes value);
 extern int	tables_write_meta(const PersistMeta *meta, MetaPutFn put, void *arg);
 
-#endif							/* PERSIST_INTERNAL_H */
+#endif							/* STORAGE_BDB_PERSIST_INTERNAL_H */

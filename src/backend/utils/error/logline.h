@@ -2,8 +2,8 @@
  * logline.h
  *	  The contents of a log line, and its two formats.
  */
-#ifndef LOGLINE_H
-#define LOGLINE_H
+#ifndef UTILS_ERROR_LOGLINE_H
+#define UTILS_ERROR_LOGLINE_H
 
 #include <stddef.h>
 #include <time.h>
@@ -25,7 +25,7 @@ typedef struct LogEvent
 	LogLevel	level;
 	int			pid;
 	const char *process;
-	const char *caller;			/* "src/backend/main/main.c:93" */
+	const char *caller;			/* "src/backend/postmaster/main.c:93" */
 	const char *message;
 	const char *detail;			/* NULL: none */
 	const char *hint;			/* NULL: none */
@@ -38,4 +38,4 @@ typedef struct LogEvent
 extern size_t logline_console(char *line, const LogEvent *event);
 extern size_t logline_json(char *line, const LogEvent *event);
 
-#endif							/* LOGLINE_H */
+#endif							/* UTILS_ERROR_LOGLINE_H */

@@ -4,8 +4,8 @@
  *
  * A message is one byte, the number of the output, and the line with its newline.
  */
-#ifndef LOGPIPE_H
-#define LOGPIPE_H
+#ifndef UTILS_ERROR_LOGPIPE_H
+#define UTILS_ERROR_LOGPIPE_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -34,4 +34,4 @@ extern void logpipe_write(uint8_t output, char *message, size_t len);
  */
 extern size_t logpipe_read(int reader, char message[LOGPIPE_MAX_BYTES]);
 
-#endif							/* LOGPIPE_H */
+#endif							/* UTILS_ERROR_LOGPIPE_H */

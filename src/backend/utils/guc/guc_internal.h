@@ -5,8 +5,8 @@
  * A draft holds a value for each setting, and where the value was given.  The
  * sources fill the draft, guc_check.c checks it, and guc.c assigns it.
  */
-#ifndef GUC_INTERNAL_H
-#define GUC_INTERNAL_H
+#ifndef UTILS_GUC_GUC_INTERNAL_H
+#define UTILS_GUC_GUC_INTERNAL_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -210,4 +210,4 @@ extern bool guc_check_together(GucDraft *draft);
 /* can the files that the values name be read? */
 extern bool guc_check_files(GucDraft *draft);
 
-#endif							/* GUC_INTERNAL_H */
+#endif							/* UTILS_GUC_GUC_INTERNAL_H */

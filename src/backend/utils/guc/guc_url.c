@@ -3,7 +3,7 @@
  *	  Checks URLs in settings, and handles lists of them.
  *
  * A list from guc_tidy_urls() has no blanks and no URL twice, so other code
- * only has to split it at commas.  comm/listen.c finds out whether the server
+ * only has to split it at commas.  net/listen.c finds out whether the server
  * can listen on an address.
  */
 #include "server.h"

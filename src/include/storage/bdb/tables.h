@@ -10,12 +10,12 @@
  *	table      key                          record
  *	auth       "authEnabled"                u8 0 or 1
  *	           "authRevision"               u64 big-endian
- *	           name of 8 bytes, log index   logins: auth/login.c
+ *	           name of 8 bytes, log index   logins: authstore/simpletoken.c
  *	authUsers  user name                    user_encode()
  *	authRoles  role name                    role_encode()
- *	key        mod revision u64be, sub u32be  mvcc/kvrecord.h
+ *	key        mod revision u64be, sub u32be  state/mvcc/kvrecord.h
  *	lease      lease id u64be               lease_encode()
- *	member     member id u64be              memberrecord, member/member.h
+ *	member     member id u64be              memberrecord, state/membership/member.h
  *	alarm      member id u64be, type u32be  version
  *	meta       "format", "clusterId", "memberId", "appliedIndex",
  *	           "appliedTerm", "kvRevision", "compactedRevision",

@@ -31,7 +31,7 @@
 
 /* ---- the published state ---- */
 
-/* all versions of keys in order, for watches; see mvcc/vlog.h */
+/* all versions of keys in order, for watches; see state/mvcc/vlog.h */
 typedef struct VersionLog
 {
 	struct VlogDirectory *directory;	/* NULL: no entry was ever added */
@@ -41,7 +41,7 @@ typedef struct VersionLog
 								 * exist */
 } VersionLog;
 
-/* the logins behind simple tokens; see auth/login.c */
+/* the logins behind simple tokens; see authstore/simpletoken.c */
 typedef struct LoginTable
 {
 	CowTree		by_index;
@@ -55,27 +55,27 @@ typedef struct StoreVersion
 {
 	uint64_t	number;			/* draft counter; also the stamp of new nodes */
 
-	/* key-value state: items are KvVersion (mvcc/kvversion.h) */
+	/* key-value state: items are KvVersion (state/mvcc/kvversion.h) */
 	CowTree		keys;
 	int64_t		kv_revision;	/* 1 in a fresh store */
 	int64_t		compacted_revision; /* 0: never compacted; see mvcc.h */
 	int64_t		previous_compacted; /* before the last one since the start */
 	VersionLog	log;
-	CowTree		meters;			/* bytes under some prefixes: mvcc/meter.h */
+	CowTree		meters;			/* bytes under some prefixes: state/mvcc/prefixusage.h */
 
-	/* auth state: UserEntry, RoleEntry (auth/authstate.h) */
+	/* auth state: UserEntry, RoleEntry (authstore/authstore.h) */
 	CowTree		users;
 	CowTree		roles;
 	uint64_t	auth_revision;	/* 1 in a fresh store */
 	bool		auth_enabled;
 	LoginTable	logins;
 
-	/* auth/permhistory.c; changes are numbered from 1 since this member's start */
+	/* authstore/permhistory.c; changes are numbered from 1 since this member's start */
 	CowTree		perm_changes;
 	uint64_t	nperm_changes;
 	uint64_t	last_revocation;	/* its number; 0: none */
 
-	/* LeaseEntry (lease/lease.h), AlarmEntry, MemberEntry (member/member.h) */
+	/* LeaseEntry (state/lease/lease.h), AlarmEntry, MemberEntry (state/membership/member.h) */
 	CowTree		leases;
 	CowTree		lease_owners;
 	CowTree		alarms;
@@ -282,7 +282,7 @@ extern uint64_t store_epoch_to_recall(size_t keep_bytes);
 
 /*
  * store_epoch_passed() is true when every reader that was pinned at the time of
- * store_epoch_mark() has unpinned.  mvcc/compact.c uses this to shorten chains
+ * store_epoch_mark() has unpinned.  state/mvcc/compact.c uses this to shorten chains
  * of versions in place.  Take the mark after publishing the version that no
  * longer needs the pieces, because later readers get that version.
  */

@@ -79,17 +79,17 @@ typedef struct ProcSlot
 	/* atomic: the owner wrote a wakeup request; see ring.h */
 	_Atomic uint32_t completions_armed;
 
-	/* atomic: the authenticator sets it, the owner clears it; see auth/proof.c */
+	/* atomic: the authenticator sets it, the owner clears it; see authn/sessionauth.c */
 	_Atomic bool has_revocations;
 
 	/*
 	 * atomic: the raft worker notifies the owner's watches, and the owner says
-	 * how far they have read; see watch/registry.h
+	 * how far they have read; see state/watch/registry.h
 	 */
 	_Atomic uint64_t watch_from;
 	_Atomic uint64_t watch_read;
 
-	/* atomic: the owner writes, and postmaster/door.c reads with suspicion */
+	/* atomic: the owner writes, and postmaster/admission/admission.c reads with suspicion */
 	_Atomic bool claims_identity;
 	_Atomic bool wants_permit;
 	/* atomic: the postmaster's answer; it never reads this back */
@@ -290,7 +290,7 @@ extern const char *counter_help(CounterId id);
 enum
 {
 	STATS_RPCS = 0,				/* request/rpcstats.c */
-	STATS_OPERATIONS = 3584,	/* apply/opstats.c */
+	STATS_OPERATIONS = 3584,	/* state/apply/opstats.c */
 	STAT_CELLS = 6144
 };
 

@@ -84,7 +84,7 @@ typedef struct ArchiveStatus
 	_Atomic int64_t gap_ms;		/* when entries were last found missing */
 } ArchiveStatus;
 
-/* a process that does not give memory back; see raft/worker/memory.c */
+/* a process that does not give memory back; see raftworker/memory.c */
 typedef struct Eviction
 {
 	_Atomic uint32_t slot;
@@ -123,7 +123,7 @@ typedef struct RaftStatus
 	_Atomic bool is_removed;	/* from the cluster: the server has to stop */
 	MemberStatus members[STATUS_MAX_MEMBERS];
 	ProcessUsage usage;
-	struct SharedFindings *_Atomic findings;	/* compare/findings.c */
+	struct SharedFindings *_Atomic findings;	/* raftworker/corrupt/corrupt_status.c */
 	PeerStatus	peers;
 	ArchiveStatus archive;
 

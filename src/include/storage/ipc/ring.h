@@ -35,12 +35,12 @@ typedef enum SubmitKind
 	SUBMIT_LOGOP = 1,			/* payload: an encoded LogOp; replicate it */
 	SUBMIT_READ = 2,			/* no payload: answer when a linearizable read
 								 * may be served from the published version */
-	SUBMIT_CLUSTER = 3,			/* member change, transfer: raft/worker.h */
+	SUBMIT_CLUSTER = 3,			/* member change, transfer: raftworker/worker.h */
 	SUBMIT_LEASE_RENEW = 4,		/* payload: the client's identity
-								 * (identity_encode()), then lease/renewal.h;
+								 * (identity_encode()), then state/lease/renewal.h;
 								 * no log entry */
 	SUBMIT_WATCH = 5,			/* payload: ranges that the backend watches,
-								 * watch/registry.h; served by any member,
+								 * state/watch/registry.h; served by any member,
 								 * answered by the apply thread */
 	SUBMIT_DEFRAGMENT = 6,		/* payload: the client's identity; answered at once, with a
 								 * ticket as count; RaftStatus.defragmented
@@ -69,7 +69,7 @@ typedef struct Completion
 	uint64_t	index;			/* log index, 0 for reads */
 	const void *body;			/* store memory, or NULL */
 	size_t		body_len;
-	uint32_t	nloans;			/* at the front of body; see common/loan.h */
+	uint32_t	nloans;			/* at the front of body; see common/valueref.h */
 } Completion;
 
 /* a payload may be this much longer than max_request_bytes */

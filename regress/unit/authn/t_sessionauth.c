@@ -1,0 +1,332 @@
+/*
+ * t_sessionauth.c
+ *	  What the raft worker believes about the client of a slot, and what the
+ *	  process of the slot can change after control_seal().
+ */
+#include "server.h"
+
+/* system */
+#include <pthread.h>
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* libraries */
+#include <cmocka.h>
+
+/* this layer and below */
+#include "authn/sessionauth.h"
+#include "authn/staleness.h"
+#include "postmaster/subsystems.h"
+#include "storage/ipc/mailbox.h"
+#include "storage/ipc/ring.h"
+#include "storage/ipc/slotpage.h"
+#include "unit_auth.h"
+
+static const ControlSizes sizes = {
+	.nslots = 5,.max_request_bytes = 4096,
+};
+
+static int
+setup(void **state)
+{
+	return control_create(&sizes, server_subsystems) && ring_create_fds() ? 0 :
+		-1;
+}
+
+static int
+teardown(void **state)
+{
+	ring_close_fds();
+	control_destroy();
+	return 0;
+}
+
+static const Identity alice = {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("alice"),.cred_rev = 7};
+static const Identity bob = {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("bob"),.cred_rev = 7};
+
+static bool
+covers(int slot, IdentityKind kind, const char *user, uint64_t cred_rev)
+{
+	Identity	identity = {
+		.kind = kind,.user = bytes_from_cstr(user),.cred_rev = cred_rev};
+
+	return proof_covers(slot, control_generation(slot), &identity);
+}
+
+static void
+test_tokens(void **state)
+{
+	int			slot = control_claim_slot();
+	uint64_t	generation = control_generation(slot);
+
+	assert_true(covers(slot, IDENTITY_NONE, "", 0));
+	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 7));
+	/* the door believes no late verdict for an earlier owner */
+	proof_note_accepted(slot, generation - 1, BYTES_LITERAL("bob"));
+	assert_false(proof_has_any(slot));
+	proof_note_accepted(slot, generation, alice.user);
+	proof_note_accepted(slot, generation - 1, BYTES_LITERAL("bob"));
+	assert_true(proof_has_any(slot));
+	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 0));
+
+	proof_set_token(slot, generation, 3, &alice);
+	assert_true(covers(slot, IDENTITY_TOKEN, "alice", 7));
+	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 8));
+	assert_false(covers(slot, IDENTITY_TOKEN, "alic", 7));
+	assert_false(covers(slot, IDENTITY_TOKEN, "root", 7));
+	assert_false(covers(slot, IDENTITY_CN, "alice", 7));
+	assert_false(covers(slot, IDENTITY_INTERNAL, "alice", 7));
+	assert_false(covers((slot + 1) % 5, IDENTITY_TOKEN, "alice", 7));
+	proof_set_token(slot, generation, 3, &bob);
+	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 7));
+
+	/* the next owner has proved nothing, also if the answer comes late */
+	control_reap_slot(slot);
+	while (control_claim_slot() != slot)
+		continue;
+	assert_false(covers(slot, IDENTITY_TOKEN, "bob", 7));
+	proof_set_token(slot, generation, 3, &bob);
+	assert_false(covers(slot, IDENTITY_TOKEN, "bob", 7));
+}
+
+/* Without authentication everybody may do everything, but only as long as he is there. */
+static void
+test_rights_end_with_the_connection(void **state)
+{
+	AccessOp	need = {.need = NEED_ADMIN};
+	const AccessList list = {.ops = &need,.n = 1};
+	int			slot = control_claim_slot();
+	uint64_t	generation = control_generation(slot);
+
+	unit_store_open();
+	store_publish();
+	assert_true(proof_permits(slot, generation, &list));
+	control_reap_slot(slot);
+	while (control_claim_slot() != slot)
+		continue;
+	assert_true(proof_permits(slot, control_generation(slot), &list));
+	assert_false(proof_permits(slot, generation, &list));
+	unit_store_close();
+}
+
+/* Run in the process of a new slot; returns how it ended. */
+static int
+run_in_slot(int *slot, void (*run) (void))
+{
+	int			status;
+	pid_t		pid;
+
+	*slot = control_claim_slot();
+	pid = fork();
+	if (pid == 0)
+	{
+		signal(SIGSEGV, SIG_DFL);
+		control_attach_slot(*slot);
+		proof_prepare();
+		control_seal();
+		run();
+		_exit(0);
+	}
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	return status;
+}
+
+static void
+set_certificate(void)
+{
+	proof_set_handshake(true, BYTES_LITERAL("alice"));
+	/* too late */
+	proof_set_handshake(true, BYTES_LITERAL("root"));
+}
+
+static void *
+prove_again(void *arg)
+{
+	int			slot = *(int *) arg;
+
+	for (int i = 0; i < 300000; i++)
+		proof_set_token(slot, control_generation(slot), 3, &alice);
+	return NULL;
+}
+
+static void
+test_roles_of_a_grant(void **state)
+{
+	int			slot = control_claim_slot();
+	const Identity reader = {.kind = IDENTITY_GRANT,.user = BYTES_LITERAL("eve"),
+	.roles = BYTES_LITERAL("\6\0\0\0reader")};
+	Identity	other = reader;
+	Identity	found;
+	ProofCopy	copy;
+
+	assert_false(proof_get(slot, 5, &copy, &found));
+	proof_set_token(slot, control_generation(slot), 5, &reader);
+	assert_true(proof_covers(slot, control_generation(slot), &reader));
+	other.roles = BYTES_LITERAL("\6\0\0\0writer");
+	assert_false(proof_covers(slot, control_generation(slot), &other));
+	other.roles = BYTES_EMPTY;
+	assert_false(proof_covers(slot, control_generation(slot), &other));
+	assert_true(proof_get(slot, 5, &copy, &found));
+	assert_int_equal(found.kind, IDENTITY_GRANT);
+	assert_true(bytes_equal(found.user, reader.user));
+	assert_true(bytes_equal(found.roles, reader.roles));
+}
+
+static void
+expect_revocation(void)
+{
+	int			slot = control_own_slot();
+
+	/* one revocation before the first look, one after it */
+	if (proof_take_revoked() != 1u << 4 || proof_take_revoked() != 0)
+		_exit(1);
+	proof_revoke_token(slot, 2);
+	if (proof_take_revoked() != 1u << 2 || proof_take_revoked() != 0)
+		_exit(2);
+}
+
+static void
+test_revocation(void **state)
+{
+	int			slot = control_claim_slot();
+	int			status;
+	pid_t		pid;
+
+	proof_set_token(slot, control_generation(slot), 2, &alice);
+	proof_set_token(slot, control_generation(slot), 4, &bob);
+	assert_int_equal(proof_count(slot), 5);
+	proof_revoke_token(slot, 4);
+	assert_false(covers(slot, IDENTITY_TOKEN, "bob", 7));
+	assert_true(covers(slot, IDENTITY_TOKEN, "alice", 7));
+	/* what bob has sent before is no fraud */
+	assert_true(proof_has_covered(slot, control_generation(slot), &bob));
+	assert_false(proof_has_covered(slot, control_generation(slot) + 1, &bob));
+	pid = fork();
+	if (pid == 0)
+	{
+		control_attach_slot(slot);
+		expect_revocation();
+		_exit(0);
+	}
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_int_equal(status, 0);
+	/* a token that is shown again is proved again */
+	proof_set_token(slot, control_generation(slot), 4, &bob);
+	assert_true(covers(slot, IDENTITY_TOKEN, "bob", 7));
+	control_reap_slot(slot);
+	assert_int_equal(proof_count(slot), 0);
+}
+
+/* The authenticator proves a token again each time that it is renewed. */
+static void
+test_renewal_keeps_the_proof(void **state)
+{
+	int			slot = control_claim_slot();
+	pthread_t	thread;
+
+	proof_set_token(slot, control_generation(slot), 3, &alice);
+	assert_int_equal(pthread_create(&thread, NULL, prove_again, &slot), 0);
+	for (int i = 0; i < 300000; i++)
+		assert_true(covers(slot, IDENTITY_TOKEN, "alice", 7));
+	assert_int_equal(pthread_join(thread, NULL), 0);
+}
+
+static void
+test_certificate(void **state)
+{
+	int			slot;
+
+	assert_int_equal(run_in_slot(&slot, set_certificate), 0);
+	assert_true(covers(slot, IDENTITY_CN, "alice", 0));
+	assert_false(covers(slot, IDENTITY_CN, "root", 0));
+	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 0));
+	control_reap_slot(slot);
+	assert_false(covers(slot, IDENTITY_CN, "alice", 0));
+}
+
+/* what a process needs for its work */
+static void
+use_own_slot(void)
+{
+	ring_attach_backend();
+	if (!ring_submit(SUBMIT_READ, 1, BYTES_LITERAL("payload")))
+		_exit(1);
+	mailbox_ask(MAILBOX_TOKENS, BYTES_LITERAL("question"));
+	counter_add(COUNTER_LOGINS, 1);
+	control_set_user("alice");
+}
+
+static void
+write_other_slot(void)
+{
+	slot_page((control_own_slot() + 1) % 5)->slot.nstreams = 1;
+}
+
+static void
+write_own_proof(void)
+{
+	proof_set_token(control_own_slot(), control_generation(control_own_slot()),
+					0, &(Identity) {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("root"),.cred_rev = 1});
+}
+
+static void
+become_internal(void)
+{
+	control_mark_internal(control_own_slot());
+}
+
+static void
+write_other_ring(void)
+{
+	memset(control_subsystem(SUBSYSTEM_RINGS), 0, 1024 * 1024);
+}
+
+static void
+write_freshness(void)
+{
+	freshness_note(1);
+}
+
+static void
+test_what_a_sealed_process_can_write(void **state)
+{
+	static void (*const forbidden[]) (void) = {
+		write_other_slot, write_own_proof, become_internal, write_other_ring,
+		write_freshness,
+	};
+	int			slot;
+	int			status;
+
+	assert_int_equal(run_in_slot(&slot, use_own_slot), 0);
+	control_reap_slot(slot);
+	for (size_t i = 0; i < lengthof(forbidden); i++)
+	{
+		status = run_in_slot(&slot, forbidden[i]);
+		/* a sanitizer reports the fault and exits */
+		if (WIFSIGNALED(status))
+			assert_int_equal(WTERMSIG(status), SIGSEGV);
+		else
+			assert_int_not_equal(WEXITSTATUS(status), 0);
+		control_reap_slot(slot);
+	}
+}
+
+int
+main(void)
+{
+#define WITH_AREA(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		WITH_AREA(test_tokens),
+		WITH_AREA(test_rights_end_with_the_connection),
+		WITH_AREA(test_roles_of_a_grant),
+		WITH_AREA(test_revocation),
+		WITH_AREA(test_renewal_keeps_the_proof),
+		WITH_AREA(test_certificate),
+		WITH_AREA(test_what_a_sealed_process_can_write),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,126 @@
+/*
+ * t_permhistory.c
+ *	  The history of permissions against a watch that sees every state.
+ */
+#include "unit_auth.h"
+
+/* this layer and below */
+#include "authstore/permhistory.h"
+#include "authz/authorize.h"
+
+static const Identity alice = {.kind = IDENTITY_CN,.user = {(const uint8_t *) "alice", 5}};
+static const KeyRange watched = {KEYRANGE_SPAN, {(const uint8_t *) "b", 1}, {(const uint8_t *) "d", 1}};
+
+static bool
+is_readable(void)
+{
+	AccessOp	read = {.need = NEED_READ,.range = watched};
+
+	return authorize(store_draft(), &alice, &(AccessList) {.ops = &read,.n = 1}) == ERR_NONE;
+}
+
+static bool
+was_readable(uint64_t since)
+{
+	return authorize_read_since(store_draft(), since, &alice, &watched);
+}
+
+/* Grants are frequent enough that the range is readable for much of the time. */
+static LogOp
+random_op(void)
+{
+	static const char *const roles[] = {"r", "s", "t"};
+	static const char keys[] = "abcdef";
+	Bytes		user = bytes_from_cstr(unit_random(4) ? "alice" : "bob");
+	Bytes		role = bytes_from_cstr(roles[unit_random(lengthof(roles))]);
+	uint32_t	begin = unit_random(4);
+	Bytes		key = bytes_make(keys + begin, 1);
+	Bytes		end = bytes_make(keys + begin + 1 + unit_random(2), 1);
+	uint32_t	n = unit_random(100);
+
+	if (n < 25)
+		return op_grant(LOGOP_USER_GRANT_ROLE, user, n == 0 ? B(AUTH_ROOT_ROLE) : role);
+	if (n < 40)
+		return op_grant(LOGOP_USER_REVOKE_ROLE, user, n < 28 ? B(AUTH_ROOT_ROLE) : role);
+	if (n < 75)
+		return op_perm(n < 60 ? LOGOP_ROLE_GRANT_PERMISSION : LOGOP_ROLE_REVOKE_PERMISSION,
+					   role, unit_random(3), key, end);
+	if (n < 83)
+		return op_role(n == 75 ? LOGOP_ROLE_DELETE : LOGOP_ROLE_ADD, role);
+	if (n < 93)
+		return op_user(n == 83 ? LOGOP_USER_DELETE : LOGOP_USER_ADD, user, BYTES_EMPTY, true);
+	return op_plain(n == 93 ? LOGOP_AUTH_DISABLE : LOGOP_AUTH_ENABLE);
+}
+
+static void
+test_no_gap_is_missed(void **state)
+{
+	unsigned	ngaps = 0;
+	unsigned	nunbroken = 0;
+	unsigned	nneedless = 0;
+
+	unit_seed(1);
+	unit_store_open();
+	enable_auth();
+	for (int round = 0; round < 20000; round++)
+	{
+		uint64_t	since = store_draft()->nperm_changes;
+		bool		has_watch = is_readable();
+		bool		has_gap = false;
+
+		for (uint32_t n = 1 + unit_random(8); n > 0; n--)
+		{
+			LogOp		op = random_op();
+
+			(void) auth_apply(store_draft(), &op, NULL);
+			has_gap |= !is_readable();
+		}
+		store_publish();
+		store_reclaim();
+		if (!has_watch || !is_readable())
+			continue;
+		assert_false(has_gap && was_readable(since));
+		ngaps += has_gap;
+		nunbroken += !has_gap;
+		nneedless += !has_gap && !was_readable(since);
+	}
+	assert_true(ngaps > 100);
+	assert_true(nneedless < nunbroken / 5);
+	unit_store_close();
+}
+
+static void
+test_history_is_bounded(void **state)
+{
+	uint64_t	since;
+
+	unit_store_open();
+	enable_auth();
+	add_user("alice");
+	add_user("bob");
+	add_role("r");
+	give_role("alice", "r");
+	give_perm("r", PERM_READ, B("a"), B("z"));
+	since = store_draft()->nperm_changes;
+	for (int i = 0; i < 10000; i++)
+		give_perm("r", PERM_READ, bytes_make(&i, sizeof(i)), BYTES_EMPTY);
+	assert_true(store_draft()->perm_changes.nitems < 10000);
+	assert_true(was_readable(since));
+
+	give_role("bob", "r");
+	apply_ok(op_grant(LOGOP_USER_REVOKE_ROLE, B("bob"), B("r")));
+	assert_false(was_readable(since));
+	assert_true(was_readable(store_draft()->nperm_changes - 1000));
+	unit_store_close();
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_no_gap_is_missed),
+		cmocka_unit_test(test_history_is_bounded),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,221 @@
+/*
+ * t_simpletoken.c
+ *	  Logins in the store: limits, uses, expiry, revocation, and their rows.
+ */
+#include "server.h"
+
+/* this layer and below */
+#include "authstore/simpletoken.h"
+
+/* what the tests share */
+#include "unit_auth.h"
+
+static uint32_t max_logins;
+static uint32_t max_per_user;
+static int64_t now_ms;
+
+static int
+setup(void **state)
+{
+	unit_store_open();
+	max_logins = max_per_user = 100;
+	now_ms = 1000;
+	return 0;
+}
+
+static int
+teardown(void **state)
+{
+	unit_store_close();
+	return 0;
+}
+
+static void
+on_row(void *arg, Bytes key, Bytes record)
+{
+	assert_true(login_owns_row(key));
+}
+
+static const LoginChange *
+next_entry(void)
+{
+	static LoginChange change;
+
+	change = (LoginChange) {store_draft(), ++store_draft()->applied_index, now_ms, on_row, NULL};
+	return &change;
+}
+
+/* The hash of the token is its index. */
+static uint64_t
+add(const char *user, Bytes roles)
+{
+	const LoginChange *change = next_entry();
+	LogOp		op = {
+		.authenticate.user = bytes_from_cstr(user),
+		.authenticate.is_stored = roles.len == 0,
+		.authenticate.roles = roles,
+		.authenticate.ttl_sec = 300,
+		.authenticate.max_logins = max_logins,
+		.authenticate.max_per_user = max_per_user,
+	};
+
+	memcpy(op.authenticate.token_hash, &change->index, sizeof(change->index));
+	login_add(change, &op, false);
+	return change->index;
+}
+
+static uint64_t
+log_in(const char *user)
+{
+	return add(user, BYTES_EMPTY);
+}
+
+static void
+report(void (*apply) (const LoginChange *, Bytes), uint64_t index, int64_t age_ms)
+{
+	Buf			uses;
+
+	buf_init(&uses, NULL);
+	login_uses_add(&uses, UINT32_MAX, 1);
+	login_uses_add(&uses, index, age_ms);
+	apply(next_entry(), buf_bytes(&uses));
+	buf_free(&uses);
+}
+
+static bool
+revoke_login(uint64_t index)
+{
+	uint8_t		hash[TOKEN_HASH_BYTES] = {0};
+
+	memcpy(hash, &index, sizeof(index));
+	return login_revoke(next_entry(), hash);
+}
+
+static bool
+exists(uint64_t index)
+{
+	return login_find(store_draft(), index) != NULL;
+}
+
+static void
+test_least_recently_used_gives_way(void **state)
+{
+	uint64_t	other = log_in("al");
+	uint64_t	used = log_in("alice");
+	uint64_t	idle = log_in("alice");
+
+	report(login_note_uses, used, 5);
+	assert_int_equal(login_count_fresher(store_draft(), login_find(store_draft(), idle)), 1);
+	max_per_user = 2;
+	log_in("alice");
+	assert_true(exists(other) && exists(used) && !exists(idle));
+	max_logins = 3;
+	log_in("bob");
+	assert_true(!exists(other) && exists(used));
+	max_logins = 1;
+	log_in("bob");
+	assert_int_equal(store_draft()->logins.by_index.nitems, 1);
+}
+
+static void
+test_use_and_expiry_in_any_order(void **state)
+{
+	uint64_t	index = log_in("alice");
+
+	report(login_note_uses, index, 700);
+	report(login_note_uses, index, 600);
+	assert_int_equal(login_find(store_draft(), index)->born_ms, now_ms - 700);
+	report(login_expire, index, 600);
+	assert_true(exists(index));
+	report(login_expire, index, 700);
+	report(login_note_uses, index, 800);
+	assert_false(exists(index));
+	assert_false(login_is_revoked(store_draft(), index));
+}
+
+static void
+test_void(void **state)
+{
+	uint64_t	stored = log_in("alice");
+	uint64_t	granted = add("alice", B("\1\0\0\0r"));
+	uint64_t	other = log_in("alice2");
+
+	login_void(next_entry(), B("alice"));
+	assert_true(!exists(stored) && exists(granted) && exists(other));
+	login_void(next_entry(), BYTES_EMPTY);
+	assert_null(login_after(store_draft(), 0));
+	assert_true(store_draft()->logins.void_index > other);
+}
+
+static void
+test_no_revocation_is_forgotten(void **state)
+{
+	uint64_t	alive = log_in("alice");
+	uint64_t	first = log_in("alice");
+
+	assert_true(revoke_login(first));
+	assert_false(revoke_login(first));
+	for (int i = 0; i < LOGIN_MAX_REVOKED + 5; i++)
+	{
+		assert_true(revoke_login(log_in("bob")));
+		assert_true(login_is_revoked(store_draft(), first));
+		assert_false(login_is_revoked(store_draft(), alive));
+	}
+	assert_int_equal(store_draft()->logins.revoked.nitems, LOGIN_MAX_REVOKED);
+	assert_true(revoke_login(alive));
+	assert_true(login_is_revoked(store_draft(), alive));
+}
+
+static void
+test_rows_give_the_same_state(void **state)
+{
+	StoreVersion copy = {.applied_index = 100};
+	LoginWalk	walk = {0};
+	LoginWalk	again = {0};
+	Buf			record = {0};
+	Buf			same = {0};
+	Bytes		key;
+	uint64_t	granted;
+	int			n = 0;
+
+	login_void(next_entry(), BYTES_EMPTY);
+	granted = add("eve", B("\1\0\0\0r"));
+	report(login_note_uses, granted, 70);
+	log_in("alice");
+	revoke_login(log_in("bob"));
+	for (; login_walk_next(&walk, store_draft(), &key, &record); n++)
+	{
+		for (size_t i = 0; i < record.len; i++)
+		{
+			assert_non_null(login_load(&copy, key, bytes_make(record.data, i), 0));
+			record.data[i] ^= 1;
+			assert_non_null(login_load(&copy, key, buf_bytes(&record), 0));
+			record.data[i] ^= 1;
+		}
+		assert_null(login_load(&copy, key, buf_bytes(&record), 0));
+		assert_true(login_walk_next(&again, &copy, &key, &same));
+		assert_true(bytes_equal(buf_bytes(&record), buf_bytes(&same)));
+		record.len = same.len = 0;
+	}
+	assert_int_equal(n, 4);
+	assert_true(bytes_equal(login_find(&copy, granted)->owner.user, B("eve")));
+	assert_true(bytes_equal(login_find(&copy, granted)->owner.roles, B("\1\0\0\0r")));
+	assert_int_equal(copy.logins.void_index, 1);
+	buf_free(&record);
+	buf_free(&same);
+}
+
+int
+main(void)
+{
+#define WITH_STORE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		WITH_STORE(test_least_recently_used_gives_way),
+		WITH_STORE(test_use_and_expiry_in_any_order),
+		WITH_STORE(test_void),
+		WITH_STORE(test_no_revocation_is_forgotten),
+		WITH_STORE(test_rows_give_the_same_state),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,193 @@
+/*
+ * t_policy.c
+ *	  Ranges that modules deny or allow, against a search over all short keys.
+ */
+#include "server.h"
+
+/* system */
+#include <setjmp.h>
+#include <stdarg.h>
+
+/* libraries */
+#include <cmocka.h>
+
+/* this layer and below */
+#include "common/policy.h"
+
+#define ROUNDS 20000
+
+/* keys and ends of ranges: all texts of up to 2 letters of these, and the open end */
+static const char letters[] = "abc";
+static char keys[1 + 3 + 9][3];
+static size_t nkeys;
+
+static void
+make_keys(void)
+{
+	nkeys = 1;					/* the empty one */
+	for (size_t i = 0; i < 3; i++)
+		keys[nkeys++][0] = letters[i];
+	for (size_t i = 0; i < 9; i++)
+	{
+		keys[nkeys][0] = letters[i / 3];
+		keys[nkeys++][1] = letters[i % 3];
+	}
+}
+
+static Bytes
+any_key(unsigned *seed)
+{
+	return bytes_from_cstr(keys[1 + (size_t) rand_r(seed) % (nkeys - 1)]);
+}
+
+static Bytes
+any_end(unsigned *seed)
+{
+	int			kind = rand_r(seed) % 4;
+
+	return kind == 0 ? BYTES_EMPTY : kind == 1 ? BYTES_LITERAL("\0") : any_key(seed);
+}
+
+static void
+test_like_a_search(void **state)
+{
+	unsigned	seed = 20261223;
+
+	make_keys();
+	for (int round = 0; round < ROUNDS; round++)
+	{
+		Buf			limits;
+		KeyRange	range = keyrange_make(any_key(&seed), any_end(&seed));
+		KeyRange	items[4];
+		int			n = rand_r(&seed) % 4 + 1;
+		bool		is_allow = rand_r(&seed) % 2 == 0;
+		bool		touches = false;
+		bool		covers = true;
+
+		buf_init(&limits, NULL);
+		limits_begin(&limits, 0);
+		for (int i = 0; i < n; i++)
+		{
+			Bytes		key = any_key(&seed);
+			Bytes		end = any_end(&seed);
+
+			items[i] = keyrange_make(key, end);
+			limits_add(&limits, LIMIT_READ | (is_allow ? LIMIT_ALLOW : 0), key, end);
+			/* other kinds of access do not count */
+			limits_add(&limits, LIMIT_WRITE, BYTES_LITERAL("a"), BYTES_LITERAL("\0"));
+		}
+		assert_true(limits_are_sound(buf_bytes(&limits)));
+		for (size_t k = 1; k < nkeys; k++)
+		{
+			bool		is_in_item = false;
+
+			if (!keyrange_contains(&range, bytes_from_cstr(keys[k])))
+				continue;
+			for (int i = 0; i < n; i++)
+				is_in_item |= keyrange_contains(&items[i], bytes_from_cstr(keys[k]));
+			touches |= is_in_item;
+			covers &= is_in_item;
+		}
+		/* between two short keys are longer ones, so the search may see too little */
+		if (!is_allow && touches)
+			assert_true(limits_deny(buf_bytes(&limits), LIMIT_READ, &range));
+		if (is_allow && !covers)
+			assert_false(limits_allow(buf_bytes(&limits), LIMIT_READ, &range));
+		if (range.kind == KEYRANGE_POINT)
+			assert_int_equal(is_allow ? limits_allow(buf_bytes(&limits), LIMIT_READ, &range) :
+							 limits_deny(buf_bytes(&limits), LIMIT_READ, &range),
+							 is_allow ? covers : touches);
+		assert_int_equal(limits_deny(buf_bytes(&limits), LIMIT_WRITE, &range),
+						 !keyrange_is_empty(&range));
+		buf_free(&limits);
+	}
+}
+
+static void
+test_ranges_together(void **state)
+{
+	const KeyRange whole = keyrange_make(BYTES_LITERAL("a"), BYTES_LITERAL("c"));
+	const KeyRange open = keyrange_make(BYTES_LITERAL("a"), BYTES_LITERAL("\0"));
+	Buf			limits;
+
+	buf_init(&limits, NULL);
+	limits_begin(&limits, LIMITS_REPLACE_ROLES);
+	assert_false(limits_allow(buf_bytes(&limits), LIMIT_READ, &whole));
+	limits_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("b"), BYTES_LITERAL("d"));
+	limits_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("a"), BYTES_LITERAL("b"));
+	assert_true(limits_allow(buf_bytes(&limits), LIMIT_READ, &whole));
+	assert_false(limits_allow(buf_bytes(&limits), LIMIT_WRITE, &whole));
+	assert_false(limits_allow(buf_bytes(&limits), LIMIT_READ, &open));
+	limits_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("c"), BYTES_LITERAL("\0"));
+	assert_true(limits_allow(buf_bytes(&limits), LIMIT_READ, &open));
+	buf_free(&limits);
+}
+
+/* A single key reaches to the same key followed by 0x00. */
+static void
+test_single_keys_are_part_of_ranges(void **state)
+{
+	const KeyRange only = keyrange_make(BYTES_LITERAL("a"), BYTES_LITERAL("a\0"));
+	const KeyRange more = keyrange_make(BYTES_LITERAL("a"), BYTES_LITERAL("b"));
+	Buf			limits;
+
+	buf_init(&limits, NULL);
+	limits_begin(&limits, LIMITS_REPLACE_ROLES);
+	limits_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("a"), BYTES_EMPTY);
+	assert_true(limits_allow(buf_bytes(&limits), LIMIT_READ, &only));
+	assert_false(limits_allow(buf_bytes(&limits), LIMIT_READ, &more));
+	limits_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("a\0"), BYTES_LITERAL("b"));
+	assert_true(limits_allow(buf_bytes(&limits), LIMIT_READ, &more));
+	buf_free(&limits);
+}
+
+/* Where nothing is allowed, this is not allowed either. */
+static void
+test_ranges_without_keys(void **state)
+{
+	const KeyRange inside = keyrange_make(BYTES_LITERAL("b"), BYTES_LITERAL("a"));
+	const KeyRange outside = keyrange_make(BYTES_LITERAL("d"), BYTES_LITERAL("d"));
+	Buf			limits;
+
+	buf_init(&limits, NULL);
+	limits_begin(&limits, LIMITS_REPLACE_ROLES);
+	assert_false(limits_allow(buf_bytes(&limits), LIMIT_READ, &inside));
+	limits_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("d"), BYTES_LITERAL("d"));
+	limits_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("b"), BYTES_LITERAL("c"));
+	assert_true(limits_allow(buf_bytes(&limits), LIMIT_READ, &inside));
+	assert_false(limits_allow(buf_bytes(&limits), LIMIT_READ, &outside));
+	buf_free(&limits);
+}
+
+static void
+test_malformed(void **state)
+{
+	Buf			limits;
+
+	buf_init(&limits, NULL);
+	limits_begin(&limits, 0);
+	limits_add(&limits, LIMIT_READ, BYTES_LITERAL("key"), BYTES_LITERAL("end"));
+	assert_true(limits_are_sound(BYTES_EMPTY));
+	for (size_t len = 2; len < limits.len; len++)
+		assert_false(limits_are_sound(bytes_make(limits.data, len)));
+	limits.data[0] = 2;
+	assert_false(limits_are_sound(buf_bytes(&limits)));
+	limits.data[0] = 0;
+	limits.data[1] = 8;
+	assert_false(limits_are_sound(buf_bytes(&limits)));
+	buf_free(&limits);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_like_a_search),
+		cmocka_unit_test(test_ranges_together),
+		cmocka_unit_test(test_single_keys_are_part_of_ranges),
+		cmocka_unit_test(test_ranges_without_keys),
+		cmocka_unit_test(test_malformed),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

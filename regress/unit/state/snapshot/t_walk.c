@@ -1,0 +1,363 @@
+/*
+ * t_walk.c
+ *	  The records of a version: what counts, in which order, and that the hash
+ *	  depends on nothing else.
+ */
+#include "server.h"
+
+/* system */
+#include <setjmp.h>
+#include <stdarg.h>
+
+/* libraries */
+#include <cmocka.h>
+
+/* lib and utils */
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authstore/authstore.h"
+#include "state/lease/lease.h"
+#include "state/mvcc/mvcc.h"
+#include "state/snapshot/snapcheck.h"
+#include "state/snapshot/statelist.h"
+#include "state/snapshot/walk.h"
+
+#define B(s) BYTES_LITERAL(s)
+
+static StorePinWord words[2];
+static MemContext *scratch;
+
+static StorePinWord *
+get_word(uint32_t i)
+{
+	return &words[i];
+}
+
+static int
+setup(void **state)
+{
+	store_use_populate_thread(false);
+	assert_true(store_create((size_t) 64 * 1024 * 1024));
+	store_attach_writer();
+	store_set_pin_words(get_word, lengthof(words));
+	store_set_own_pin_word(&words[0]);
+	store_set_own_hold_word(&words[1]);
+	store_set_wipe_freed(true);
+	mvcc_compact_resume(store_draft());
+	scratch = mcx_create(NULL, "test");
+	return 0;
+}
+
+static int
+teardown(void **state)
+{
+	store_set_pin_words(NULL, 0);
+	store_destroy();
+	mcx_destroy(scratch);
+	return 0;
+}
+
+static void
+put(const char *key, const char *value)
+{
+	PutOp		op = {.key = bytes_from_cstr(key),.value = bytes_from_cstr(value)};
+	MvccSink	sink = {0};
+	MvccWrite	w;
+
+	mvcc_write_begin(&w, store_draft(), &sink, scratch);
+	assert_int_equal(mvcc_put(&w, &op, NULL), ERR_NONE);
+	mvcc_write_end(&w);
+	store_publish();
+}
+
+static void
+del(const char *key)
+{
+	DeleteOp	op = {.range = keyrange_make(bytes_from_cstr(key), BYTES_EMPTY)};
+	MvccSink	sink = {0};
+	MvccWrite	w;
+
+	mvcc_write_begin(&w, store_draft(), &sink, scratch);
+	mvcc_delete_range(&w, &op, NULL);
+	mvcc_write_end(&w);
+	store_publish();
+}
+
+static void
+compact(int64_t revision)
+{
+	assert_int_equal(mvcc_compact_begin(store_draft(), revision), ERR_NONE);
+	store_publish();
+}
+
+static void
+remove_all(void)
+{
+	MvccSink	sink = {0};
+
+	while (!mvcc_compact_step(store_draft(), 2, &sink))
+		store_publish();
+	store_publish();
+	store_reclaim();
+}
+
+/* the keys of a walk as "key@mod key@mod", and the hash of all records */
+static uint32_t
+walk_keys(const StoreVersion *v, int64_t revision, bool keys_only, Buf *text)
+{
+	SnapshotWalk walk;
+	SnapRecord	record;
+	uint32_t	hash = SNAPSHOT_HASH_BEGIN;
+
+	text->len = 0;
+	snapshot_walk_begin(&walk, v, revision, keys_only);
+	while (snapshot_walk_next(&walk, &record))
+	{
+		KvRecord	kv;
+		int64_t		mod;
+		uint32_t	sub;
+
+		if (record.table != SNAP_KEYS)
+		{
+			assert_false(keys_only);
+			hash = snapshot_hash_add(hash, &record);
+			continue;
+		}
+		assert_true(kvrecord_key_decode(record.key, &mod, &sub));
+		assert_true(kvrecord_decode(record.value, &kv));
+		buf_printf(text, "%s%.*s@%" PRId64 "%s", text->len > 0 ? " " : "",
+				   (int) kv.key.len, (const char *) kv.key.data, mod,
+				   kv.version == 0 ? "-" : "");
+		hash = snapshot_hash_add(hash, &record);
+	}
+	snapshot_walk_end(&walk);
+	buf_put_u8(text, 0);
+	return hash;
+}
+
+/* as HashKV has them */
+static uint32_t
+keys_of(const StoreVersion *v, int64_t revision, Buf *text)
+{
+	return walk_keys(v, revision, true, text);
+}
+
+/* as a snapshot and Hash have them */
+static uint32_t
+history_of(const StoreVersion *v, Buf *text)
+{
+	return walk_keys(v, v->kv_revision, false, text);
+}
+
+static void
+test_what_counts(void **state)
+{
+	Buf			text;
+	StoreHold	hold = {0};
+	uint32_t	before;
+	uint32_t	early;
+	uint32_t	at_6;
+
+	buf_init(&text, NULL);
+	put("b", "1");				/* 2 */
+	put("a", "2");				/* 3 */
+	put("b", "3");				/* 4 */
+	del("a");					/* 5 */
+	put("c", "6");				/* 6 */
+	put("a", "7");				/* 7 */
+	del("c");					/* 8 */
+	put("b", "9");				/* 9 */
+
+	(void) history_of(store_pin(), &text);
+	assert_string_equal(text.data, "a@7 a@5- a@3 b@9 b@4 b@2 c@8- c@6");
+	early = keys_of(store_pin(), 4, &text);
+	assert_string_equal(text.data, "a@3 b@4");
+	at_6 = keys_of(store_pin(), 6, &text);
+	assert_string_equal(text.data, "b@4 c@6");
+	assert_int_equal(keys_of(store_pin(), 1, &text), SNAPSHOT_HASH_BEGIN);
+	assert_string_equal(text.data, "");
+	store_unpin();
+	store_unpin();
+	store_unpin();
+	store_unpin();
+
+	/* the same, before and after the removal; and for who holds the old one */
+	store_hold(&hold);
+	compact(6);
+	before = history_of(store_pin(), &text);
+	assert_string_equal(text.data, "a@7 b@9 b@4 c@8- c@6");
+	assert_int_equal(keys_of(store_pin(), 6, &text), at_6);
+	store_unpin();
+	store_unpin();
+	assert_int_equal(keys_of(hold.version, 4, &text), early);
+	store_release(&hold);
+	remove_all();
+	assert_int_equal(history_of(store_pin(), &text), before);
+	assert_string_equal(text.data, "a@7 b@9 b@4 c@8- c@6");
+	assert_int_equal(keys_of(store_pin(), 6, &text), at_6);
+	store_unpin();
+	store_unpin();
+
+	/* a deletion counts until a later revision is compacted */
+	compact(8);
+	before = history_of(store_pin(), &text);
+	assert_string_equal(text.data, "a@7 b@9 b@4 c@8-");
+	store_unpin();
+	remove_all();
+	assert_int_equal(history_of(store_pin(), &text), before);
+	store_unpin();
+	compact(9);
+	(void) history_of(store_pin(), &text);
+	assert_string_equal(text.data, "a@7 b@9");
+	store_unpin();
+	buf_free(&text);
+}
+
+/* the smallest difference is another hash */
+static void
+test_hash_differs(void **state)
+{
+	SnapRecord	records[] = {
+		{SNAP_KEYS, B("k"), B("v")}, {SNAP_USERS, B("k"), B("v")},
+		{SNAP_KEYS, B("kv"), B("")}, {SNAP_KEYS, B(""), B("kv")},
+		{SNAP_KEYS, B("k"), B("w")}, {SNAP_KEYS, B("k"), B("vv")},
+	};
+
+	for (size_t i = 0; i < lengthof(records); i++)
+	{
+		for (size_t j = 0; j < i; j++)
+			assert_int_not_equal(snapshot_hash_add(0, &records[i]),
+								 snapshot_hash_add(0, &records[j]));
+	}
+}
+
+static void
+user_op(LogOpKind kind, const char *user, const char *role)
+{
+	AuthSink	sink = {0};
+	LogOp		op = {.kind = kind};
+
+	if (kind == LOGOP_USER_ADD)
+		op.user.name = bytes_from_cstr(user);
+	else if (kind == LOGOP_ROLE_ADD)
+		op.role.name = bytes_from_cstr(role);
+	else
+	{
+		op.grant.user = bytes_from_cstr(user);
+		op.grant.role = bytes_from_cstr(role);
+	}
+	assert_int_equal(auth_apply(store_draft(), &op, &sink), ERR_NONE);
+	store_publish();
+}
+
+static void
+test_all_tables(void **state)
+{
+	static const SnapTable want[] = {
+		SNAP_AUTH, SNAP_AUTH, SNAP_ROLES, SNAP_USERS, SNAP_USERS, SNAP_LEASES,
+		SNAP_KEYS,
+	};
+	SnapshotWalk walk;
+	SnapRecord	record;
+	size_t		n = 0;
+
+	put("k", "v");
+	user_op(LOGOP_USER_ADD, "bob", NULL);
+	user_op(LOGOP_USER_ADD, "alice", NULL);
+	user_op(LOGOP_ROLE_ADD, NULL, "r");
+	user_op(LOGOP_USER_GRANT_ROLE, "alice", "r");
+	assert_int_equal(lease_grant(store_draft(), 17, 60), ERR_NONE);
+	store_publish();
+	snapshot_walk_begin(&walk, store_pin(), 2, false);
+	while (snapshot_walk_next(&walk, &record))
+	{
+		assert_true(n < lengthof(want));
+		assert_int_equal(record.table, want[n]);
+		if (n == 3)
+			assert_true(bytes_equal(record.key, B("alice")));
+		n++;
+	}
+	assert_int_equal(n, lengthof(want));
+	assert_false(snapshot_walk_next(&walk, &record));
+	snapshot_walk_end(&walk);
+	store_unpin();
+}
+
+/* The hash of the record of role "r" with one permission. */
+static uint32_t
+hash_of_role(PermType type)
+{
+	LogOp		op = {
+		.kind = LOGOP_ROLE_GRANT_PERMISSION,
+		.role = {B("r"), type, keyrange_make(B("k"), BYTES_EMPTY)},
+	};
+	Buf			record;
+
+	assert_int_equal(auth_apply(store_draft(), &op, &(AuthSink) {0}), ERR_NONE);
+	buf_init(&record, scratch);
+	role_encode(auth_role(store_draft(), B("r")), &record);
+	return snapshot_hash_add(0, &(SnapRecord) {SNAP_ROLES, B("r"), buf_bytes(&record)});
+}
+
+static void
+test_hash_sees_rights(void **state)
+{
+	user_op(LOGOP_ROLE_ADD, NULL, "r");
+	assert_int_not_equal(hash_of_role(PERM_READ), hash_of_role(PERM_READWRITE));
+}
+
+/* it is in the order of revisions, and outlasts its version and the removal */
+static void
+test_state_list(void **state)
+{
+	StateList  *list;
+	Buf			records = {.mcx = scratch};
+	Buf			text = {.mcx = scratch};
+	SnapRecord	record;
+	KvRecord	kv;
+
+	put("z", "replaced");		/* 2 */
+	put("z", "kept");			/* 3 */
+	put("d", "deleted");		/* 4 */
+	del("d");					/* 5 */
+	put("a", "kept");			/* 6 */
+	put("m", "deleted");		/* 7 */
+	del("m");					/* 8 */
+	put("z", "newest");			/* 9 */
+	compact(8);
+	list = statelist_create(store_pin());
+	store_unpin();
+	del("a");
+	remove_all();
+
+	for (uint64_t i = 0; i < statelist_head(list)->nrecords; i++)
+		statelist_put_record(list, i, &records);
+	statelist_destroy(list);
+	for (Cursor cur = cursor_make(buf_bytes(&records));
+		 statewire_get_record(&cur, &record);)
+	{
+		assert_null(snapshot_check_record(&record, &(SnapMeta) {.revision = 9}));
+		if (record.table != SNAP_KEYS)
+			continue;
+		assert_null(kvrecord_read(record.key, record.value, 9, &kv));
+		buf_printf(&text, "%c@%" PRId64 " ", kv.key.data[0], kv.mod_revision);
+	}
+	buf_put_u8(&text, 0);
+	assert_string_equal(text.data, "z@3 a@6 m@8 z@9 ");
+}
+
+int
+main(void)
+{
+#define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		TEST(test_what_counts),
+		TEST(test_hash_differs),
+		TEST(test_hash_sees_rights),
+		TEST(test_all_tables),
+		TEST(test_state_list),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

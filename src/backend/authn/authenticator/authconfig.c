@@ -1,0 +1,128 @@
+/*
+ * authconfig.c
+ *	  The configuration that the authenticator has in force: the keys of JWTs,
+ *	  the HBA rules, and the modules.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/elog.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "authenticator.h"
+#include "authn/hba/hba_check.h"
+#include "authn/tokencache.h"
+#include "storage/ipc/auxprocess.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/published.h"
+
+static JwtProvider *jwt;
+static uint64_t serial = 1;		/* of the HBA rules */
+static uint64_t noted_hooks;
+
+static void take_rules(void);
+
+/* The postmaster has checked the setting, but the files may have changed since. */
+void
+authconfig_open_jwt(uint64_t reload_generation)
+{
+	char		text[1024];
+
+	if (strncmp(guc_auth_token, "jwt", 3) != 0)
+		return;
+	/* an earlier authenticator may have had other keys */
+	tokencache_reset(reload_generation);
+	jwt = token_jwt_open(guc_auth_token, text, sizeof(text));
+	if (jwt == NULL)
+		elog_fatal("%s", text);
+	if (text[0] != '\0')
+		elog_warning("%s", text);
+}
+
+JwtProvider *
+own_jwt(void)
+{
+	return jwt;
+}
+
+void
+authconfig_reload(uint64_t reload_generation)
+{
+	char		error[1024];
+
+	if (jwt != NULL)
+		tokencache_reset(reload_generation);
+	if (jwt != NULL && !token_jwt_reload(jwt, error, sizeof(error)))
+		elog_error("the keys of JWTs stay as they were: %s", error);
+	take_rules();
+	authconfig_choose_modules();
+}
+
+/* Name all modules that the settings and the rules need. */
+void
+authconfig_choose_modules(void)
+{
+	const HbaRule *rule = NULL;
+
+	/* the postmaster has set all bits */
+	noted_hooks = UINT64_MAX;
+	modules_begin_choice();
+	for (uint32_t i = 0; hook_module(i) != NULL; i++)
+		continue;
+	while (rules_current() != NULL &&
+		   (rule = hba_next_module(rules_current(), rule)) != NULL)
+		(void) modules_use(rule->module, rule->settings);
+	modules_end_choice();
+	if (modules_fd() >= 0)
+		auxiliary_watch(modules_fd());
+}
+
+/* Tell the backends what to ask for; see control_note_hooks(). */
+void
+authconfig_note_hooks(void)
+{
+	uint64_t	functions = guc_rbac ? 0 : MODULE_HAS(MODULE_LIMIT);
+	const ModuleUse *use;
+
+	for (uint32_t i = 0; (use = hook_module(i)) != NULL; i++)
+	{
+		for (uint32_t call = MODULE_START; call < MODULE_CALLS; call++)
+			functions |= modules_have(use, call) ? MODULE_HAS(call) : 0;
+	}
+	if (functions != noted_hooks)
+		control_note_hooks(functions);
+	noted_hooks = functions;
+}
+
+ModuleUse *
+hook_module(uint32_t i)
+{
+	const HbaModule *hook = rules_hook(i);
+
+	return hook == NULL ? NULL : modules_use(hook->module, hook->settings);
+}
+
+uint64_t
+rules_serial(void)
+{
+	return serial;
+}
+
+/* Take over the host rules that the postmaster has published. */
+static void
+take_rules(void)
+{
+	char		error[1024];
+	Buf			text;
+
+	buf_init(&text, NULL);
+	/* the postmaster has parsed the same text */
+	if (!published_get(PUBLISHED_RULES, &text))
+		elog_error("the host rules could not be read again");
+	else if (!rules_take(buf_bytes(&text), error, sizeof(error)))
+		elog_error("the host rules stay as they were: %s", error);
+	else
+		serial++;
+	buf_free(&text);
+}

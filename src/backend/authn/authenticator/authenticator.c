@@ -1,0 +1,106 @@
+/*
+ * authenticator.c
+ *	  The process that checks passwords and tokens for all backends.
+ *
+ *	backend --mailbox--> authenticator --> hashing threads (authn/authenticator/hashpool.c)
+ *	                          |      \--> logins in the store (authstore/simpletoken.c)
+ *	                          |       \-> processes of modules (authn/module/manager.c)
+ *	                          v
+ *	                     raft worker: log entries for tokens
+ *
+ * login.c checks passwords, validate.c finds the users of tokens.  No other
+ * process may propose the log entry that makes a token known to all members
+ * (raftworker/consensus.c).
+ *
+ * If this process dies, the logins that it was working on fail, and clients may repeat them.
+ * Tokens are in the store and survive.  Backends go on with the tokens that
+ * they know, unless modules have a say about tokens (livegrants_begin()).
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "authenticator.h"
+#include "authn/authenticator/rescue.h"
+#include "authn/hba/hba_check.h"
+#include "authn/tokenlookup.h"
+#include "storage/ipc/auxprocess.h"
+#include "storage/ipc/control.h"
+
+static uint64_t reload_generation;
+static bool had_rbac;			/* the setting, at the last reload */
+
+static int64_t work(void);
+static void reload_if_asked(void);
+
+/* Check passwords and tokens for the backends until the server stops. */
+void
+AuthenticatorMain(const AuxiliaryStart *start)
+{
+	auxiliary_begin(start, "authenticator");
+	had_rbac = guc_rbac;
+	reload_generation = control_reload_generation();
+	authconfig_open_jwt(reload_generation);
+	tokenlookup_begin(guc_auth_token[0] != '\0');
+	rescue_begin();
+	livegrants_begin(tokens_recheck);
+	authconfig_choose_modules();
+	logins_begin();
+	tokens_begin();
+	audits_begin();
+	while (auxiliary_wait(work()))
+		continue;
+	auxiliary_end();
+}
+
+/*
+ * Answer what can be answered.  Returns how long to sleep after that; -1: until
+ * woken.
+ */
+static int64_t
+work(void)
+{
+	int64_t		next_ms;
+
+	reload_if_asked();
+	modules_work();
+	authconfig_note_hooks();
+	next_ms = pulse_work();
+	tokens_work();
+	if (!tokenqueue_is_empty())
+		next_ms = 0;
+	next_ms = clock_earlier(next_ms, idletime_work());
+	/* after the tokens, which may add a grant with an end */
+	next_ms = clock_earlier(next_ms, livegrants_work());
+	next_ms = clock_earlier(next_ms, logins_work());
+	next_ms = clock_earlier(next_ms, audits_work());
+	next_ms = clock_earlier(next_ms, rescue_work());
+	/* last, because the steps above ask modules */
+	return clock_earlier(next_ms, modules_sleep_ms());
+}
+
+/*
+ * After a reload, take over the new keys, host rules and modules, and revoke
+ * the grants that depend on the old ones.
+ */
+static void
+reload_if_asked(void)
+{
+	uint64_t	generation = control_reload_generation();
+	char	   *old_modules;
+
+	if (generation == reload_generation)
+		return;
+	reload_generation = generation;
+	old_modules = strdup(rules_modules());
+	logins_reload();
+	authconfig_reload(generation);
+	livegrants_apply_rules();
+	if (strcmp(old_modules, rules_modules()) != 0 || had_rbac != guc_rbac)
+		livegrants_revoke_all();
+	had_rbac = guc_rbac;
+	free(old_modules);
+}

@@ -1,0 +1,191 @@
+/*
+ * authenticator.h
+ *	  Shared by the files of the authenticator.
+ *
+ * A file calls only files in lower rows.  The README says what each is for.
+ *
+ *	authenticator.c
+ *	login.c  rescue.c  staleness_probe.c
+ *	validate.c  faildelay.c
+ *	revalidate.c  token_ttl.c  auditqueue.c  tokenqueue.c
+ *	authconfig.c  authreply.c  moduleuser.c
+ *	authn/module/manager.c
+ */
+#ifndef AUTHN_AUTHENTICATOR_AUTHENTICATOR_H
+#define AUTHN_AUTHENTICATOR_AUTHENTICATOR_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "authn/authenticator/hashpool.h"
+#include "authn/authmsg.h"
+#include "authn/hba/hba.h"
+#include "authn/jwt/token_jwt.h"
+#include "authn/module/manager.h"
+#include "authstore/simpletoken.h"
+#include "claviger/module.h"
+#include "storage/ipc/mailbox.h"
+
+/* the mailbox that waits for an answer, and the id of its question */
+typedef struct Asker
+{
+	MailboxLane lane;
+	int			slot;
+	uint64_t	generation;		/* of the slot's owner */
+	uint64_t	id;
+	uint32_t	place;			/* TOKEN: see authn/sessionauth.h */
+} Asker;
+
+/* ---- authreply.c ---- */
+
+/* An error goes alone, but for ERR_PASSWORD_REFUSED, whose text says why. */
+extern void answer(const Asker *asker, const Verdict *verdict);
+extern void answer_error(const Asker *asker, ErrCode error);
+
+/* ---- authconfig.c ---- */
+
+/* The caller has read the generation before these two read the key files. */
+extern void authconfig_open_jwt(uint64_t reload_generation);
+extern void authconfig_reload(uint64_t reload_generation);
+extern void authconfig_choose_modules(void);
+extern void authconfig_note_hooks(void);
+
+/* NULL unless the setting auth_token is jwt */
+extern JwtProvider *own_jwt(void);
+
+/*
+ * The module at this place of the setting `modules`; NULL: there are no more.
+ */
+extern ModuleUse *hook_module(uint32_t i);
+
+/*
+ * Grows with each change of the host rules.  Pointers to older rules are void.
+ */
+extern uint64_t rules_serial(void);
+
+/* ---- moduleuser.c ---- */
+
+/*
+ * Turn the answer of a module into an identity, which borrows from it and is valid
+ * until the next call.  It has only the roles that the server knows.  Returns
+ * ERR_AUTH_FAILED after a log line if it names a stored user who does not exist,
+ * gives roles to the name of a stored user, or gives more roles than fit.
+ */
+extern ErrCode identity_of_grant(const ModuleReport *grant, const StoreVersion *v,
+								 Identity *identity);
+/* Does identity_of_grant() keep a role of this name? */
+extern bool grant_keeps_role(const StoreVersion *v, Bytes name);
+
+/* The origin of a client as modules are told it: "192.0.2.7", "local". */
+#define ADDRESS_TEXT_BYTES 48
+extern Bytes address_text(const HbaOrigin *origin, char text[ADDRESS_TEXT_BYTES]);
+
+/* ---- login.c ---- */
+extern void logins_begin(void);
+extern void logins_reload(void);
+/* Returns how long to sleep at most; -1: until woken. */
+extern int64_t logins_work(void);
+
+/* ---- faildelay.c ---- */
+
+/* Learn how long the slowest hash takes, before the first login fails. */
+extern void hashtime_measure(void);
+/* The user will have this hash, besides the present one. */
+extern void hashtime_measure_change(Bytes user, const char *phc);
+/*
+ * Each finished job.  Frees those that were submitted here; they have no owner.
+ */
+extern void hashtime_note(HashJob *job);
+/*
+ * When may a login be refused whose hash was begun then, and which might have
+ * waited for max_rounds hashes from queued_ms on?  CLOCK_MONOTONIC; -1:
+ * a measurement must end first, which wakes the authenticator.
+ */
+extern int64_t hashtime_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t max_rounds);
+
+/* ---- validate.c ---- */
+extern void tokens_begin(void);
+extern void tokens_work(void);
+/* Put a JWT that was just signed into the token cache. */
+extern void tokens_preload(Bytes token);
+
+/* ---- tokenqueue.c ---- */
+extern bool tokenqueue_next(MailboxQuestion *request);
+extern bool tokenqueue_is_empty(void);
+
+/* ---- token_ttl.c ---- */
+/* For TokenLookupOps. */
+extern int64_t idletime_unreported_use_ms(const SimpleToken *login);
+/* The time until the login expires without use; 0 or less: it has. */
+extern int64_t idletime_left_ms(const StoreVersion *v, const SimpleToken *login);
+extern void idletime_note_use(const StoreVersion *v, const SimpleToken *login);
+/* Returns how long to sleep at most; -1: until woken. */
+extern int64_t idletime_work(void);
+
+/* ---- staleness_probe.c ---- */
+/* Returns how long to sleep at most; -1: until woken. */
+extern int64_t pulse_work(void);
+
+/* ---- auditqueue.c ---- */
+extern void audits_begin(void);
+/* Take an INQUIRY_USAGE.  Returns the error for the reply. */
+extern ErrCode audits_keep_usage(const Asker *asker, const Inquiry *inquiry);
+/* Root has a new password by `clav_ctl rescue`; asker: who has run it. */
+extern void audits_note_rescue(const char *asker);
+
+/* error: ERR_NONE, or ERR_NOT_AUDITED if a module has not kept the event. */
+typedef void (*AuditDoneFn) (void *arg, ErrCode error);
+
+/*
+ * Give the event of a login to the modules.  error: ERR_NONE if the login is
+ * permitted.  done may be NULL, and may be called before this returns.
+ */
+extern void audits_note_login(const HbaOrigin *origin, Bytes name, ErrCode error,
+							  AuditDoneFn done, void *arg);
+/* Returns how long to sleep at most; -1: until woken. */
+extern int64_t audits_work(void);
+
+/* ---- revalidate.c ---- */
+
+/* A token about which modules are asked again, until the client is gone. */
+typedef struct Revalidation
+{
+	Asker		asker;
+	ModuleUse  *use;			/* that has accepted the token; NULL: it is one of the server's */
+	bool		is_rechecked;	/* else nobody is asked, and the grant only ends */
+	Bytes		token;
+	Identity	identity;
+	int64_t		expires_s;		/* 0: never */
+	int64_t		recheck_s;		/* 0: by default */
+	uint64_t	begun_rechecks; /* livegrants_rechecks() before the modules were asked */
+} Revalidation;
+
+/*
+ * Ask the modules about the token again.  The argument stays valid until it is
+ * passed to livegrants_rechecked() with their response.
+ */
+typedef void (*RevalidateFn) (Revalidation *grant);
+
+/* How often modules have wanted all tokens to be checked again. */
+extern uint64_t livegrants_rechecks(void);
+/* Copies it.  Replaces that of the same slot and place. */
+extern void livegrants_keep(const Revalidation *grant);
+/* The place gets another token. */
+extern void livegrants_forget(int slot, uint32_t place);
+/* The result of a RevalidateFn. */
+extern void livegrants_rechecked(Revalidation *grant, const Verdict *verdict,
+								 int64_t recheck_s);
+/* The host rules have changed: revoke what they do not permit any more. */
+extern void livegrants_apply_rules(void);
+/* Modules have come or gone: revoke all, so that clients ask again. */
+extern void livegrants_revoke_all(void);
+extern void livegrants_begin(RevalidateFn revalidate);
+/* Returns how long to sleep at most; -1: until woken. */
+extern int64_t livegrants_work(void);
+
+/* ---- validate.c ---- */
+
+/* The RevalidateFn. */
+extern void tokens_recheck(Revalidation *grant);
+
+#endif							/* AUTHN_AUTHENTICATOR_AUTHENTICATOR_H */

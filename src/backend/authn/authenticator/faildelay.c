@@ -1,0 +1,169 @@
+/*
+ * faildelay.c
+ *	  How long does it take to check the slowest password hash that a user has?
+ *
+ * Refused logins wait so long (login.c), so that their time does not tell
+ * which users exist.  The hashes of users differ in cost: after argon2_memory
+ * was changed, with hashes of etcd, or while a user has two passwords
+ * (authstore/passwordpair.h).
+ *
+ * The costliest hash of all users is therefore checked once at the start, at a
+ * reload, and every WINDOW_MS while clients log in.  Each login is measured,
+ * too.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authenticator.h"
+#include "authn/authenticator/hashpool.h"
+#include "authstore/authstore.h"
+#include "authstore/passwordpair.h"
+#include "storage/cow/store.h"
+
+/* the slowest hash counts for once or twice this time */
+#define WINDOW_MS (10 * 60 * 1000)
+/* well below the time for which a backend waits (request/servicecall.c) */
+#define MAX_TURN_MS 30000
+
+/* since window_ms, and in the time before */
+static int64_t slowest_ms;
+static int64_t slowest_before_ms;
+static int64_t window_ms;
+static uint32_t nmeasurements;	/* that are not done */
+
+static void find_costliest(HashJob *job);
+static uint64_t cost_of(const PasswordPair *pair);
+static void set_hashes(HashJob *job, const PasswordPair *pair);
+static HashJob *make_job(void);
+static void submit(HashJob *job);
+
+void
+hashtime_measure(void)
+{
+	HashJob    *job = make_job();
+
+	if (window_ms == 0)
+		window_ms = clock_monotonic_ms();
+	/* without a hash, it takes as long as one of the present cost */
+	submit(make_job());
+	find_costliest(job);
+	submit(job);
+}
+
+void
+hashtime_measure_change(Bytes user, const char *phc)
+{
+	HashJob    *job = make_job();
+	uint8_t		text[AUTH_MAX_PHC_BYTES];
+	PasswordPair pair = {.current = bytes_from_cstr(phc)};
+	const UserEntry *entry = auth_user(store_pin(), user);
+
+	if (entry != NULL)
+		pair.earlier = passwordpair_split(user_phc(entry, text)).current;
+	set_hashes(job, &pair);
+	store_unpin();
+	submit(job);
+}
+
+/*
+ * Note how long a hash took, and begin a new window of measurements when one is
+ * due.
+ */
+void
+hashtime_note(HashJob *job)
+{
+	int64_t		now_ms = clock_monotonic_ms();
+
+	if (job->took_ms > slowest_ms)
+		slowest_ms = job->took_ms;
+	if (job->owner == NULL)
+	{
+		nmeasurements--;
+		free(job);
+	}
+	if (now_ms - window_ms <= WINDOW_MS)
+		return;
+	slowest_before_ms = slowest_ms;
+	slowest_ms = 0;
+	window_ms = now_ms;
+	hashtime_measure();
+}
+
+int64_t
+hashtime_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t max_rounds)
+{
+	int64_t		slowest = slowest_ms > slowest_before_ms ? slowest_ms : slowest_before_ms;
+	/* a little more, because no two hashes take the same time */
+	int64_t		round_ms = slowest + slowest / 4 + 1;
+	int64_t		turn_ms = queued_ms + clock_earlier(max_rounds * round_ms, MAX_TURN_MS);
+
+	if (nmeasurements > 0)
+		return -1;
+	return (begun_ms > turn_ms ? begun_ms : turn_ms) + round_ms;
+}
+
+/*
+ * Copy the hashes of the user whose check costs most into the job; nothing if
+ * there is no user.
+ */
+static void
+find_costliest(HashJob *job)
+{
+	const StoreVersion *v = store_pin();
+	uint64_t	most = 0;
+
+	COWTREE_FOREACH(item, &v->users)
+	{
+		uint8_t		text[AUTH_MAX_PHC_BYTES];
+		PasswordPair pair = passwordpair_split(user_phc((const UserEntry *) item, text));
+		uint64_t	cost;
+
+		if (pair.until_s <= clock_realtime_ms() / 1000)
+			pair.earlier = BYTES_EMPTY;
+		cost = cost_of(&pair);
+		if (cost <= most)
+			continue;
+		most = cost;
+		set_hashes(job, &pair);
+	}
+	store_unpin();
+}
+
+static uint64_t
+cost_of(const PasswordPair *pair)
+{
+	return password_cost(pair->current) + password_cost(pair->earlier);
+}
+
+static void
+set_hashes(HashJob *job, const PasswordPair *pair)
+{
+	memset(job->phc, 0, sizeof(job->phc));
+	memset(job->earlier_phc, 0, sizeof(job->earlier_phc));
+	if (pair->current.len > 0)
+		memcpy(job->phc, pair->current.data, pair->current.len);
+	if (pair->earlier.len > 0)
+		memcpy(job->earlier_phc, pair->earlier.data, pair->earlier.len);
+}
+
+/* Nobody has asked, so there is no owner.  The password is one that no user has. */
+static HashJob *
+make_job(void)
+{
+	HashJob    *job = xcalloc(1, sizeof(*job));
+
+	job->kind = HASH_JOB_VERIFY;
+	job->password_len = 1;
+	return job;
+}
+
+static void
+submit(HashJob *job)
+{
+	nmeasurements++;
+	hashpool_submit(job);
+}

@@ -1,0 +1,960 @@
+/*
+ * login.c
+ *	  Passwords: logins, and the hashes of new passwords.
+ *
+ *	login         admission: may it be tried?        (modules with admit)
+ *	                |
+ *	              rule of claviger_hba.conf <--------- the module answers "not mine"
+ *	                |            |
+ *	              hash, compare  module's answer
+ *	                |            |
+ *	              outcome: may it still succeed?     (modules with outcome)
+ *	                |
+ *	              event for the audit ---> refusal, when it is due
+ *	                |
+ *	              log entry that makes the token known to all members, or a signed JWT
+ *
+ *	new password  is it good enough?                 (modules with check_password)
+ *	                |
+ *	              hash
+ *
+ * A login that must fail is hashed all the same, so that it takes as long as
+ * one with a wrong password, and gets the same answer: an unknown user, a user
+ * without a password, a rule that refuses, a module that locks the user out.
+ *
+ * How long a hash takes differs between users.  So a refusal waits until the
+ * slowest hash would be done (faildelay.c).  Without that, its time would tell
+ * which users exist.
+ *
+ * Passwords wait for a hashing thread in authn/authenticator/loginqueue.c.  A refusal also waits
+ * until the login's latest possible turn, which follows from the number of
+ * unanswered logins at its arrival.  This slows down a flood, because a
+ * connection's next login waits for the answer.
+ *
+ * Each login that was taken from a mailbox passes decide() once, also if its
+ * client has gone.  Right and wrong passwords take the same steps from there
+ * until the audit has the event.
+ *
+ * If the hash was made by etcd (bcrypt), or with a lower cost than hashes have
+ * now, the user gets a new hash of the same password.
+ */
+#include "server.h"
+
+/* system */
+#include <sys/queue.h>
+
+/* lib and utils */
+#include "lib/quote.h"
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/injection.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authenticator.h"
+#include "authn/authenticator/hashpool.h"
+#include "authn/authenticator/loginqueue.h"
+#include "authn/hba/hba_check.h"
+#include "authn/sessionauth.h"
+#include "authn/token_simple.h"
+#include "authstore/authstore.h"
+#include "authstore/passwordpair.h"
+#include "storage/cow/store.h"
+#include "storage/ipc/auxprocess.h"
+#include "storage/ipc/control.h"
+
+/* the second part of a simple token: a point, and the log index in decimal */
+#define TOKEN_INDEX_CHARS 22
+
+/* well below the time for which a backend waits (request/servicecall.c) */
+#define MAX_MODULE_TURN_MS 30000
+/* after CLAV_DEFER, unless another login ends before */
+#define DEFER_MS 1000
+/* as retry_ms */
+#define RETRY_NOW 1
+
+/* an inquiry about a password, until it is answered; on the heap */
+typedef struct PasswordWork
+{
+	TAILQ_ENTRY(PasswordWork) link;
+	MemContext *mcx;
+	Asker		asker;
+	InquiryKind kind;
+	Buf			name;			/* of the user; may be a token */
+	Buf			secret;
+	HashJob		job;
+	LoginTicket ticket;
+	uint32_t	next_hook;		/* of the setting `modules`, */
+	uint64_t	hooks_serial;	/* as it was at this rules_serial() */
+
+	/* LOGIN */
+	HbaOrigin	origin;
+	const char *peer;			/* address and port, for the log */
+	uint32_t	nadmitted;		/* the first so many modules have admitted it */
+	int64_t		retry_ms;		/* a module has deferred it until then; 0: none has */
+	bool		was_deferred;
+	bool		is_locked_out;	/* a module has not admitted it */
+	bool		is_barred;		/* it fails, whatever the password */
+	bool		is_trusted;		/* it succeeds, whatever the password */
+	const HbaRule *rule;		/* whose module was asked last */
+	uint64_t	rules_serial;	/* for which `rule` is valid */
+	uint64_t	cred_rev;		/* credential revision of the user, */
+	uint64_t	auth_revision;	/* and auth revision, when the hash was read */
+	char		random[TOKEN_RANDOM_CHARS + 1]; /* first part of the new token */
+	Identity	identity;		/* whose token it will be; in mcx */
+	Bytes		canonical_user; /* as a module has named it; in mcx */
+	ModuleProof proof;
+	int64_t		expires_s;		/* of a module's grant; 0: it has no end */
+	int64_t		module_turn_ms; /* its latest possible turn at a module */
+
+	/* from begin_hash() on */
+	int64_t		queued_ms;		/* 0: it is not counted in nunanswered */
+	int64_t		max_rounds;		/* hashes of each thread that may come first */
+	bool		is_hashed;
+
+	/* from decide() on */
+	ErrCode		error;
+	bool		is_refused;		/* answer_due() sends the error */
+} PasswordWork;
+
+static TAILQ_HEAD(, PasswordWork) works = TAILQ_HEAD_INITIALIZER(works);	/* oldest first */
+static bool has_new_work;		/* for answer_due(), since it began */
+static int64_t nunanswered;		/* works between begin_hash() and their answer */
+static int64_t nthreads;
+static LoginQueue *hash_queue;
+
+static void set_cost(void);
+static int64_t answer_due(void);
+static int64_t refusal_ms(const PasswordWork *work);
+static void send_refusal(PasswordWork *work);
+static void take_passwords(void);
+static ErrCode begin(PasswordWork *work, const Inquiry *inquiry);
+static ErrCode check_possible(void);
+static void ask_next_hook(PasswordWork *work);
+static void on_hook(void *arg, const ModuleReport *answer);
+static void resume_deferred(const PasswordWork *other);
+static void try_next_rule(PasswordWork *work);
+static Identity shown_user(const PasswordWork *work);
+static bool is_stored(Bytes name);
+static void on_method(void *arg, const ModuleReport *answer);
+static bool may_name(const PasswordWork *work, const Identity *identity);
+static int64_t end_of_login(const ModuleReport *grant);
+static void begin_hash(PasswordWork *work);
+static void look_up_user(PasswordWork *work);
+static void feed_threads(void);
+static void finish_hashes(void);
+static void finish_hash(PasswordWork *work);
+static void renew_hash(const PasswordWork *work);
+static void decide(PasswordWork *work, ErrCode error);
+static void tell_next_outcome(PasswordWork *work);
+static void on_outcome(void *arg, const ModuleReport *report);
+static void audit_login(PasswordWork *work);
+static void on_audited(void *arg, ErrCode error);
+static Bytes loggable_name(const PasswordWork *work);
+static void issue_token(PasswordWork *work);
+static void return_token(PasswordWork *work, Bytes token);
+static void answer_jwt(PasswordWork *work, Bytes user);
+static bool propose_login(PasswordWork *work);
+static void on_login(void *arg, const Completion *done);
+static void refuse(PasswordWork *work, ErrCode error);
+static void end_work(PasswordWork *work);
+
+void
+logins_begin(void)
+{
+	set_cost();
+	nthreads = guc_effective_hash_slots();
+	hash_queue = loginqueue_create();
+	hashpool_start((uint32_t) nthreads);
+	hashtime_measure();
+	mailbox_serve(MAILBOX_PASSWORDS);
+}
+
+void
+logins_reload(void)
+{
+	set_cost();
+	hashtime_measure();
+}
+
+static void
+set_cost(void)
+{
+	hashpool_set_cost(&(PasswordCost) {
+		.memory_kib = (uint32_t) guc_argon2_memory,
+		.iterations = (uint32_t) guc_argon2_iterations,
+		.parallelism = (uint32_t) guc_argon2_parallelism,
+	});
+}
+
+/*
+ * Take new passwords and finished hashes, and send the refusals that have been
+ * held back long enough.
+ */
+int64_t
+logins_work(void)
+{
+	int64_t		next_ms;
+
+	finish_hashes();
+	next_ms = answer_due();
+	/* after the answers, which free mailboxes for their next questions */
+	take_passwords();
+	feed_threads();
+	return has_new_work ? 0 : next_ms;
+}
+
+/*
+ * Send the refusals and resume the deferred logins that are due, and drop the
+ * work of closed connections.  Returns the time until the next is due, or -1.
+ */
+static int64_t
+answer_due(void)
+{
+	int64_t		now_ms = clock_monotonic_ms();
+	int64_t		next_ms = -1;
+	PasswordWork *next;
+
+	has_new_work = false;
+	for (PasswordWork *work = TAILQ_FIRST(&works); work != NULL; work = next)
+	{
+		bool		is_gone = control_generation(work->asker.slot) != work->asker.generation;
+
+		next = TAILQ_NEXT(work, link);
+		/* the slot's next client can ask only when this question is answered */
+		if (is_gone && work->ticket.group != NULL)
+		{
+			loginqueue_remove(hash_queue, &work->ticket);
+			decide(work, ERR_NOT_CHECKED);
+		}
+		else if (work->retry_ms > now_ms && !is_gone)
+			next_ms = clock_earlier(next_ms, work->retry_ms - now_ms);
+		else if (work->retry_ms != 0)
+		{
+			work->retry_ms = 0;
+			if (is_gone)
+				decide(work, ERR_NOT_CHECKED);
+			else
+				ask_next_hook(work);
+		}
+		else if (work->is_refused)
+		{
+			int64_t		due_ms = is_gone ? 0 : refusal_ms(work);
+
+			if (due_ms > now_ms)
+				next_ms = clock_earlier(next_ms, due_ms - now_ms);
+			else if (due_ms >= 0)
+				send_refusal(work);
+		}
+	}
+	return next_ms;
+}
+
+/* When a refusal may be sent; -1: that is not yet known. */
+static int64_t
+refusal_ms(const PasswordWork *work)
+{
+	int64_t		due_ms = !work->is_hashed ? 0 :
+		hashtime_refusal_ms(work->job.begun_ms, work->queued_ms, work->max_rounds);
+
+	return due_ms < 0 || due_ms > work->module_turn_ms ? due_ms : work->module_turn_ms;
+}
+
+static void
+send_refusal(PasswordWork *work)
+{
+	if (work->error == ERR_AUTH_FAILED)
+	{
+		counter_add(COUNTER_LOGINS_FAILED, 1);
+		/* quoted, so that a name cannot imitate the rest of the line */
+		elog_warning("login of user %s from %s failed",
+					 quote_text(work->mcx, loggable_name(work)), work->peer);
+	}
+	answer_error(&work->asker, work->error);
+	end_work(work);
+}
+
+/* Begin the work for each login and each new password in the mailboxes. */
+static void
+take_passwords(void)
+{
+	MailboxQuestion question;
+
+	while (mailbox_next(MAILBOX_PASSWORDS, &question))
+	{
+		PasswordWork *work = xcalloc(1, sizeof(*work));
+		Inquiry		inquiry;
+		ErrCode		error = ERR_INTERNAL;
+
+		TAILQ_INSERT_TAIL(&works, work, link);
+		work->mcx = mcx_create(NULL, "password");
+		work->asker = (Asker) {
+			.lane = MAILBOX_PASSWORDS,
+			.slot = question.slot,
+			.generation = question.generation,
+			.id = question.id,
+		};
+		if (inquiry_decode(question.text, &inquiry) &&
+			(inquiry.kind == INQUIRY_LOGIN || inquiry.kind == INQUIRY_HASH))
+			error = begin(work, &inquiry);
+		if (error == ERR_NONE)
+			ask_next_hook(work);
+		else
+			decide(work, error);
+	}
+}
+
+/* Copy an inquiry into work.  Returns an error if no login can succeed now. */
+static ErrCode
+begin(PasswordWork *work, const Inquiry *inquiry)
+{
+	work->kind = inquiry->kind;
+	work->origin = proof_origin(work->asker.slot);
+	work->peer = mcx_printf(work->mcx, "%.*s", SLOT_PEER_BYTES - 1, control_slot(work->asker.slot)->peer);
+	buf_init(&work->name, NULL);
+	buf_append(&work->name, inquiry->user.data, inquiry->user.len);
+	buf_init(&work->secret, NULL);
+	buf_append(&work->secret, inquiry->secret.data, inquiry->secret.len);
+	work->ticket = (LoginTicket) {
+		.origin = &work->origin,
+		/* a new password comes from an administrator */
+		.user = work->kind == INQUIRY_LOGIN ? buf_bytes(&work->name) :
+		BYTES_LITERAL(AUTH_ROOT_USER),
+		.slot = work->asker.slot,
+		.generation = work->asker.generation,
+	};
+	return inquiry->kind == INQUIRY_LOGIN ? check_possible() : ERR_NONE;
+}
+
+/* Do not compute a hash if every login must fail now. */
+static ErrCode
+check_possible(void)
+{
+	bool		is_enabled = store_pin()->auth_enabled;
+
+	store_unpin();
+	if (!is_enabled)
+		return ERR_AUTH_NOT_ENABLED;
+	/* there are no tokens: clients need a certificate */
+	if (guc_auth_token[0] == '\0')
+		return ERR_AUTH_FAILED;
+	return own_jwt() != NULL && !token_jwt_can_sign(own_jwt()) ? ERR_VERIFY_ONLY_KEY :
+		ERR_NONE;
+}
+
+/* ---- the modules that every login, or every new password, goes through ---- */
+
+/*
+ * Ask the next module that may refuse this login or new password.  After the
+ * last one, go on with the host rules or the hash.
+ */
+static void
+ask_next_hook(PasswordWork *work)
+{
+	bool		is_login = work->kind == INQUIRY_LOGIN;
+	ModuleCall	call = is_login ? MODULE_ADMIT : MODULE_CHECK_PASSWORD;
+	char		address[ADDRESS_TEXT_BYTES];
+	ModuleUse  *use;
+
+	/* if the modules have changed while one was asked, begin anew */
+	if (work->hooks_serial != rules_serial())
+		work->next_hook = 0;
+	work->hooks_serial = rules_serial();
+	for (; (use = hook_module(work->next_hook)) != NULL; work->next_hook++)
+	{
+		work->nadmitted = work->next_hook;
+		if (!modules_have(use, call))
+			continue;
+		modules_ask(use, &(ModuleQuestion) {
+			.call = call,
+			.user = buf_bytes(&work->name),
+			.password = is_login ? BYTES_EMPTY : buf_bytes(&work->secret),
+			.address = address_text(&work->origin, address),
+		}, on_hook, work);
+		return;
+	}
+	work->nadmitted = UINT32_MAX;
+	if (is_login)
+		try_next_rule(work);
+	else
+		begin_hash(work);
+}
+
+/* A module has answered ask_next_hook(). */
+static void
+on_hook(void *arg, const ModuleReport *answer_of_module)
+{
+	PasswordWork *work = arg;
+
+	if (answer_of_module->result == CLAV_DEFER && work->kind == INQUIRY_LOGIN)
+	{
+		work->retry_ms = clock_monotonic_ms() + DEFER_MS;
+		work->was_deferred = true;
+		return;
+	}
+	/* the next one may have the same answer now */
+	if (work->was_deferred)
+		resume_deferred(work);
+	if (answer_of_module->result == CLAV_REFUSED && work->kind == INQUIRY_HASH)
+	{
+		answer(&work->asker, &(Verdict) {
+			.error = ERR_PASSWORD_REFUSED,
+			.text = answer_of_module->text,
+		});
+		end_work(work);
+	}
+	else if (answer_of_module->result == CLAV_REFUSED)
+	{
+		work->is_locked_out = work->is_barred = true;
+		begin_hash(work);
+	}
+	else if (answer_of_module->result == CLAV_OK)
+	{
+		work->next_hook++;
+		ask_next_hook(work);
+	}
+	else
+	{
+		/* a module that is there to refuse must not be passed by when it fails */
+		decide(work, ERR_NOT_CHECKED);
+	}
+}
+
+/*
+ * Ask again about one deferred login from the address of another login: the
+ * oldest with the same name, or else the oldest.  Asking about all of them each
+ * time would take the square of their number.
+ */
+static void
+resume_deferred(const PasswordWork *other)
+{
+	PasswordWork *chosen = NULL;
+	PasswordWork *work;
+
+	TAILQ_FOREACH(work, &works, link)
+	{
+		if (work->retry_ms <= RETRY_NOW ||
+			memcmp(work->origin.address, other->origin.address, sizeof(work->origin.address)) != 0)
+			continue;
+		if (bytes_equal(buf_bytes(&work->name), buf_bytes(&other->name)))
+		{
+			chosen = work;
+			break;
+		}
+		if (chosen == NULL)
+			chosen = work;
+	}
+	if (chosen == NULL)
+		return;
+	chosen->retry_ms = RETRY_NOW;
+	has_new_work = true;
+}
+
+/* ---- the rule that decides how the user is authenticated ---- */
+
+/*
+ * Find the next host rule for this login, and ask its module.  With any other
+ * method the password is hashed, even if the rule has decided already.
+ */
+static void
+try_next_rule(PasswordWork *work)
+{
+	const Identity who = shown_user(work);
+	const HbaRule *rule = NULL;
+	char		address[ADDRESS_TEXT_BYTES];
+	ModuleUse  *use;
+
+	if (rules_current() == NULL)
+	{
+		begin_hash(work);
+		return;
+	}
+	/* if the rules have changed while a module was asked, begin anew */
+	if (work->rules_serial != rules_serial())
+		work->rule = NULL;
+	rule = rules_find(store_pin(), &work->origin, &who, work->rule);
+	store_unpin();
+	work->rule = rule;
+	work->rules_serial = rules_serial();
+	if (rule == NULL || rule->method != HBA_MODULE)
+	{
+		work->is_trusted = rule != NULL && rule->method == HBA_TRUST && is_stored(who.user);
+		work->is_barred = !work->is_trusted &&
+			(rule == NULL || rule->method != HBA_PASSWORD);
+		(void) address_text(&work->origin, address);
+		if (rule == NULL)
+			elog_info("a login from %s is refused: no host rule permits it", address);
+		else if (work->is_barred)
+			elog_info("a login from %s is refused by the host rule in line %d", address, rule->line);
+		begin_hash(work);
+		return;
+	}
+	use = modules_use(rule->module, rule->settings);
+	work->module_turn_ms = clock_monotonic_ms() +
+		clock_earlier(modules_latest_turn_ms(use), MAX_MODULE_TURN_MS);
+	modules_ask_for(&work->ticket, use, &(ModuleQuestion) {
+		.call = MODULE_AUTHENTICATE,
+		.user = buf_bytes(&work->name),
+		.password = buf_bytes(&work->secret),
+		.address = address_text(&work->origin, address),
+	}, on_method, work);
+}
+
+/*
+ * The name of a login, as host rules see it.  A token for a module may stand in
+ * its place, and the time of a regular expression grows with its length.  So it
+ * is cut, to one byte more than any user's name has.
+ */
+static Identity
+shown_user(const PasswordWork *work)
+{
+	size_t		len = size_min(work->name.len, AUTH_MAX_NAME_BYTES + 1);
+
+	return (Identity) {.kind = IDENTITY_TOKEN,.user = bytes_make(work->name.data, len)};
+}
+
+static bool
+is_stored(Bytes name)
+{
+	bool		is_there = auth_user(store_pin(), name) != NULL;
+
+	store_unpin();
+	return is_there;
+}
+
+/* The module of a host rule has answered try_next_rule(). */
+static void
+on_method(void *arg, const ModuleReport *grant)
+{
+	PasswordWork *work = arg;
+	Identity	identity;
+	ErrCode		error = ERR_AUTH_FAILED;
+
+	/*
+	 * also if the rules have changed meanwhile: the module may have no say any
+	 * more
+	 */
+	if (grant->result == CLAV_NOT_MINE || work->rules_serial != rules_serial())
+	{
+		try_next_rule(work);
+		return;
+	}
+	/* a token says nothing about the password of its user */
+	if (grant->n == MODULE_PROOF_OTHER)
+		work->canonical_user = mcx_bytes_dup(work->mcx, grant->user);
+	if (grant->result == CLAV_OK)
+	{
+		const StoreVersion *v = store_pin();
+
+		error = identity_of_grant(grant, v, &identity);
+		if (error == ERR_NONE && !may_name(work, &identity))
+			error = ERR_AUTH_FAILED;
+		work->identity = identity_copy(work->mcx, &identity);
+		work->auth_revision = v->auth_revision;
+		work->proof = (ModuleProof) grant->n;
+		work->expires_s = end_of_login(grant);
+		store_unpin();
+	}
+	else if (grant->result == CLAV_UNAVAILABLE)
+		error = ERR_NOT_CHECKED;
+	decide(work, error);
+}
+
+/* The client may have logged in as "token", and the module says that it is root. */
+static bool
+may_name(const PasswordWork *work, const Identity *identity)
+{
+	const Identity shown = shown_user(work);
+	bool		is_permitted = rules_permit_grant(store_pin(), &work->origin, identity, &shown,
+												  work->rule);
+
+	store_unpin();
+	if (!is_permitted)
+		elog_warning("module %s may not name the user %.*s: the host rule in line %d is not the first that fits this user",
+					 work->rule->module, (int) identity->user.len, identity->user.data, work->rule->line);
+	return is_permitted;
+}
+
+/*
+ * Nobody can ask the module again about a password, so the login ends at some
+ * time.
+ */
+static int64_t
+end_of_login(const ModuleReport *grant)
+{
+	if (grant->expires_s != 0 || guc_module_login_lifetime == 0)
+		return grant->expires_s;
+	return clock_realtime_ms() / 1000 + guc_module_login_lifetime;
+}
+
+/* ---- hashes ---- */
+
+/*
+ * Queue the password for a hashing thread; finish_hash() continues.  If the
+ * queue is full, this work or another is refused.
+ */
+static void
+begin_hash(PasswordWork *work)
+{
+	HashJob    *job = &work->job;
+
+	if (work->secret.len > AUTH_MAX_PASSWORD_BYTES)
+	{
+		decide(work, work->kind == INQUIRY_LOGIN ? ERR_AUTH_FAILED : ERR_PASSWORD_TOO_LONG);
+		return;
+	}
+	if (work->kind == INQUIRY_LOGIN)
+		look_up_user(work);
+	job->kind = work->kind == INQUIRY_LOGIN ? HASH_JOB_VERIFY : HASH_JOB_MAKE;
+	job->owner = work;
+	job->password_len = work->secret.len;
+	if (work->secret.len > 0)
+		memcpy(job->password, work->secret.data, work->secret.len);
+	work->queued_ms = clock_monotonic_ms();
+	work->max_rounds = nunanswered < nthreads ? 0 : 2 * nunanswered / nthreads;
+	nunanswered++;
+	loginqueue_add(hash_queue, &work->ticket);
+	feed_threads();
+	if (loginqueue_count(hash_queue) > guc_auth_hash_queue)
+		decide(container_of(loginqueue_displace(hash_queue), PasswordWork, ticket),
+			   ERR_TOO_MANY_LOGINS);
+}
+
+/* The pool gets a job only for an idle thread, so that the queue decides the order. */
+static void
+feed_threads(void)
+{
+	LoginTicket *ticket;
+
+	while (hashpool_count() < nthreads && (ticket = loginqueue_take(hash_queue)) != NULL)
+		hashpool_submit(&container_of(ticket, PasswordWork, ticket)->job);
+}
+
+/*
+ * Copy the user's hash into the job.  If the login must fail, the job gets no
+ * hash; it then takes the same time, and no password matches.
+ */
+static void
+look_up_user(PasswordWork *work)
+{
+	const StoreVersion *v = store_pin();
+	const UserEntry *user = auth_user(v, buf_bytes(&work->name));
+
+	work->auth_revision = v->auth_revision;
+	if (user != NULL && !work->is_barred)
+	{
+		uint8_t		text[AUTH_MAX_PHC_BYTES];
+		PasswordPair pair = passwordpair_split(user_phc(user, text));
+
+		static_assert(AUTH_MAX_PHC_BYTES < PASSWORD_PHC_BYTES, "a job has room for a hash");
+		work->cred_rev = user->cred_rev;
+		if (!user->no_password && pair.current.len > 0)
+			memcpy(work->job.phc, pair.current.data, pair.current.len);
+		if (!user->no_password && pair.earlier.len > 0 &&
+			pair.until_s > clock_realtime_ms() / 1000)
+			memcpy(work->job.earlier_phc, pair.earlier.data, pair.earlier.len);
+	}
+	store_unpin();
+}
+
+static void
+finish_hashes(void)
+{
+	HashJob    *job;
+
+	while ((job = hashpool_collect()) != NULL)
+	{
+		PasswordWork *work = job->owner;
+
+		hashtime_note(job);
+		if (work != NULL)
+			finish_hash(work);
+	}
+}
+
+/* Act on a finished hash. */
+static void
+finish_hash(PasswordWork *work)
+{
+	const HashJob *job = &work->job;
+
+	if (job->new_phc[0] != '\0')
+		renew_hash(work);
+	if (job->error != ERR_NONE)
+		decide(work, job->error);
+	else if (work->kind == INQUIRY_HASH)
+	{
+		if (guc_password_grace > 0)
+			hashtime_measure_change(buf_bytes(&work->name), job->phc);
+		answer(&work->asker, &(Verdict) {.text = bytes_from_cstr(job->phc)});
+		end_work(work);
+	}
+	else
+	{
+		work->is_hashed = true;
+		work->identity = (Identity) {
+			.kind = IDENTITY_TOKEN,
+			.user = buf_bytes(&work->name),
+			.cred_rev = work->cred_rev,
+		};
+		decide(work, job->matches || work->is_trusted ? ERR_NONE : ERR_AUTH_FAILED);
+	}
+}
+
+/* If the log does not take it now, the next login tries again. */
+static void
+renew_hash(const PasswordWork *work)
+{
+	LogOp		op = {
+		.kind = LOGOP_USER_REHASH,
+		.rehash.user = buf_bytes(&work->name),
+		.rehash.cred_rev = work->cred_rev,
+		.rehash.phc = bytes_from_cstr(work->job.new_phc),
+	};
+
+	Assert(work->job.matches);
+	(void) auxiliary_propose(&op, NULL, NULL);
+}
+
+/* ---- the end of a login ---- */
+
+/* The work has its result: ERR_NONE for a login that gets a token. */
+static void
+decide(PasswordWork *work, ErrCode error)
+{
+	if (work->kind != INQUIRY_LOGIN)
+	{
+		refuse(work, error);
+		return;
+	}
+	work->error = error;
+	work->next_hook = 0;
+	tell_next_outcome(work);
+}
+
+/*
+ * Tell the next module that has admitted the login how it went.  After the last
+ * one, go on with the audit.
+ */
+static void
+tell_next_outcome(PasswordWork *work)
+{
+	ClavResult	result = work->error == ERR_NONE ? CLAV_OK :
+		work->error == ERR_AUTH_FAILED && !work->is_locked_out ? CLAV_REFUSED : CLAV_UNAVAILABLE;
+	char		address[ADDRESS_TEXT_BYTES];
+	ModuleUse  *use;
+
+	while (work->next_hook < work->nadmitted && (use = hook_module(work->next_hook++)) != NULL)
+	{
+		if (!modules_have(use, MODULE_OUTCOME))
+			continue;
+		modules_ask(use, &(ModuleQuestion) {
+			.call = MODULE_OUTCOME,
+			.result = (uint8_t) result,
+			.user = buf_bytes(&work->name),
+			.canonical_user = work->canonical_user,
+			.address = address_text(&work->origin, address),
+		}, on_outcome, work);
+		return;
+	}
+	audit_login(work);
+}
+
+/* A guess that the module could not count tells the client nothing. */
+static void
+on_outcome(void *arg, const ModuleReport *report)
+{
+	PasswordWork *work = arg;
+
+	if (report->result != CLAV_OK && report->result != CLAV_REFUSED)
+		work->error = ERR_NOT_CHECKED;
+	else if (report->result == CLAV_REFUSED && work->error == ERR_NONE)
+		work->error = ERR_AUTH_FAILED;
+	resume_deferred(work);
+	tell_next_outcome(work);
+}
+
+/*
+ * With audit_required, the login goes on only when its event is kept.  A refusal
+ * always waits for the sink, so that a flood of them displaces no other events.
+ */
+static void
+audit_login(PasswordWork *work)
+{
+	Bytes		name = work->error == ERR_NONE ? work->identity.user : loggable_name(work);
+
+	if (guc_audit_required || work->error != ERR_NONE)
+		audits_note_login(&work->origin, name, work->error, on_audited, work);
+	else
+	{
+		audits_note_login(&work->origin, name, work->error, NULL, NULL);
+		on_audited(work, ERR_NONE);
+	}
+}
+
+/* Without the event, right and wrong passwords get the same error at the same time. */
+static void
+on_audited(void *arg, ErrCode error)
+{
+	PasswordWork *work = arg;
+
+	if (error != ERR_NONE && guc_audit_required)
+		refuse(work, error);
+	else if (work->error != ERR_NONE)
+		refuse(work, work->error);
+	else
+		issue_token(work);
+}
+
+static Bytes
+loggable_name(const PasswordWork *work)
+{
+	Bytes		name = buf_bytes(&work->name);
+
+	return inquiry_loggable_name(work->mcx, name, is_stored(name));
+}
+
+static void
+issue_token(PasswordWork *work)
+{
+	Assert(work->kind == INQUIRY_LOGIN && !work->is_barred);
+	if (work->proof == MODULE_PROOF_TOKEN_AS_PASSWORD)
+		return_token(work, buf_bytes(&work->secret));
+	else if (work->proof == MODULE_PROOF_TOKEN_AS_NAME)
+		return_token(work, buf_bytes(&work->name));
+	/* a JWT of the server names a stored user, who has the stored rights only */
+	else if (own_jwt() != NULL && work->identity.kind == IDENTITY_TOKEN && work->expires_s == 0)
+	{
+		answer_jwt(work, work->identity.user);
+		end_work(work);
+	}
+	else if (!propose_login(work))
+		refuse(work, ERR_TOO_MANY_REQUESTS);
+}
+
+/*
+ * Answer a login with the token of another issuer that it has shown.  A token
+ * of the server would stay valid after the issuer has revoked its own.
+ */
+static void
+return_token(PasswordWork *work, Bytes token)
+{
+	Verdict		verdict = {.text = token,.revision = store_pin()->kv_revision,.identity.user = work->identity.user};
+
+	store_unpin();
+	answer(&work->asker, &verdict);
+	end_work(work);
+}
+
+/* A JWT needs no log entry: each member can check it. */
+static void
+answer_jwt(PasswordWork *work, Bytes user)
+{
+	const StoreVersion *v = store_pin();
+	Verdict		verdict = {.revision = v->kv_revision,.identity.user = user};
+	const char *why;
+	Buf			token;
+	bool		is_signed;
+
+	buf_init(&token, NULL);
+	/*
+	 * The revision of the credentials that were checked, not the current one: the
+	 * password may have been changed since.
+	 */
+	is_signed = token_jwt_sign(own_jwt(), user,
+							 work->auth_revision > 0 ? work->auth_revision : v->auth_revision,
+							 clock_realtime_ms() / 1000, &token, &why);
+	store_unpin();
+	verdict.text = buf_bytes(&token);
+	if (!is_signed)
+	{
+		elog_warning("could not sign a token: %s", why);
+		verdict = (Verdict) {.error = ERR_VERIFY_ONLY_KEY};
+	}
+	else
+		tokens_preload(buf_bytes(&token));
+	answer(&work->asker, &verdict);
+	secret_wipe(token.data, token.len);
+	buf_free(&token);
+}
+
+/* Returns false if the log does not take the entry now. */
+static bool
+propose_login(PasswordWork *work)
+{
+	const Identity *identity = &work->identity;
+	LogOp		op = {
+		.kind = LOGOP_LOGIN,
+		.authenticate.user = identity->user,
+		.authenticate.cred_rev = identity->cred_rev,
+		.authenticate.ttl_sec = (uint32_t) guc_auth_token_ttl,
+		.authenticate.is_stored = identity->kind == IDENTITY_TOKEN,
+		.authenticate.roles = identity->roles,
+		.authenticate.expires_s = work->expires_s,
+		.authenticate.issued_ms = clock_realtime_ms(),
+		.authenticate.max_logins = (uint32_t) guc_token_cache_size,
+		.authenticate.max_per_user = (uint32_t) guc_token_max_per_user,
+	};
+
+	token_make_random(work->random, op.authenticate.token_hash);
+	return auxiliary_propose(&op, on_login, work);
+}
+
+/*
+ * The log entry of a simple token was applied or has failed: answer the
+ * backend.
+ */
+static void
+on_login(void *arg, const Completion *done)
+{
+	PasswordWork *work = arg;
+	char		token[TOKEN_RANDOM_CHARS + TOKEN_INDEX_CHARS + 1];
+
+	if (done->error != ERR_NONE)
+	{
+		refuse(work, done->error);
+		return;
+	}
+	(void) INJECTION_POINT("login-applied");
+	/* "<random>.<index>", as in etcd */
+	snprintf(token, sizeof(token), "%s.%" PRIu64, work->random, done->index);
+	answer(&work->asker, &(Verdict) {
+		.text = bytes_from_cstr(token),
+		.revision = done->revision,
+		.identity.user = work->identity.user,
+	});
+	secret_wipe(token, sizeof(token));
+	end_work(work);
+}
+
+/*
+ * The work stays until answer_due() sends the error.  So one work may refuse
+ * another, also within that function's loop.
+ */
+static void
+refuse(PasswordWork *work, ErrCode error)
+{
+	Assert(error != ERR_NONE && !work->is_refused);
+	work->error = error;
+	work->is_refused = true;
+	has_new_work = true;
+}
+
+/* Wipe the secrets, and free work. */
+static void
+end_work(PasswordWork *work)
+{
+	Assert(work->ticket.group == NULL);
+	TAILQ_REMOVE(&works, work, link);
+	if (work->queued_ms != 0)
+		nunanswered--;
+	secret_wipe(work->secret.data, work->secret.len);
+	buf_free(&work->secret);
+	/* it may be a token */
+	secret_wipe(work->name.data, work->name.len);
+	buf_free(&work->name);
+	mcx_destroy(work->mcx);
+	secret_wipe(work, sizeof(*work));
+	free(work);
+}

@@ -1,0 +1,64 @@
+/*
+ * staleness_probe.c
+ *	  The authenticator asks the leader each second whether this member is
+ *	  up to date, and tells the backends (authn/staleness.h).
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+
+/* this layer and below */
+#include "authenticator.h"
+#include "authn/staleness.h"
+#include "authn/tokenlookup.h"
+#include "storage/cow/store.h"
+#include "storage/ipc/auxprocess.h"
+#include "storage/ipc/raftstatus.h"
+
+#define AGAIN_MS 100
+
+static bool is_asking;
+static int64_t asked_ms;
+static int64_t due_ms;
+
+static void on_answer(void *arg, const Completion *done);
+static void note_current(void);
+
+int64_t
+pulse_work(void)
+{
+	const RaftStatus *status = store_raft_status();
+	int64_t		now_ms = clock_monotonic_ms();
+
+	if (!is_asking && now_ms >= due_ms)
+	{
+		asked_ms = now_ms;
+		due_ms = now_ms + AGAIN_MS;
+		if (atomic_load(&status->reads_are_local))
+			note_current();
+		else if (atomic_load(&status->is_ready))
+		{
+			freshness_note_asking(now_ms);
+			is_asking = auxiliary_read_barrier(on_answer, NULL);
+		}
+	}
+	return is_asking ? -1 : due_ms - now_ms;
+}
+
+static void
+on_answer(void *arg, const Completion *done)
+{
+	is_asking = false;
+	if (done->error == ERR_NONE)
+		note_current();
+}
+
+static void
+note_current(void)
+{
+	freshness_note(asked_ms);
+	due_ms = asked_ms + FRESHNESS_INTERVAL_MS;
+	tokenlookup_note_up_to_date(store_pin()->applied_index);
+	store_unpin();
+}

@@ -1,0 +1,674 @@
+/*
+ * validate.c
+ *	  Whose token is this?
+ *
+ *	token --> simple? its login ----.
+ *	      \-> JWT of the server? ---+--> may its user come from there? --> verdict, proof
+ *	       \-> rules with modules --'        (claviger_hba.conf)
+ *	                                                 what else does a module say?
+ *
+ * authn/tokenlookup.c finds the user of one of the server's own tokens.  In a cluster this
+ * member may lag behind, so that it has not yet applied the login that made the token, or the
+ * new password of its user.  So a backend first asks with INQUIRY_TOKEN_IF_KNOWN, which refuses
+ * nothing, and asks again after a read barrier (request/authbarrier.c).
+ *
+ * A token that is not the server's own may be one of another issuer.  The modules that the rules
+ * name are asked in their order, until one does not answer "not mine".  The rule counts only if
+ * it is also the first one for the user whom the module names.
+ *
+ * Then the modules of the setting `modules` may limit what the user can do.  They
+ * also get the user of a connection without a token (INQUIRY_CONNECTION_USER).
+ *
+ * Snapshot.  Backends cannot read the password hashes of users (authstore/hashcipher.h).  For a
+ * client that may take a snapshot, the authenticator decrypts them.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authenticator.h"
+#include "authn/hba/hba_check.h"
+#include "authn/identity.h"
+#include "authn/sessionauth.h"
+#include "authn/token_simple.h"
+#include "authn/tokencache.h"
+#include "authn/tokenlist.h"
+#include "authn/tokenlookup.h"
+#include "authstore/authstore.h"
+#include "authstore/hashcipher.h"
+#include "authz/authorize.h"
+#include "common/policy.h"
+#include "storage/cow/store.h"
+#include "storage/ipc/auxprocess.h"
+#include "storage/ipc/raftstatus.h"
+#include "storage/ipc/wakeup.h"
+
+/* of a list of tokens, which must fit into a mailbox with one token more */
+#define MAX_LIST_BYTES (16 * 1024)
+
+/* a token that modules are asked about; on the heap */
+typedef struct TokenWork
+{
+	Asker		asker;
+	HbaOrigin	origin;
+	MemContext *mcx;
+	Credentials credentials;	/* its text is in mcx */
+	uint64_t	begun_serial;	/* rules_serial() at its begin */
+	uint64_t	begun_rechecks; /* livegrants_rechecks() at its begin */
+	Verdict		verdict;		/* its texts are in mcx */
+	Revalidation *recheck;	/* NULL: a client waits for the answer */
+
+	/* a token of another issuer */
+	ModuleUse  *issuer;			/* the module that has accepted it */
+	const HbaRule *rule;		/* whose module is asked */
+	uint64_t	rules_serial;	/* for which `rule` is valid */
+
+	/* the modules that may limit the user */
+	uint32_t	next_hook;
+	Buf			limits;
+	int64_t		recheck_s;
+} TokenWork;
+
+static void end_revoked(const StoreVersion *v);
+static void take_tokens(void);
+static void judge(const Asker *asker, const Credentials *credentials, bool may_lag);
+static void list_tokens(const Asker *asker, const Inquiry *inquiry);
+static void put_tokens(const StoreVersion *v, uint64_t place, Buf *list);
+static void check_connection(const Asker *asker, Bytes user, Verdict *verdict);
+static void answer_hashes(const Asker *asker, Bytes list);
+static bool check_token(Bytes token, const StoreVersion *v, Verdict *verdict);
+static bool verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims);
+static void conclude(const Asker *asker, const Credentials *credentials, Verdict *verdict);
+static TokenWork *begin_work(const Asker *asker, const Credentials *credentials);
+static void ask_next_issuer(TokenWork *work);
+static void on_issuer(void *arg, const ModuleReport *grant);
+static void accept_grant(TokenWork *work, const ModuleReport *grant);
+static void ask_next_limit(TokenWork *work);
+static void on_limit(void *arg, const ModuleReport *policy);
+static bool are_all_kept(Bytes roles);
+static void put_roles(const Identity *identity, Buf *roles);
+static void finish(TokenWork *work);
+static void answer_token(const Asker *asker, const Verdict *verdict);
+static void log_refusal(const HbaOrigin *origin, const char *reason);
+
+void
+tokens_begin(void)
+{
+	mailbox_serve(MAILBOX_TOKENS);
+}
+
+void
+tokens_work(void)
+{
+	end_revoked(store_pin());
+	store_unpin();
+	take_tokens();
+}
+
+/* Backends then find the token at its first use. */
+void
+tokens_preload(Bytes token)
+{
+	Verdict		verdict;
+
+	(void) check_token(token, store_pin(), &verdict);
+	store_unpin();
+}
+
+/* End what runs with revoked tokens.  Each revocation has a new auth revision. */
+static void
+end_revoked(const StoreVersion *v)
+{
+	static uint64_t auth_revision;
+
+	if (v->logins.revoked.nitems == 0 || v->auth_revision == auth_revision)
+		return;
+	auth_revision = v->auth_revision;
+	for (int slot = 0; slot < (int) control_sizes()->nslots; slot++)
+	{
+		for (uint32_t place = 0; place < proof_count(slot); place++)
+		{
+			if (!login_is_revoked(v, proof_login(slot, place)))
+				continue;
+			livegrants_forget(slot, place);
+			proof_revoke_token(slot, place);
+			wakeup_send(slot);
+			/* last, so that a restarted authenticator repeats the steps above */
+			proof_set_login(slot, place, 0);
+		}
+	}
+}
+
+static void
+take_tokens(void)
+{
+	MailboxQuestion question;
+
+	while (tokenqueue_next(&question))
+	{
+		Asker		asker = {
+			.lane = MAILBOX_TOKENS,
+			.slot = question.slot,
+			.generation = question.generation,
+			.id = question.id,
+		};
+		Inquiry		inquiry = {.place = 0};
+		Credentials credentials;
+
+		if (!inquiry_decode(question.text, &inquiry))
+			inquiry = (Inquiry) {.place = 0};
+		asker.place = inquiry.place;
+		credentials = credentials_make(inquiry.kind != INQUIRY_CONNECTION_USER,
+									   inquiry.secret);
+		if (inquiry.kind == INQUIRY_STORED_HASHES)
+			answer_hashes(&asker, inquiry.secret);
+		else if (inquiry.kind == INQUIRY_TOKEN || inquiry.kind == INQUIRY_CONNECTION_USER)
+			judge(&asker, &credentials, false);
+		else if (inquiry.kind == INQUIRY_TOKEN_IF_KNOWN)
+			judge(&asker, &credentials, true);
+		else if (inquiry.kind == INQUIRY_LIST_TOKENS)
+			list_tokens(&asker, &inquiry);
+		else if (inquiry.kind == INQUIRY_USAGE)
+			answer_error(&asker, audits_keep_usage(&asker, &inquiry));
+		else
+			answer_error(&asker, ERR_INTERNAL);
+	}
+}
+
+/*
+ * A token from this member's future gets no verdict while the member cannot
+ * catch up.  It may be valid, so no module must see it either.
+ */
+static void
+judge(const Asker *asker, const Credentials *credentials, bool may_lag)
+{
+	const StoreVersion *v = store_pin();
+	bool		has_leader = atomic_load(&store_raft_status()->leader_id) != 0;
+	bool		is_early = false;
+	Verdict		verdict;
+
+	if (credentials->has_token)
+		is_early = !check_token(credentials->token, v, &verdict);
+	else
+		check_connection(asker, credentials->common_name, &verdict);
+	if (may_lag ? is_early || verdict.error != ERR_NONE : is_early && !has_leader)
+		answer_error(asker, ERR_NOT_CHECKED);
+	else
+		conclude(asker, credentials, &verdict);
+	store_unpin();
+}
+
+static void
+list_tokens(const Asker *asker, const Inquiry *inquiry)
+{
+	AccessOp	need = {.need = NEED_ADMIN};
+	uint64_t	place = 0;
+	Buf			list;
+
+	if (!proof_permits(asker->slot, asker->generation, &(AccessList) {.ops = &need,.n = 1}))
+	{
+		answer_error(asker, ERR_PERMISSION_DENIED);
+		return;
+	}
+	if (inquiry->user.len == sizeof(place))
+		memcpy(&place, inquiry->user.data, sizeof(place));
+	if (inquiry->secret.len == TOKEN_HASH_BYTES)
+	{
+		answer_error(asker, login_find_hash(store_pin(), inquiry->secret.data) != NULL ?
+					 ERR_NONE : ERR_INVALID_AUTH_TOKEN);
+		store_unpin();
+		return;
+	}
+	buf_init(&list, NULL);
+	put_tokens(store_pin(), place, &list);
+	store_unpin();
+	answer(asker, &(Verdict) {.text = buf_bytes(&list)});
+	buf_free(&list);
+}
+
+/* One part of the list: the valid tokens whose login index is above `place`. */
+static void
+put_tokens(const StoreVersion *v, uint64_t place, Buf *list)
+{
+	const SimpleToken *login = NULL;
+
+	buf_put_u64(list, 0);
+	while (list->len < MAX_LIST_BYTES && (login = login_after(v, place)) != NULL)
+	{
+		ListedToken token = {
+			.user = login->owner.user,
+			.is_granted = login->owner.kind == IDENTITY_GRANT,
+			.login_index = login->index,
+			.left_ms = idletime_left_ms(v, login),
+		};
+
+		place = login->index;
+		memcpy(token.hash, login->hash, TOKEN_HASH_BYTES);
+		if (token.left_ms > 0)
+			listed_token_put(&token, list);
+	}
+	if (login != NULL)
+		memcpy(list->data, &place, sizeof(place));
+}
+
+/* Is this the user whom the connection has proved? */
+static void
+check_connection(const Asker *asker, Bytes user, Verdict *verdict)
+{
+	static ProofCopy copy;		/* the verdict borrows from it */
+	Identity	identity;
+
+	*verdict = (Verdict) {.error = ERR_INVALID_AUTH_TOKEN};
+	if (proof_get(asker->slot, PROOF_TOKENS, &copy, &identity) &&
+		bytes_equal(identity.user, user))
+		*verdict = (Verdict) {.identity = identity,.good_ms = TOKEN_RECHECK_MS};
+}
+
+/*
+ * The server's own tokens have been looked at.  Ask the modules about a token that is none of
+ * them, and rules and modules about the user of one that is.
+ */
+static void
+conclude(const Asker *asker, const Credentials *credentials, Verdict *verdict)
+{
+	const HbaOrigin origin = proof_origin(asker->slot);
+	TokenWork  *work;
+
+	if (verdict->error == ERR_INVALID_AUTH_TOKEN && credentials->has_token &&
+		rules_need(HBA_MODULE))
+	{
+		ask_next_issuer(begin_work(asker, credentials));
+		return;
+	}
+	if (verdict->error == ERR_NONE && verdict->identity.kind != IDENTITY_CN)
+	{
+		if (!rules_permit_token(store_pin(), &origin, &verdict->identity))
+		{
+			log_refusal(&origin, "no host rule permits its user there");
+			*verdict = (Verdict) {.error = ERR_INVALID_AUTH_TOKEN};
+		}
+		store_unpin();
+	}
+	if (verdict->error != ERR_NONE || !control_hooks_have(MODULE_LIMIT))
+	{
+		answer_token(asker, verdict);
+		return;
+	}
+	work = begin_work(asker, credentials);
+	work->verdict = *verdict;
+	work->verdict.identity = identity_copy(work->mcx, &verdict->identity);
+	ask_next_limit(work);
+}
+
+static void
+answer_hashes(const Asker *asker, Bytes list)
+{
+	AccessOp	need = {
+		.need = NEED_ROLE_OR_ADMIN,
+		.name = BYTES_LITERAL(AUTH_ROLE_SNAPSHOT),
+	};
+	Buf			hashes;
+
+	buf_init(&hashes, NULL);
+	if (!proof_permits(asker->slot, asker->generation, &(AccessList) {.ops = &need,.n = 1}))
+		answer_error(asker, ERR_PERMISSION_DENIED);
+	else if (!hashcipher_list_decrypt(list, &hashes))
+		answer_error(asker, ERR_INTERNAL);
+	else
+		answer(asker, &(Verdict) {.text = buf_bytes(&hashes)});
+	secret_wipe(hashes.data, hashes.len);
+	buf_free(&hashes);
+}
+
+/* As token_lookup(), and it counts as a use of a simple token. */
+static bool
+check_token(Bytes token, const StoreVersion *v, Verdict *verdict)
+{
+	static const TokenLookupOps ops = {
+		.verify_jwt = verify_jwt,
+		.unreported_use_ms = idletime_unreported_use_ms,
+	};
+	bool		is_up_to_date = token_lookup(v, token, &ops, verdict);
+
+	if (verdict->error == ERR_NONE && verdict->identity.login_index != 0)
+	{
+		const SimpleToken *login = login_find(v, verdict->identity.login_index);
+
+		idletime_note_use(v, login);
+		verdict->good_ms = idletime_left_ms(v, login);
+	}
+	return is_up_to_date;
+}
+
+static bool
+verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims)
+{
+	const char *why;
+
+	if (own_jwt() == NULL)
+		return false;
+	counter_add(COUNTER_JWT_VERIFICATIONS, 1);
+	if (!token_jwt_verify(own_jwt(), token, now_s, claims, &why))
+	{
+		elog_debug("refused a JWT: %s", why);
+		return false;
+	}
+	tokencache_add(token, now_s, claims);
+	return true;
+}
+
+/* ---- modules ---- */
+
+static TokenWork *
+begin_work(const Asker *asker, const Credentials *credentials)
+{
+	TokenWork  *work = xcalloc(1, sizeof(*work));
+
+	work->asker = *asker;
+	work->origin = proof_origin(asker->slot);
+	work->begun_serial = rules_serial();
+	work->begun_rechecks = livegrants_rechecks();
+	work->mcx = mcx_create(NULL, "token");
+	work->credentials = credentials_make(credentials->has_token,
+										 mcx_bytes_dup(work->mcx, credentials_text(credentials)));
+	buf_init(&work->limits, work->mcx);
+	return work;
+}
+
+void
+tokens_recheck(Revalidation *grant)
+{
+	const Credentials credentials = credentials_make(true, grant->token);
+	TokenWork  *work = begin_work(&grant->asker, &credentials);
+	char		address[ADDRESS_TEXT_BYTES];
+
+	work->recheck = grant;
+	work->issuer = grant->use;
+	if (grant->use == NULL)
+	{
+		work->verdict.identity = identity_copy(work->mcx, &grant->identity);
+		work->verdict.identity.limits = BYTES_EMPTY;
+		ask_next_limit(work);
+		return;
+	}
+	modules_ask(grant->use, &(ModuleQuestion) {
+		.call = MODULE_AUTHENTICATE,
+		.token = grant->token,
+		.address = address_text(&work->origin, address),
+	}, on_issuer, work);
+}
+
+/* Ask the module of the next rule that has one. */
+static void
+ask_next_issuer(TokenWork *work)
+{
+	const LoginTicket client = {
+		.origin = &work->origin,
+		.slot = work->asker.slot,
+		.generation = work->asker.generation,
+	};
+	char		address[ADDRESS_TEXT_BYTES];
+
+	/* if the rules have changed while a module was asked, begin anew */
+	if (work->rules_serial != rules_serial())
+		work->rule = NULL;
+	work->rules_serial = rules_serial();
+	do
+		work->rule = rules_current() == NULL ? NULL :
+			hba_next(rules_current(), &work->origin, work->rule);
+	while (work->rule != NULL && work->rule->method != HBA_MODULE);
+	if (work->rule == NULL)
+	{
+		log_refusal(&work->origin, "neither the server nor a module knows it");
+		work->verdict.error = ERR_INVALID_AUTH_TOKEN;
+		finish(work);
+		return;
+	}
+	work->issuer = modules_use(work->rule->module, work->rule->settings);
+	modules_ask_for(&client, work->issuer, &(ModuleQuestion) {
+		.call = MODULE_AUTHENTICATE,
+		.token = work->credentials.token,
+		.address = address_text(&work->origin, address),
+	}, on_issuer, work);
+}
+
+static void
+on_issuer(void *arg, const ModuleReport *grant)
+{
+	TokenWork  *work = arg;
+
+	if (grant->result == CLAV_NOT_MINE && work->recheck == NULL)
+	{
+		ask_next_issuer(work);
+		return;
+	}
+	if (grant->result == CLAV_OK)
+		accept_grant(work, grant);
+	else
+		work->verdict.error = grant->result == CLAV_UNAVAILABLE ? ERR_NOT_CHECKED :
+			ERR_INVALID_AUTH_TOKEN;
+	if (work->verdict.error == ERR_NONE)
+		ask_next_limit(work);
+	else
+		finish(work);
+}
+
+static void
+accept_grant(TokenWork *work, const ModuleReport *grant)
+{
+	const StoreVersion *v = store_pin();
+	Identity	identity;
+	ErrCode		error = identity_of_grant(grant, v, &identity);
+
+	/* the rule may have gone while the module worked, or another one decides about this user */
+	if (error == ERR_NONE && work->recheck == NULL &&
+		(work->rules_serial != rules_serial() ||
+		 !rules_permit_grant(v, &work->origin, &identity, NULL, work->rule)))
+	{
+		log_refusal(&work->origin, "the host rule of its module does not decide about its user");
+		error = ERR_AUTH_FAILED;
+	}
+	store_unpin();
+	work->verdict = (Verdict) {
+		.error = error == ERR_NONE ? ERR_NONE : ERR_INVALID_AUTH_TOKEN,
+		.identity = identity_copy(work->mcx, &identity),
+		.good_ms = TOKEN_RECHECK_MS,
+		.is_revocable = true,
+		.expires_s = grant->expires_s,
+	};
+	work->recheck_s = grant->recheck_s;
+}
+
+/* Ask the next module that may limit the user. */
+static void
+ask_next_limit(TokenWork *work)
+{
+	Identity   *identity = &work->verdict.identity;
+	char		address[ADDRESS_TEXT_BYTES];
+	ModuleUse  *use;
+
+	while ((use = hook_module(work->next_hook)) != NULL)
+	{
+		Buf			roles;
+
+		work->next_hook++;
+		if (!modules_have(use, MODULE_LIMIT))
+			continue;
+		buf_init(&roles, work->mcx);
+		put_roles(identity, &roles);
+		modules_ask(use, &(ModuleQuestion) {
+			.call = MODULE_LIMIT,
+			.user = identity->user,
+			.roles = buf_bytes(&roles),
+			.address = address_text(&work->origin, address),
+		}, on_limit, work);
+		return;
+	}
+	if (!guc_rbac)
+		limits_begin(&work->limits, LIMITS_REPLACE_ROLES);
+	identity->limits = buf_bytes(&work->limits);
+	if (identity->roles.len + identity->limits.len > PROOF_MAX_RIGHTS_BYTES)
+	{
+		elog_error("the modules limit a user by more than %d bytes of ranges and roles",
+				   PROOF_MAX_RIGHTS_BYTES);
+		work->verdict.error = ERR_PERMISSION_DENIED;
+	}
+	finish(work);
+}
+
+static void
+on_limit(void *arg, const ModuleReport *policy)
+{
+	TokenWork  *work = arg;
+
+	if (policy->result != CLAV_OK)
+	{
+		if (policy->result == CLAV_REFUSED)
+			log_refusal(&work->origin, "a module denies its user all access");
+		work->verdict.error = policy->result == CLAV_REFUSED ? ERR_PERMISSION_DENIED :
+			ERR_NOT_CHECKED;
+		finish(work);
+		return;
+	}
+	if (work->verdict.identity.kind == IDENTITY_GRANT && !are_all_kept(policy->roles))
+	{
+		work->verdict.error = ERR_PERMISSION_DENIED;
+		finish(work);
+		return;
+	}
+	limits_join(&work->limits, policy->limits);
+	if (policy->recheck_s != 0 &&
+		(work->recheck_s == 0 || policy->recheck_s < work->recheck_s))
+		work->recheck_s = policy->recheck_s;
+	work->verdict.is_revocable = true;
+	ask_next_limit(work);
+}
+
+/*
+ * A module has found that the user lacks these roles.  Returns false after a log line
+ * if the user may have one of them after all, as a group that was left out.
+ */
+static bool
+are_all_kept(Bytes roles)
+{
+	const StoreVersion *v = store_pin();
+	RoleNameCursor names = role_names_begin(roles);
+	Bytes		name;
+	bool		is_kept = true;
+
+	while (is_kept && role_names_next(&names, &name))
+		is_kept = grant_keeps_role(v, name);
+	store_unpin();
+	if (!is_kept)
+		elog_write(LOG_LEVEL_ERROR, NULL, "Add the role, or remove the module's rule about it.",
+				   "users with roles from a module get no access: a module asks for the role "
+				   "\"%.*s\", which does not exist", (int) name.len, name.data);
+	return is_kept;
+}
+
+/* Of the grant, or of the stored user. */
+static void
+put_roles(const Identity *identity, Buf *roles)
+{
+	const UserEntry *user;
+	Bytes		name;
+
+	if (identity->kind == IDENTITY_GRANT)
+	{
+		buf_append(roles, identity->roles.data, identity->roles.len);
+		return;
+	}
+	user = auth_user(store_pin(), identity->user);
+	if (user != NULL)
+	{
+		RoleNameCursor names = user_roles(user);
+
+		while (role_names_next(&names, &name))
+			role_names_add(roles, name);
+	}
+	store_unpin();
+}
+
+/* All modules have answered, or one has refused. */
+static void
+finish(TokenWork *work)
+{
+	if (work->recheck != NULL)
+		livegrants_rechecked(work->recheck, &work->verdict, work->recheck_s);
+
+	/*
+	 * After a reload, the module that has accepted the token may have gone, and those that limit the user are
+	 * others.
+	 */
+	else if (work->begun_serial != rules_serial())
+		judge(&work->asker, &work->credentials, false);
+	else
+	{
+		answer_token(&work->asker, &work->verdict);
+		/* after answer_token(), which forgets the token that was at this place */
+		if (work->verdict.error == ERR_NONE)
+			livegrants_keep(&(Revalidation) {
+				.asker = work->asker,
+				.use = work->issuer,
+				.is_rechecked = true,
+				.token = work->credentials.token,
+				.identity = work->verdict.identity,
+				.expires_s = work->verdict.expires_s,
+				.recheck_s = work->recheck_s,
+				.begun_rechecks = work->begun_rechecks,
+			});
+	}
+	secret_wipe((void *) work->credentials.token.data, work->credentials.token.len);
+	mcx_destroy(work->mcx);
+	free(work);
+}
+
+/* ---- the answer ---- */
+
+/* The proof stands before the backend can use it. */
+static void
+answer_token(const Asker *asker, const Verdict *verdict)
+{
+	Verdict		limited = *verdict;
+
+	if (verdict->expires_s != 0)
+	{
+		int64_t		left_ms = verdict->expires_s * 1000 - clock_realtime_ms();
+
+		if (left_ms <= 0)
+			limited = (Verdict) {.error = ERR_INVALID_AUTH_TOKEN};
+		else if (left_ms < limited.good_ms)
+			limited.good_ms = left_ms;
+	}
+	/* if a renewal could not be checked, the backend goes on with the earlier grant */
+	if (limited.error != ERR_NOT_CHECKED)
+		livegrants_forget(asker->slot, asker->place);
+	if (limited.error == ERR_NONE)
+	{
+		proof_set_login(asker->slot, asker->place, verdict->identity.login_index);
+		proof_set_token(asker->slot, asker->generation, asker->place,
+						&limited.identity);
+	}
+	answer(asker, &limited);
+	/* the grant of a login has an end, too; for this one, no module can be asked again */
+	if (limited.error == ERR_NONE && verdict->expires_s != 0)
+		livegrants_keep(&(Revalidation) {
+			.asker = *asker,
+			.identity = limited.identity,
+			.expires_s = verdict->expires_s,
+		});
+}
+
+static void
+log_refusal(const HbaOrigin *origin, const char *reason)
+{
+	char		address[ADDRESS_TEXT_BYTES];
+
+	(void) address_text(origin, address);
+	elog_info("a token from %s is refused: %s", address, reason);
+}

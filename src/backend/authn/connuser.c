@@ -1,0 +1,99 @@
+/*
+ * connuser.c
+ *	  The user of a connection that shows no token.
+ */
+#include "server.h"
+
+/* system */
+#include <pwd.h>
+#include <sys/socket.h>
+
+/* lib and utils */
+#include "lib/buf.h"
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "authn/connuser.h"
+#include "authn/hba/hba_check.h"
+#include "authn/sessionauth.h"
+#include "authstore/authstore.h"
+#include "storage/ipc/control.h"
+
+/* "OS:" and the name of the user who has opened the socket; empty: not known */
+static Buf	os_user;
+
+/* of the last connuser_find() with rules */
+static Buf	user;
+static uint64_t auth_stamp;
+
+static Bytes find_by_rules(const Conn *conn);
+
+void
+connuser_prepare(const Conn *conn)
+{
+	struct ucred peer;
+	socklen_t	len = sizeof(peer);
+	struct passwd entry;
+	struct passwd *found = NULL;
+	char		text[4096];
+
+	if (!rules_need(HBA_PEER) || !proof_origin(control_own_slot()).is_local)
+		return;
+	if (getsockopt(conn_fd(conn), SOL_SOCKET, SO_PEERCRED, &peer, &len) != 0 ||
+		getpwuid_r(peer.uid, &entry, text, sizeof(text), &found) != 0 || found == NULL)
+		elog_warning("the user behind a Unix socket is not known");
+	else
+		buf_printf(&os_user, "OS:%s", found->pw_name);
+}
+
+/*
+ * Without host rules, the user is the common name of the client's certificate.
+ */
+Bytes
+connuser_find(const Conn *conn)
+{
+	Bytes		name = rules_current() == NULL ? conn_common_name(conn) : find_by_rules(conn);
+
+	/* a certificate may have any name, but audit events and proofs have no room for it */
+	if (name.len <= AUTH_MAX_NAME_BYTES)
+		return name;
+	elog_warning("the connection has no user: its certificate gives a name of %zu bytes",
+				 name.len);
+	return BYTES_EMPTY;
+}
+
+static Bytes
+find_by_rules(const Conn *conn)
+{
+	const StoreVersion *v;
+	HbaOrigin	origin;
+	Buf			names;
+
+	origin = proof_origin(control_own_slot());
+	/* the postmaster cannot know it of a listener for both */
+	origin.is_tls = conn_is_tls(conn);
+	origin.is_plain = !origin.is_tls;
+	buf_init(&names, NULL);
+	if (os_user.len > 0)
+		buf_put_bytes(&names, buf_bytes(&os_user));
+	conn_certificate_names(conn, &names);
+	user.len = 0;
+	v = store_pin();
+	auth_stamp = store_auth_stamp(v);
+	rules_connection_user(v, &origin, buf_bytes(&names), &user);
+	store_unpin();
+	buf_free(&names);
+	return buf_bytes(&user);
+}
+
+bool
+connuser_is_stale(void)
+{
+	bool		is_stale;
+
+	if (user.len == 0 || !rules_name_roles())
+		return false;
+	is_stale = store_auth_stamp(store_pin()) != auth_stamp;
+	store_unpin();
+	return is_stale;
+}

@@ -1,0 +1,637 @@
+/*
+ * hba.c
+ *	  Host rules: reads claviger_hba.conf, and finds the rule for a connection
+ *	  and user.
+ *
+ *	# TYPE     USER          ADDRESS        METHOD     OPTIONS
+ *	local      root                         peer
+ *	console    all           all            reject
+ *	hostssl    alice,+staff  10.0.0.0/8     password
+ *	host       /^ci-         all            reject
+ *	hostssl    all           all            auth_ldap  uri=ldaps://ldap.example.org
+ *
+ * The rules are an array that is searched from its start, because there are few
+ * and their order counts.
+ */
+#include "server.h"
+
+/* system */
+#include <arpa/inet.h>
+
+/* lib and utils */
+#include "lib/array.h"
+#include "lib/buf.h"
+#include "lib/regexp.h"
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "authn/hba/hba.h"
+#include "common/modulewire.h"
+#include "ident.h"
+#include "tokenize.h"
+
+typedef enum ConnectionType
+{
+	TYPE_LOCAL,
+	TYPE_HOST,
+	TYPE_HOSTSSL,
+	TYPE_HOSTNOSSL,
+	TYPE_CONSOLE
+} ConnectionType;
+
+typedef enum UserItemKind
+{
+	USER_ALL,
+	USER_NAME,
+	USER_ROLE,
+	USER_PATTERN
+} UserItemKind;
+
+typedef struct UserItem
+{
+	UserItemKind kind;
+	Bytes		name;			/* NAME, ROLE */
+	const Regexp *pattern;		/* PATTERN */
+} UserItem;
+
+typedef struct Rule
+{
+	HbaRule		rule;			/* first */
+	ConnectionType type;
+	UserItem   *users;
+	uint32_t	nusers;
+	bool		is_local;		/* the type local, or the address local of the type console */
+	bool		is_any_address;
+	uint8_t		address[16];
+	unsigned	prefix_bits;	/* of 128 */
+} Rule;
+
+struct Hba
+{
+	Rule	   *rules;
+	uint32_t	n;
+	const IdentMap *maps;
+};
+
+static const char *const type_names[] = {
+	[TYPE_LOCAL] = "local",
+	[TYPE_HOST] = "host",
+	[TYPE_HOSTSSL] = "hostssl",
+	[TYPE_HOSTNOSSL] = "hostnossl",
+	[TYPE_CONSOLE] = "console",
+};
+
+static const char *const method_names[] = {
+	[HBA_TRUST] = "trust",
+	[HBA_CERT] = "cert",
+	[HBA_PASSWORD] = "password",
+	[HBA_TOKEN] = "token",
+	[HBA_PEER] = "peer",
+	[HBA_REJECT] = "reject",
+};
+
+static bool read_rule(HbaReader *reader, const HbaLine *line, const IdentMap *maps,
+					  Rule *rule);
+static bool read_type(HbaReader *reader, const HbaLine *line, Rule *rule);
+static bool read_users(HbaReader *reader, const HbaLine *line, Rule *rule);
+static bool read_address(HbaReader *reader, const HbaLine *line, uint32_t *at,
+						 Rule *rule);
+static bool read_prefix(const char *text, bool is_ipv4, unsigned *bits);
+static bool read_mask(const HbaWord *word, bool is_ipv4, unsigned *bits);
+static bool read_method(HbaReader *reader, const HbaLine *line, const HbaWord *word,
+						Rule *rule);
+static bool read_options(HbaReader *reader, const HbaLine *line, uint32_t at,
+						 const IdentMap *maps, Rule *rule);
+static bool read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
+						const IdentMap *maps, Rule *rule, Buf *settings);
+static bool check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule);
+static bool fits_origin(const Rule *rule, const HbaOrigin *origin);
+static bool fits_address(const Rule *rule, const uint8_t address[16]);
+static RegexpResult fits_user(const Rule *rule, const HbaUser *user);
+
+/* Parse the maps first, because rules refer to them. */
+Hba *
+hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error, size_t error_size)
+{
+	Hba		   *hba = mcx_alloc0(mcx, sizeof(*hba));
+	HbaReader	reader = {
+		.name = HBA_FILE,.rest = rules,.number = 1,.mcx = mcx,
+		.error = error,.error_size = error_size
+	};
+	HbaLine		line;
+	uint32_t	cap = 0;
+
+	Assert(error_size > 0);
+	error[0] = '\0';
+	hba->maps = identmap_parse(maps, mcx, error, error_size);
+	while (error[0] == '\0' && hbaline_next(&reader, &line))
+	{
+		array_reserve(mcx, hba->rules, cap, hba->n + 1);
+		if (read_rule(&reader, &line, hba->maps, &hba->rules[hba->n]))
+			hba->n++;
+	}
+	return error[0] == '\0' ? hba : NULL;
+}
+
+/* Each module is read like the method and options of a host rule. */
+bool
+hba_parse_modules(const char *text, MemContext *mcx, HbaModule **list, uint32_t *n,
+				  char *error, size_t error_size)
+{
+	char	   *lines = mcx_strdup(mcx, text);
+	HbaReader	reader = {
+		.name = "setting \"modules\"",.rest = bytes_from_cstr(lines),.number = 1,
+		.mcx = mcx,.error = error,.error_size = error_size
+	};
+	HbaLine		line;
+	uint32_t	cap = 0;
+	bool		in_quotes = false;
+
+	error[0] = '\0';
+	*list = NULL;
+	*n = 0;
+	for (char *c = lines; *c != '\0'; c++)
+	{
+		in_quotes ^= *c == '"';
+		if (*c == ';' && !in_quotes)
+			*c = '\n';
+	}
+	while (hbaline_next(&reader, &line))
+	{
+		Rule		rule = {.rule.line = line.number};
+
+		array_reserve(mcx, *list, cap, *n + 1);
+		if (line.fields[0].n > 1)
+			return hbaline_complain(&reader, &line, line.fields[0].words[1].column,
+									"put a semicolon between modules, not a comma");
+		if (!read_method(&reader, &line, &line.fields[0].words[0], &rule))
+			return false;
+		if (rule.rule.method != HBA_MODULE)
+			return hbaline_complain(&reader, &line, 1, "\"%s\" is no module",
+									hba_method_name(&rule.rule));
+		if (!read_options(&reader, &line, 1, NULL, &rule))
+			return false;
+		(*list)[(*n)++] = (HbaModule) {rule.rule.module, rule.rule.settings};
+	}
+	return error[0] == '\0';
+}
+
+const HbaRule *
+hba_next(const Hba *hba, const HbaOrigin *origin, const HbaRule *after)
+{
+	const Rule *rule = after == NULL ? hba->rules : (const Rule *) after + 1;
+
+	while (rule < hba->rules + hba->n && !fits_origin(rule, origin))
+		rule++;
+	return rule < hba->rules + hba->n ? &rule->rule : NULL;
+}
+
+const HbaRule *
+hba_find(const Hba *hba, const HbaOrigin *origin, const HbaUser *user,
+		 const HbaRule *after)
+{
+	const HbaRule *rule = after;
+
+	while ((rule = hba_next(hba, origin, rule)) != NULL)
+	{
+		RegexpResult result = fits_user((const Rule *) rule, user);
+
+		if (result == REGEXP_MATCH)
+			return rule;
+		/* The rule may be meant for this user, so no later rule may decide. */
+		if (result == REGEXP_FAILED)
+		{
+			elog_warning(HBA_FILE " line %d: the regular expression reached "
+						 "a limit, so the user is refused", rule->line);
+			break;
+		}
+	}
+	return NULL;
+}
+
+const HbaRule *
+hba_next_rule(const Hba *hba, const HbaRule *after)
+{
+	const Rule *rule = after == NULL ? hba->rules : (const Rule *) after + 1;
+
+	return rule < hba->rules + hba->n ? &rule->rule : NULL;
+}
+
+const HbaRule *
+hba_next_module(const Hba *hba, const HbaRule *after)
+{
+	const Rule *rule = after == NULL ? hba->rules : (const Rule *) after + 1;
+
+	while (rule < hba->rules + hba->n && rule->rule.method != HBA_MODULE)
+		rule++;
+	return rule < hba->rules + hba->n ? &rule->rule : NULL;
+}
+
+bool
+hba_has_method(const Hba *hba, HbaMethod method)
+{
+	for (uint32_t i = 0; i < hba->n; i++)
+	{
+		if (hba->rules[i].rule.method == method)
+			return true;
+	}
+	return false;
+}
+
+bool
+hba_names_roles(const Hba *hba)
+{
+	for (uint32_t i = 0; i < hba->n; i++)
+	{
+		for (uint32_t j = 0; j < hba->rules[i].nusers; j++)
+		{
+			if (hba->rules[i].users[j].kind == USER_ROLE)
+				return true;
+		}
+	}
+	return false;
+}
+
+bool
+hba_names_role(const Hba *hba, Bytes role)
+{
+	for (uint32_t i = 0; i < hba->n; i++)
+	{
+		const Rule *rule = &hba->rules[i];
+
+		for (uint32_t j = 0; j < rule->nusers; j++)
+		{
+			if (rule->users[j].kind == USER_ROLE && bytes_equal(rule->users[j].name, role))
+				return true;
+		}
+	}
+	return false;
+}
+
+Bytes
+hba_only_user(const HbaRule *rule)
+{
+	const Rule *whole = (const Rule *) rule;
+
+	return whole->nusers == 1 && whole->users[0].kind == USER_NAME ?
+		whole->users[0].name : BYTES_EMPTY;
+}
+
+bool
+hba_map(const Hba *hba, const HbaRule *rule, Bytes system, Buf *users)
+{
+	return identmap_apply(hba->maps, rule->map, system, users);
+}
+
+const char *
+hba_method_name(const HbaRule *rule)
+{
+	return rule->method == HBA_MODULE ? rule->module : method_names[rule->method];
+}
+
+bool
+hba_parse_address(const char *text, uint8_t address[16])
+{
+	static const uint8_t ipv4_prefix[12] = {[10] = 0xff,[11] = 0xff};
+
+	if (inet_pton(AF_INET6, text, address) == 1)
+		return true;
+	memcpy(address, ipv4_prefix, sizeof(ipv4_prefix));
+	return inet_pton(AF_INET, text, address + 12) == 1;
+}
+
+bool
+hba_address_is_ipv4(const uint8_t address[16])
+{
+	struct in6_addr ipv6;
+
+	memcpy(&ipv6, address, sizeof(ipv6));
+	return IN6_IS_ADDR_V4MAPPED(&ipv6);
+}
+
+/* ---- reading: these return false with the error set ---- */
+
+/*
+ * Read one line: TYPE USERS [ADDRESS] METHOD [OPTION ...].  Returns false with
+ * the reader's error set.
+ */
+static bool
+read_rule(HbaReader *reader, const HbaLine *line, const IdentMap *maps, Rule *rule)
+{
+	uint32_t	at = 2;
+
+	Assert(line->n > 0);
+	*rule = (Rule) {.rule.line = line->number,.rule.text = line->text};
+	if (!read_type(reader, line, rule))
+		return false;
+	if (line->n < 2)
+		return hbaline_complain(reader, line, (int) line->text.len + 1,
+								"the user is missing: a name, +role, /pattern or all");
+	if (!read_users(reader, line, rule) ||
+		(rule->type != TYPE_LOCAL && !read_address(reader, line, &at, rule)))
+		return false;
+	if (at >= line->n)
+		return hbaline_complain(reader, line, (int) line->text.len + 1,
+								"the method is missing: trust, cert, password, token, peer, reject or a module");
+	if (line->fields[at].n > 1)
+		return hbaline_complain(reader, line, line->fields[at].words[1].column,
+								"a rule has one method");
+	if (!read_method(reader, line, &line->fields[at].words[0], rule))
+		return false;
+	return read_options(reader, line, at + 1, maps, rule) &&
+		check_rule(reader, line, rule);
+}
+
+/* Read the first field of a rule, the type of connection. */
+static bool
+read_type(HbaReader *reader, const HbaLine *line, Rule *rule)
+{
+	const HbaWord *word = &line->fields[0].words[0];
+
+	for (size_t i = 0; i < lengthof(type_names) && line->fields[0].n == 1; i++)
+	{
+		if (hbaword_is(word, type_names[i]))
+		{
+			rule->type = (ConnectionType) i;
+			rule->is_local = rule->type == TYPE_LOCAL;
+			return true;
+		}
+	}
+	return hbaline_complain(reader, line, word->column,
+							"\"%.*s\" is no type of connection: local, host, hostssl, hostnossl or console",
+							(int) word->text.len, word->text.data);
+}
+
+/* Read the second field of a rule: names, +roles, /patterns or "all". */
+static bool
+read_users(HbaReader *reader, const HbaLine *line, Rule *rule)
+{
+	const HbaField *field = &line->fields[1];
+
+	Assert(line->n >= 2);
+	rule->users = mcx_alloc0(reader->mcx, field->n * sizeof(*rule->users));
+	for (rule->nusers = 0; rule->nusers < field->n; rule->nusers++)
+	{
+		const HbaWord *word = &field->words[rule->nusers];
+		UserItem   *item = &rule->users[rule->nusers];
+		uint8_t		sign = word->text.len == 0 ? '\0' : word->text.data[0];
+
+		/*
+		 * as in PostgreSQL, quotes make +role a name, but /pattern stays a
+		 * pattern
+		 */
+		if (sign == '+' && word->is_quoted)
+			sign = '\0';
+		item->name = word->text;
+		item->kind = hbaword_is(word, "all") ? USER_ALL :
+			sign == '+' ? USER_ROLE : sign == '/' ? USER_PATTERN : USER_NAME;
+		if (sign == '+' || sign == '/')
+			item->name = bytes_make(word->text.data + 1, word->text.len - 1);
+		if (item->name.len == 0)
+			return hbaline_complain(reader, line, word->column, "a name is empty");
+		if (item->kind == USER_PATTERN &&
+			(item->pattern = identmap_read_pattern(reader, line, word->column,
+												   item->name)) == NULL)
+			return false;
+	}
+	return true;
+}
+
+/* Moves *at behind the address and its mask. */
+static bool
+read_address(HbaReader *reader, const HbaLine *line, uint32_t *at, Rule *rule)
+{
+	const HbaWord *word;
+	char		text[INET6_ADDRSTRLEN + 5];
+	char	   *slash;
+	bool		is_ipv4;
+	unsigned	bits;
+
+	if (*at >= line->n)
+		return hbaline_complain(reader, line, (int) line->text.len + 1,
+								"the address is missing: 10.0.0.0/8, for example, or all");
+	word = &line->fields[*at].words[0];
+	if (line->fields[*at].n > 1)
+		return hbaline_complain(reader, line, line->fields[*at].words[1].column,
+								"a rule has one address");
+	(*at)++;
+	rule->is_any_address = hbaword_is(word, "all");
+	rule->is_local = rule->type == TYPE_CONSOLE && hbaword_is(word, "local");
+	if (rule->is_any_address || rule->is_local)
+		return true;
+	snprintf(text, sizeof(text), "%.*s", (int) word->text.len, word->text.data);
+	slash = strchr(text, '/');
+	if (slash != NULL)
+		*slash = '\0';
+	if (word->text.len >= sizeof(text) || !hba_parse_address(text, rule->address))
+		return hbaline_complain(reader, line, word->column,
+								"\"%.*s\" is no IP address", (int) word->text.len, word->text.data);
+	is_ipv4 = hba_address_is_ipv4(rule->address);
+	bits = is_ipv4 ? 32 : 128;
+	if (slash != NULL && !read_prefix(slash + 1, is_ipv4, &bits))
+		return hbaline_complain(reader, line, word->column + (int) (slash - text) + 1,
+								"the length of the network must be 0 to %d", is_ipv4 ? 32 : 128);
+	/* as in PostgreSQL, a mask may follow instead */
+	if (slash == NULL && *at < line->n &&
+		read_mask(&line->fields[*at].words[0], is_ipv4, &bits))
+		(*at)++;
+	rule->prefix_bits = bits + (is_ipv4 ? 96 : 0);
+	if (!fits_address(rule, rule->address))
+		return hbaline_complain(reader, line, word->column, "the network is not sound");
+	for (unsigned bit = rule->prefix_bits; bit < 128; bit++)
+	{
+		if ((rule->address[bit / 8] & (0x80 >> bit % 8)) != 0)
+			return hbaline_complain(reader, line, word->column,
+									"\"%.*s\" has bits behind the length of the network",
+									(int) word->text.len, word->text.data);
+	}
+	return true;
+}
+
+/* Read the number behind the slash of an address. */
+static bool
+read_prefix(const char *text, bool is_ipv4, unsigned *bits)
+{
+	char	   *end;
+	unsigned long n;
+
+	if (text[0] < '0' || text[0] > '9')
+		return false;
+	n = strtoul(text, &end, 10);
+	*bits = (unsigned) n;
+	return *end == '\0' && n <= (is_ipv4 ? 32 : 128);
+}
+
+/* 255.255.0.0: its ones are all at the beginning. */
+static bool
+read_mask(const HbaWord *word, bool is_ipv4, unsigned *bits)
+{
+	char		text[INET6_ADDRSTRLEN];
+	uint8_t		mask[16];
+	unsigned	first = is_ipv4 ? 96 : 0;
+	unsigned	n = first;
+
+	if (word->text.len >= sizeof(text))
+		return false;
+	snprintf(text, sizeof(text), "%.*s", (int) word->text.len, word->text.data);
+	if (!hba_parse_address(text, mask) || hba_address_is_ipv4(mask) != is_ipv4)
+		return false;
+	while (n < 128 && (mask[n / 8] & (0x80 >> n % 8)) != 0)
+		n++;
+	*bits = n - first;
+	for (; n < 128; n++)
+	{
+		if ((mask[n / 8] & (0x80 >> n % 8)) != 0)
+			return false;
+	}
+	return true;
+}
+
+/* A word that is no method of the server is the name of a module. */
+static bool
+read_method(HbaReader *reader, const HbaLine *line, const HbaWord *word, Rule *rule)
+{
+	rule->rule.method_column = word->column;
+	for (size_t i = 0; i < lengthof(method_names); i++)
+	{
+		if (hbaword_is(word, method_names[i]))
+		{
+			rule->rule.method = (HbaMethod) i;
+			return true;
+		}
+	}
+	for (size_t i = 0; i < word->text.len; i++)
+	{
+		uint8_t		c = word->text.data[i];
+
+		if (!(c >= 'a' && c <= 'z') && !(c >= '0' && c <= '9') && c != '_')
+			return hbaline_complain(reader, line, word->column,
+									"\"%.*s\" is neither a method nor the name of a module",
+									(int) word->text.len, word->text.data);
+	}
+	rule->rule.method = HBA_MODULE;
+	rule->rule.module = mcx_strndup(reader->mcx, word->text.data, word->text.len);
+	return true;
+}
+
+/* From the field at `at` to the last. */
+static bool
+read_options(HbaReader *reader, const HbaLine *line, uint32_t at, const IdentMap *maps,
+			 Rule *rule)
+{
+	Buf			settings;
+
+	buf_init(&settings, reader->mcx);
+	for (; at < line->n; at++)
+	{
+		const HbaField *field = &line->fields[at];
+		HbaWord		whole = field->words[0];
+		Buf			text;
+
+		/* here, commas belong to the value */
+		buf_init(&text, reader->mcx);
+		buf_append(&text, whole.text.data, whole.text.len);
+		for (uint32_t i = 1; i < field->n; i++)
+			buf_printf(&text, ",%.*s", (int) field->words[i].text.len, field->words[i].text.data);
+		whole.text = buf_bytes(&text);
+		if (!read_option(reader, line, &whole, maps, rule, &settings))
+			return false;
+	}
+	rule->rule.settings = buf_bytes(&settings);
+	return true;
+}
+
+/*
+ * Read one name=value.  The options of a module are appended to *settings
+ * unchecked; the only other option is the map of cert and peer.
+ */
+static bool
+read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
+			const IdentMap *maps, Rule *rule, Buf *settings)
+{
+	const uint8_t *equals = memchr(word->text.data, '=', word->text.len);
+	Bytes		name;
+	Bytes		value;
+
+	if (equals == NULL || equals == word->text.data)
+		return hbaline_complain(reader, line, word->column,
+								"an option has the form name=value");
+	name = bytes_make(word->text.data, (size_t) (equals - word->text.data));
+	value = bytes_make(equals + 1, word->text.len - name.len - 1);
+	if (rule->rule.method == HBA_MODULE)
+	{
+		module_setting_add(settings, name, value);
+		return true;
+	}
+	if ((rule->rule.method != HBA_CERT && rule->rule.method != HBA_PEER) ||
+		!bytes_equal_cstr(name, "map"))
+		return hbaline_complain(reader, line, word->column,
+								"the method %s has no option \"%.*s\"",
+								hba_method_name(&rule->rule), (int) name.len, name.data);
+	rule->rule.map = mcx_strndup(reader->mcx, value.data, value.len);
+	if (!identmap_exists(maps, rule->rule.map))
+		return hbaline_complain(reader, line, word->column, "there is no map \"%s\" in "
+								IDENT_FILE, rule->rule.map);
+	return true;
+}
+
+/* Does the rule's method fit its type of connection? */
+static bool
+check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule)
+{
+	if (rule->rule.method == HBA_PEER && !rule->is_local)
+		return hbaline_complain(reader, line, 1,
+								"the method peer is for connections of the type local");
+	if (rule->rule.method == HBA_CERT && (rule->type == TYPE_HOST || rule->type == TYPE_HOSTNOSSL))
+		return hbaline_complain(reader, line, 1,
+								"the method cert is for connections of the types hostssl, local and console");
+	return true;
+}
+
+/* ---- finding ---- */
+
+/* Does the rule apply to this type of connection and this address? */
+static bool
+fits_origin(const Rule *rule, const HbaOrigin *origin)
+{
+	/* for the console, the address "all" includes its Unix sockets */
+	if (rule->type == TYPE_CONSOLE && (!origin->is_console || rule->is_any_address))
+		return origin->is_console;
+	if (rule->is_local != origin->is_local)
+		return false;
+	if ((rule->type == TYPE_HOSTSSL && !origin->is_tls) ||
+		(rule->type == TYPE_HOSTNOSSL && !origin->is_plain))
+		return false;
+	return origin->is_local || rule->is_any_address ||
+		(hba_address_is_ipv4(rule->address) == hba_address_is_ipv4(origin->address) &&
+		 fits_address(rule, origin->address));
+}
+
+static bool
+fits_address(const Rule *rule, const uint8_t address[16])
+{
+	unsigned	whole = rule->prefix_bits / 8;
+	unsigned	rest = rule->prefix_bits % 8;
+
+	return memcmp(rule->address, address, whole) == 0 &&
+		(rest == 0 || (rule->address[whole] ^ address[whole]) >> (8 - rest) == 0);
+}
+
+static RegexpResult
+fits_user(const Rule *rule, const HbaUser *user)
+{
+	for (uint32_t i = 0; i < rule->nusers; i++)
+	{
+		const UserItem *item = &rule->users[i];
+		RegexpResult result = item->kind != USER_PATTERN ? REGEXP_NO_MATCH :
+			regexp_search(item->pattern, user->name, NULL, NULL);
+
+		if (result != REGEXP_NO_MATCH)
+			return result;
+		if (item->kind == USER_ALL ||
+			(item->kind == USER_NAME && bytes_equal(item->name, user->name)) ||
+			(item->kind == USER_ROLE && user->has_role(user, item->name)))
+			return REGEXP_MATCH;
+	}
+	return REGEXP_NO_MATCH;
+}

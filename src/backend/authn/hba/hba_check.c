@@ -1,0 +1,259 @@
+/*
+ * hba_check.c
+ *	  The host rules in force, and what they permit.
+ *
+ *	text  has_rules u8, rules, maps, modules        with their lengths
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authn/hba/hba_check.h"
+#include "authstore/authstore.h"
+#include "storage/ipc/control.h"
+
+/* for the has_role function of HbaUser */
+typedef struct Person
+{
+	const StoreVersion *v;
+	const Identity *who;
+} Person;
+
+/* of this process; inherited by its children */
+static const Hba *current;
+static bool names_roles;
+static const char *modules_text = "";
+static HbaModule *hooks;
+static uint32_t nhooks;
+static MemContext *current_mcx; /* of all of them */
+static uint64_t generation = UINT64_MAX;	/* see rules_set_generation() */
+
+static bool person_has_role(const HbaUser *user, Bytes role);
+static bool proves(const StoreVersion *v, const HbaOrigin *origin,
+				   const HbaRule *rule, Bytes name);
+static bool find_mapped_user(const StoreVersion *v, const HbaOrigin *origin,
+							 const HbaRule *rule, Bytes names, Buf *user);
+
+void
+rules_encode(bool has_rules, Bytes rules, Bytes maps, Bytes modules, Buf *out)
+{
+	buf_put_u8(out, has_rules);
+	buf_put_bytes(out, rules);
+	buf_put_bytes(out, maps);
+	buf_put_bytes(out, modules);
+}
+
+/*
+ * Parse everything into a new memory context, and switch to it only on success.
+ */
+bool
+rules_take(Bytes text, char *error, size_t error_size)
+{
+	MemContext *mcx = mcx_create(NULL, "host rules");
+	Cursor		cur = cursor_make(text);
+	uint8_t		has_rules;
+	Bytes		rules;
+	Bytes		maps;
+	Bytes		modules;
+	const Hba  *fresh = NULL;
+	const char *fresh_text;
+	HbaModule  *fresh_hooks;
+	uint32_t	n;
+
+	if (!cursor_get_u8(&cur, &has_rules) || !cursor_get_bytes(&cur, &rules) ||
+		!cursor_get_bytes(&cur, &maps) || !cursor_get_bytes(&cur, &modules))
+		snprintf(error, error_size, "the host rules cannot be read");
+	else if ((fresh_text = mcx_strndup(mcx, modules.data, modules.len)) != NULL &&
+			 hba_parse_modules(fresh_text, mcx, &fresh_hooks, &n, error, error_size) &&
+			 (has_rules == 0 ||
+			  (fresh = hba_parse(rules, maps, mcx, error, error_size)) != NULL))
+	{
+		mcx_destroy(current_mcx);
+		current_mcx = mcx;
+		current = fresh;
+		names_roles = fresh != NULL && hba_names_roles(fresh);
+		modules_text = fresh_text;
+		hooks = fresh_hooks;
+		nhooks = n;
+		return true;
+	}
+	mcx_destroy(mcx);
+	return false;
+}
+
+void
+rules_set_generation(uint64_t reload_generation)
+{
+	generation = reload_generation;
+}
+
+bool
+rules_are_up_to_date(void)
+{
+	return generation == control_reload_generation();
+}
+
+const Hba *
+rules_current(void)
+{
+	return current;
+}
+
+const char *
+rules_modules(void)
+{
+	return modules_text;
+}
+
+const HbaModule *
+rules_hook(uint32_t i)
+{
+	return i < nhooks ? &hooks[i] : NULL;
+}
+
+const HbaRule *
+rules_find(const StoreVersion *v, const HbaOrigin *origin, const Identity *who,
+		   const HbaRule *after)
+{
+	const Person person = {v, who};
+	const HbaUser user = {who->user, person_has_role, &person};
+
+	Assert(current != NULL);
+	return hba_find(current, origin, &user, after);
+}
+
+bool
+rules_permit_grant(const StoreVersion *v, const HbaOrigin *origin, const Identity *who,
+				   const Identity *shown, const HbaRule *rule)
+{
+	const HbaRule *first = rules_find(v, origin, who, NULL);
+
+	while (first != NULL && first != rule && first->method == HBA_MODULE)
+	{
+		const HbaRule *asked = shown == NULL ? first : rules_find(v, origin, shown, NULL);
+
+		while (asked != NULL && asked != first)
+			asked = rules_find(v, origin, shown, asked);
+		if (asked == NULL)
+			return false;
+		first = rules_find(v, origin, who, first);
+	}
+	return first == rule;
+}
+
+bool
+rules_permit_token(const StoreVersion *v, const HbaOrigin *origin,
+				   const Identity *who)
+{
+	const HbaRule *rule;
+
+	if (current == NULL)
+		return true;
+	rule = rules_find(v, origin, who, NULL);
+	if (rule == NULL)
+		return false;
+	/* these are for users who are stored, not for those whom a module has named */
+	if (rule->method == HBA_PASSWORD || rule->method == HBA_TRUST)
+		return who->kind != IDENTITY_GRANT;
+	return rule->method == HBA_TOKEN || rule->method == HBA_MODULE;
+}
+
+/* The first rule that yields a user decides. */
+void
+rules_connection_user(const StoreVersion *v, const HbaOrigin *origin, Bytes names,
+					  Buf *user)
+{
+	const HbaRule *rule = NULL;
+
+	if (current == NULL)
+		return;
+	while ((rule = hba_next(current, origin, rule)) != NULL)
+	{
+		Bytes		only = hba_only_user(rule);
+
+		if ((rule->method == HBA_CERT || rule->method == HBA_PEER) &&
+			find_mapped_user(v, origin, rule, names, user))
+			return;
+		if (rule->method == HBA_TRUST && only.len > 0 && proves(v, origin, rule, only))
+		{
+			buf_append(user, only.data, only.len);
+			return;
+		}
+	}
+}
+
+bool
+rules_need(HbaMethod method)
+{
+	return current != NULL && hba_has_method(current, method);
+}
+
+bool
+rules_name_roles(void)
+{
+	return names_roles;
+}
+
+/*
+ * A module's grant brings its own roles; all other users have their stored
+ * ones.
+ */
+static bool
+person_has_role(const HbaUser *user, Bytes role)
+{
+	const Person *person = user->arg;
+	const UserEntry *stored;
+
+	if (person->who->kind == IDENTITY_GRANT)
+		return role_names_contain(role_names_begin(person->who->roles), role);
+	stored = auth_user(person->v, user->name);
+	return stored != NULL && role_names_contain(user_roles(stored), role);
+}
+
+/* Is this rule the one that decides about the user? */
+static bool
+proves(const StoreVersion *v, const HbaOrigin *origin, const HbaRule *rule,
+	   Bytes name)
+{
+	return rules_find(v, origin, &(Identity) {.kind = IDENTITY_CN,.user = name}, NULL) == rule;
+}
+
+/*
+ * Append to *user the first user that the rule maps one of the system names to,
+ * and that the rule may let in.  Returns false if there is none.  If the map
+ * fails, returns true without a user, so that no later rule is tried.
+ */
+static bool
+find_mapped_user(const StoreVersion *v, const HbaOrigin *origin, const HbaRule *rule,
+				 Bytes names, Buf *user)
+{
+	Cursor		systems = cursor_make(names);
+	Bytes		system;
+	Buf			mapped;
+	bool		is_decided = false;
+
+	buf_init(&mapped, NULL);
+	while (!is_decided && cursor_get_bytes(&systems, &system))
+	{
+		Cursor		cur;
+		Bytes		name;
+
+		/* each method believes its own names only */
+		if ((rule->method == HBA_PEER) !=
+			(system.len > 3 && memcmp(system.data, "OS:", 3) == 0))
+			continue;
+		mapped.len = 0;
+		is_decided = !hba_map(current, rule, system, &mapped);
+		cur = cursor_make(buf_bytes(&mapped));
+		while (!is_decided && cursor_get_bytes(&cur, &name))
+		{
+			is_decided = name.len > 0 && proves(v, origin, rule, name);
+			if (is_decided)
+				buf_append(user, name.data, name.len);
+		}
+	}
+	buf_free(&mapped);
+	return is_decided;
+}

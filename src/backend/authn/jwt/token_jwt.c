@@ -1,0 +1,223 @@
+/*
+ * token_jwt.c
+ *	  The server's own JSON Web Tokens (RFC 7519), with etcd's claims.
+ *
+ *	{"alg":"RS256","typ":"JWT"}  {"exp":1700000000,"revision":7,"username":"a"}
+ *
+ * The order of the checks is: length, form, header, signature, claims.
+ *
+ * The header of a token chooses neither the algorithm nor the key.  Its alg
+ * must be the configured one, and all keys come from the configuration; a kid
+ * only says which of them to try.
+ */
+#include "server.h"
+
+/* libraries */
+#include <jansson.h>
+
+/* lib and utils */
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authn/jwt/token_jwt.h"
+#include "jwt_internal.h"
+
+struct JwtProvider
+{
+	char	   *setting;		/* cut into pieces; the options point into it */
+	JwtOptions	options;
+	JwtKeys		keys;
+};
+
+static const char *check_token(const JwtProvider *provider, const Jws *jws,
+							   int64_t now_s, JwtClaims *claims);
+static bool check_signature(const JwtProvider *provider, const Jws *jws);
+static const char *read_claims(const json_t *object, int64_t now_s,
+							   JwtClaims *claims);
+static bool get_number(const json_t *object, const char *name, int64_t absent,
+					   int64_t *number);
+
+JwtProvider *
+token_jwt_open(const char *setting, char *text, size_t text_size)
+{
+	JwtProvider *provider = xcalloc(1, sizeof(*provider));
+	char		error[1024];
+
+	provider->setting = xmalloc(strlen(setting) + 1);
+	strcpy(provider->setting, setting);
+	if (!token_jwt_parse_options(provider->setting, &provider->options, text, text_size))
+	{
+		token_jwt_close(provider);
+		return NULL;
+	}
+	/* text may hold a warning already, which only an error replaces */
+	if (!token_jwt_load_keys(&provider->options, &provider->keys, error, sizeof(error)))
+	{
+		snprintf(text, text_size, "%s", error);
+		token_jwt_close(provider);
+		return NULL;
+	}
+	return provider;
+}
+
+void
+token_jwt_close(JwtProvider *provider)
+{
+	token_jwt_unload_keys(&provider->keys);
+	free(provider->setting);
+	free(provider);
+}
+
+bool
+token_jwt_reload(JwtProvider *provider, char *error, size_t error_size)
+{
+	JwtKeys		fresh;
+
+	if (!token_jwt_load_keys(&provider->options, &fresh, error, error_size))
+		return false;
+	token_jwt_unload_keys(&provider->keys);
+	provider->keys = fresh;
+	return true;
+}
+
+bool
+token_jwt_can_sign(const JwtProvider *provider)
+{
+	return provider->keys.private_key != NULL;
+}
+
+bool
+token_jwt_sign(const JwtProvider *provider, Bytes user, uint64_t revision,
+			 int64_t now_s, Buf *token, const char **why)
+{
+	const JwtKeys *keys = &provider->keys;
+	json_t	   *claims;
+	char	   *text;
+
+	Assert(revision <= INT64_MAX);
+	*why = "there is no private key to sign with";
+	if (keys->private_key == NULL)
+		return false;
+	*why = "the user's name is empty, too long, or has a zero byte";
+	if (user.len == 0 || user.len > AUTH_MAX_NAME_BYTES ||
+		memchr(user.data, '\0', user.len) != NULL)
+		return false;
+	claims = json_pack("{s:I,s:I,s:s%}",
+					   "exp", (json_int_t) (now_s + provider->options.ttl_sec),
+					   "revision", (json_int_t) revision,
+					   "username", (const char *) user.data, user.len);
+	*why = "the user's name is not UTF-8";
+	if (claims == NULL)
+		return false;
+	/* with several keys the header names the key */
+	text = jws_sign(claims, provider->options.alg, keys->private_key,
+					keys->nkeys > 1 ? keys->keys[keys->private_at].kid : NULL);
+	json_decref(claims);
+	*why = "the signature could not be made";
+	if (text == NULL)
+		return false;
+	buf_append(token, text, strlen(text));
+	secret_wipe(text, strlen(text));
+	free(text);
+	*why = NULL;
+	return true;
+}
+
+bool
+token_jwt_verify(const JwtProvider *provider, Bytes token, int64_t now_s,
+			   JwtClaims *claims, const char **why)
+{
+	Jws			jws;
+
+	*why = "the token is longer than 16 KB";
+	if (token.len > TOKEN_JWT_MAX_BYTES)
+		return false;
+	*why = jws_parse(&jws, (const char *) token.data, token.len);
+	if (*why == NULL)
+		*why = check_token(provider, &jws, now_s, claims);
+	jws_free(&jws);
+	return *why == NULL;
+}
+
+/* Returns NULL, or the reason of the refusal. */
+static const char *
+check_token(const JwtProvider *provider, const Jws *jws, int64_t now_s,
+			JwtClaims *claims)
+{
+	const char *why = jws_check_header(jws, provider->options.alg);
+
+	if (why != NULL)
+		return why;
+	if (!check_signature(provider, jws))
+		return "the signature is not that of a known key";
+	if (jws->claims == NULL)
+		return "the claims are malformed";
+	return read_claims(jws->claims, now_s, claims);
+}
+
+/*
+ * A kid that names one of our keys selects that key.  Any other token is tried
+ * with each key: etcd writes no kid, nor do we with a single key, and other
+ * issuers have names of their own.
+ */
+static bool
+check_signature(const JwtProvider *provider, const Jws *jws)
+{
+	const JwsAlg *alg = provider->options.alg;
+	const JwtKeys *keys = &provider->keys;
+
+	for (uint32_t i = 0; jws->kid != NULL && i < keys->nkeys; i++)
+	{
+		if (strcmp(keys->keys[i].kid, jws->kid) == 0)
+			return jws_verify(jws, alg, keys->keys[i].jwk);
+	}
+	for (uint32_t i = 0; i < keys->nkeys; i++)
+	{
+		if (jws_verify(jws, alg, keys->keys[i].jwk))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Check the types and times of the claims, and copy them.  Returns NULL, or why
+ * the token is refused.  A token without exp never expires.
+ */
+static const char *
+read_claims(const json_t *object, int64_t now_s, JwtClaims *claims)
+{
+	const json_t *user = json_object_get(object, "username");
+	size_t		user_len = json_string_length(user);
+	int64_t		revision;
+	int64_t		not_before_s;
+
+	if (!json_is_string(user))
+		return "the claim username is missing or not a string";
+	if (user_len == 0 || user_len > AUTH_MAX_NAME_BYTES)
+		return "the claim username is empty or too long";
+	if (!get_number(object, "revision", -1, &revision) || revision < 0)
+		return "the claim revision is missing or not a whole number";
+	if (!get_number(object, "exp", INT64_MAX, &claims->expires_s))
+		return "the claim exp is not a whole number";
+	if (!get_number(object, "nbf", 0, &not_before_s))
+		return "the claim nbf is not a whole number";
+	if (now_s >= claims->expires_s)
+		return "the token has expired";
+	if (now_s < not_before_s)
+		return "the token is not valid yet";
+	claims->revision = (uint64_t) revision;
+	claims->user_len = (uint32_t) user_len;
+	memcpy(claims->user, json_string_value(user), user_len);
+	return NULL;
+}
+
+/* False if the member is there and is not a whole number of 0 or more. */
+static bool
+get_number(const json_t *object, const char *name, int64_t absent,
+		   int64_t *number)
+{
+	const json_t *value = json_object_get(object, name);
+
+	*number = value == NULL ? absent : (int64_t) json_integer_value(value);
+	return value == NULL || (json_is_integer(value) && *number >= 0);
+}

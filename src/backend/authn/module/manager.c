@@ -1,0 +1,697 @@
+/*
+ * manager.c
+ *	  Hands questions to the processes of modules, and their answers back.
+ *
+ *	PROC_NONE --start--> PROC_STARTING --settings are good--> PROC_IDLE <----> PROC_BUSY
+ *	    ^                     |                                   |                |
+ *	    '---- is gone ---- PROC_ENDING <----- died, was killed, or is not needed --'
+ *
+ * Each process has one question at a time, so a module that crashes or hangs
+ * fails that question only.  The next one starts another process.
+ *
+ * Anybody can have a module check a password or a token, so these questions take
+ * fair turns (authn/authenticator/loginqueue.c).  All others keep the order of their arrival.
+ * A long queue is no fault of the module: a waiting question fails only when
+ * the module has decided nothing for module_timeout.
+ *
+ * The authenticator never waits for a process: a killed one may hang in the
+ * kernel for a while, and keeps its place until it is gone.
+ */
+#include "server.h"
+
+/* system */
+#include <poll.h>
+#include <signal.h>
+#include <sys/queue.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/errtext.h"
+#include "lib/waitset.h"
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authn/hba/hba.h"
+#include "authn/module/manager.h"
+#include "claviger/module.h"
+#include "process.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/namedcounter.h"
+
+#define MAX_PROCESSES 64		/* setting module_processes */
+#define MAX_QUEUE 1000
+/* after a process that could not start */
+#define START_PAUSE_MS 1000
+#define REAP_PAUSE_MS 10
+#define TRY_TIMEOUT_MS 10000
+
+typedef struct WaitingQuestion
+{
+	TAILQ_ENTRY(WaitingQuestion) link;
+	LoginTicket client;			/* of modules_ask_for(); else its origin is NULL */
+	Buf			text;
+	int64_t		since_ms;		/* when it was queued; later: given to a process */
+	ModuleAnswerFn done;
+	void	   *arg;
+} WaitingQuestion;
+
+typedef enum ProcState
+{
+	PROC_NONE,
+	PROC_STARTING,
+	PROC_IDLE,
+	PROC_BUSY,
+	PROC_ENDING					/* killed or gone; its exit status is not yet known */
+} ProcState;
+
+typedef struct Proc
+{
+	ModuleProcess process;
+	ProcState	state;
+	int64_t		until_ms;		/* STARTING, BUSY */
+	WaitingQuestion *question;	/* BUSY */
+	bool		is_expected;	/* ENDING: nothing to report */
+} Proc;
+
+struct ModuleUse
+{
+	LIST_ENTRY(ModuleUse) link;
+	char	   *module;
+	Buf			settings;
+	bool		is_needed;		/* named since modules_begin_choice() */
+	uint64_t	functions;		/* MODULE_HAS_x; all until a process has started */
+	uint32_t	max_processes;	/* of the module; 0: no limit of its own */
+	int64_t		pause_until_ms; /* start no process before */
+	TAILQ_HEAD(, WaitingQuestion) queue;	/* all that wait, the oldest first */
+	uint32_t	nqueued;
+	LoginQueue *turns;			/* those of them that have a client */
+	int64_t		decided_ms;		/* the last answer that was not CLAV_UNAVAILABLE */
+	double		mean_answer_ms; /* of recent questions that had a client */
+	Proc		procs[MAX_PROCESSES];
+};
+
+static LIST_HEAD(, ModuleUse) uses;
+static int	waitset = -1;
+static void (*on_recheck) (ModuleUse *use);
+
+static void serve_queue(ModuleUse *use);
+static WaitingQuestion *dequeue(ModuleUse *use, WaitingQuestion *question);
+static bool start_process(ModuleUse *use);
+static uint32_t count(const ModuleUse *use, ProcState state);
+static uint32_t limit_of(const ModuleUse *use);
+static Proc *find(ModuleUse *use, ProcState state);
+static void give_question(Proc *proc, WaitingQuestion *question);
+static void receive(ModuleUse *use, Proc *proc);
+static void on_answer(ModuleUse *use, Proc *proc, const ModuleReport *answer);
+static void on_started(ModuleUse *use, Proc *proc, const ModuleReport *answer);
+static void end_process(ModuleUse *use, Proc *proc, bool is_expected);
+static void reap(ModuleUse *use, Proc *proc);
+static void look_at_time(ModuleUse *use, int64_t now_ms);
+static void drop_abandoned(ModuleUse *use);
+static int64_t queue_deadline_ms(const ModuleUse *use);
+static void fail_queue(ModuleUse *use, int64_t until_ms);
+static void finish(WaitingQuestion *question, const ModuleReport *answer);
+static void end_if_unused(ModuleUse *use);
+
+/* ---- which modules ---- */
+
+void
+modules_begin_choice(void)
+{
+	ModuleUse  *use;
+
+	LIST_FOREACH(use, &uses, link)
+		use->is_needed = false;
+}
+
+/*
+ * Find or create the use of a module, and mark it as needed.  Starts no
+ * process.
+ */
+ModuleUse *
+modules_use(const char *module, Bytes settings)
+{
+	ModuleUse  *use;
+
+	LIST_FOREACH(use, &uses, link)
+	{
+		if (strcmp(use->module, module) == 0 &&
+			bytes_equal(buf_bytes(&use->settings), settings))
+			break;
+	}
+	if (use == NULL)
+	{
+		if (waitset < 0)
+			waitset = waitset_open();
+		use = xcalloc(1, sizeof(*use));
+		use->module = strdup(module);
+		buf_init(&use->settings, NULL);
+		buf_append(&use->settings, settings.data, settings.len);
+		use->functions = UINT64_MAX;
+		TAILQ_INIT(&use->queue);
+		use->turns = loginqueue_create();
+		LIST_INSERT_HEAD(&uses, use, link);
+	}
+	use->is_needed = true;
+	return use;
+}
+
+void
+modules_end_choice(void)
+{
+	ModuleUse  *use;
+
+	LIST_FOREACH(use, &uses, link)
+		serve_queue(use);
+}
+
+bool
+modules_is_needed(const ModuleUse *use)
+{
+	return use->is_needed;
+}
+
+void
+modules_on_recheck(void (*recheck) (ModuleUse *use))
+{
+	on_recheck = recheck;
+}
+
+bool
+modules_have(const ModuleUse *use, ModuleCall call)
+{
+	return (use->functions & MODULE_HAS(call)) != 0;
+}
+
+/* ---- questions ---- */
+
+void
+modules_ask(ModuleUse *use, const ModuleQuestion *question, ModuleAnswerFn done,
+			void *arg)
+{
+	modules_ask_for(&(LoginTicket) {.origin = NULL}, use, question, done, arg);
+}
+
+/*
+ * Queue a question.  It fails at once if it is too large.  If the queue is full,
+ * this question fails, or one of the largest group of clients.
+ */
+void
+modules_ask_for(const LoginTicket *client, ModuleUse *use, const ModuleQuestion *question,
+				ModuleAnswerFn done, void *arg)
+{
+	WaitingQuestion *waiting = xcalloc(1, sizeof(*waiting));
+
+	waiting->client = *client;
+	buf_init(&waiting->text, NULL);
+	module_question_encode(question, &waiting->text);
+	waiting->since_ms = clock_monotonic_ms();
+	waiting->done = done;
+	waiting->arg = arg;
+	if (waiting->text.len > MODULE_MAX_BYTES)
+	{
+		elog_error("module %s: the question about user \"%.*s\" is too large (%zu bytes)",
+				   use->module, (int) question->user.len, question->user.data, waiting->text.len);
+		finish(waiting, NULL);
+		return;
+	}
+	TAILQ_INSERT_TAIL(&use->queue, waiting, link);
+	use->nqueued++;
+	if (client->origin != NULL)
+		loginqueue_add(use->turns, &waiting->client);
+	serve_queue(use);
+	if (use->nqueued <= MAX_QUEUE)
+		return;
+	elog_warning("module %s: too many questions wait for it", use->module);
+	if (client->origin != NULL)
+		waiting = container_of(loginqueue_displace(use->turns), WaitingQuestion, client);
+	finish(dequeue(use, waiting), NULL);
+}
+
+/* Behind n others, a question has its turn after at most 2 n + 2 (loginqueue.h). */
+int64_t
+modules_latest_turn_ms(const ModuleUse *use)
+{
+	int64_t		n = loginqueue_count(use->turns);
+	int64_t		rounds = n == 0 ? 0 : (2 * n + 2) / limit_of(use) + 1;
+
+	return (int64_t) ((double) rounds * use->mean_answer_ms);
+}
+
+int
+modules_fd(void)
+{
+	return waitset;
+}
+
+void
+modules_work(void)
+{
+	int64_t		now_ms;
+	int			ready[WAITSET_READY];
+	ModuleUse  *next;
+
+	if (waitset < 0)
+		return;
+	/* only to empty the set: it costs little to ask each process */
+	(void) waitset_wait(waitset, 0, ready);
+	now_ms = clock_monotonic_ms();
+	for (ModuleUse *use = LIST_FIRST(&uses); use != NULL; use = next)
+	{
+		drop_abandoned(use);
+		for (Proc *proc = use->procs; proc < use->procs + MAX_PROCESSES; proc++)
+		{
+			if (proc->state == PROC_ENDING)
+				reap(use, proc);
+			else if (proc->state != PROC_NONE)
+				receive(use, proc);
+		}
+		look_at_time(use, now_ms);
+		serve_queue(use);
+		next = LIST_NEXT(use, link);
+		end_if_unused(use);
+	}
+}
+
+int64_t
+modules_sleep_ms(void)
+{
+	int64_t		now_ms = clock_monotonic_ms();
+	int64_t		next_ms = -1;
+	ModuleUse  *use;
+
+	LIST_FOREACH(use, &uses, link)
+	{
+		for (Proc *proc = use->procs; proc < use->procs + MAX_PROCESSES; proc++)
+		{
+			if (proc->state == PROC_STARTING || proc->state == PROC_BUSY)
+				next_ms = clock_earlier(next_ms, proc->until_ms);
+			if (proc->state == PROC_ENDING)
+				next_ms = clock_earlier(next_ms, now_ms + REAP_PAUSE_MS);
+		}
+		if (use->pause_until_ms > now_ms)
+			next_ms = clock_earlier(next_ms, use->pause_until_ms);
+		if (use->nqueued > 0)
+			next_ms = clock_earlier(next_ms, queue_deadline_ms(use));
+	}
+	return next_ms < 0 ? -1 : next_ms <= now_ms ? 0 : next_ms - now_ms;
+}
+
+/* Give waiting questions to processes; start one if there are too few. */
+static void
+serve_queue(ModuleUse *use)
+{
+	Proc	   *idle;
+
+	while (use->nqueued > 0 && (idle = find(use, PROC_IDLE)) != NULL)
+	{
+		WaitingQuestion *question = TAILQ_FIRST(&use->queue);
+
+		if (question->client.origin != NULL)
+			question = container_of(loginqueue_take(use->turns), WaitingQuestion, client);
+		give_question(idle, dequeue(use, question));
+	}
+	if ((use->nqueued > 0 || (use->is_needed && count(use, PROC_IDLE) +
+							  count(use, PROC_BUSY) == 0)) &&
+		count(use, PROC_STARTING) == 0 &&
+		MAX_PROCESSES - count(use, PROC_NONE) < limit_of(use) &&
+		clock_monotonic_ms() >= use->pause_until_ms && !start_process(use))
+		use->pause_until_ms = clock_monotonic_ms() + START_PAUSE_MS;
+}
+
+/* Take a question out of the queue, and return it. */
+static WaitingQuestion *
+dequeue(ModuleUse *use, WaitingQuestion *question)
+{
+	TAILQ_REMOVE(&use->queue, question, link);
+	use->nqueued--;
+	if (question->client.group != NULL)
+		loginqueue_remove(use->turns, &question->client);
+	return question;
+}
+
+/*
+ * Start one more process for a module and send it the settings.  Returns false
+ * after a log line.
+ */
+static bool
+start_process(ModuleUse *use)
+{
+	Proc	   *proc = find(use, PROC_NONE);
+	const ModuleQuestion question = {
+		.call = MODULE_START,
+		.settings = buf_bytes(&use->settings),
+	};
+
+	Assert(proc != NULL);
+	if (!moduleprocess_start(use->module, &proc->process))
+	{
+		elog_error("could not start a process for module %s: %s", use->module,
+				   strerror(errno));
+		return false;
+	}
+	waitset_watch(waitset, proc->process.fd, EPOLLIN);
+	proc->state = PROC_STARTING;
+	proc->until_ms = clock_monotonic_ms() + TRY_TIMEOUT_MS;
+	/* if it is gone already, receive() notices */
+	(void) moduleprocess_ask(&proc->process, &question);
+	return true;
+}
+
+static uint32_t
+limit_of(const ModuleUse *use)
+{
+	uint32_t	limit = (uint32_t) guc_module_processes;
+
+	return use->max_processes > 0 && use->max_processes < limit ?
+		use->max_processes : limit;
+}
+
+static uint32_t
+count(const ModuleUse *use, ProcState state)
+{
+	uint32_t	n = 0;
+
+	for (const Proc *proc = use->procs; proc < use->procs + MAX_PROCESSES; proc++)
+		n += proc->state == state;
+	return n;
+}
+
+/* A process of the module that is in this state, or NULL. */
+static Proc *
+find(ModuleUse *use, ProcState state)
+{
+	for (Proc *proc = use->procs; proc < use->procs + MAX_PROCESSES; proc++)
+	{
+		if (proc->state == state)
+			return proc;
+	}
+	return NULL;
+}
+
+/*
+ * Send a question to a process, and wipe the copy, which may hold a password.
+ */
+static void
+give_question(Proc *proc, WaitingQuestion *question)
+{
+	ModuleQuestion decoded;
+
+	/* this process has encoded it */
+	if (!module_question_decode(buf_bytes(&question->text), &decoded))
+		elog_fatal("a question for a module has changed in memory");
+	/* if the process is gone, receive() notices and ends the question */
+	(void) moduleprocess_ask(&proc->process, &decoded);
+	secret_wipe(question->text.data, question->text.len);
+	proc->state = PROC_BUSY;
+	proc->question = question;
+	question->since_ms = clock_monotonic_ms();
+	proc->until_ms = question->since_ms + guc_module_timeout;
+}
+
+/* ---- reports ---- */
+
+/* Handle all reports that a module's process has sent, or its end. */
+static void
+receive(ModuleUse *use, Proc *proc)
+{
+	while (proc->state != PROC_ENDING && proc->state != PROC_NONE)
+	{
+		ModuleReport report;
+
+		switch (moduleprocess_receive(&proc->process, &report))
+		{
+			case MODULE_NOTHING:
+				return;
+			case MODULE_ENDED:
+				end_process(use, proc, false);
+				return;
+			case MODULE_REPORTED:
+				break;
+		}
+		switch (report.kind)
+		{
+			case MODULE_ANSWER:
+				on_answer(use, proc, &report);
+				break;
+			case MODULE_LOG:
+				moduleprocess_log(use->module, &report);
+				break;
+			case MODULE_COUNT:
+				namedcounter_add(use->module, report.text, report.n);
+				break;
+			case MODULE_RECHECK_ALL:
+				if (on_recheck != NULL)
+					on_recheck(use);
+				break;
+			case MODULE_REPORTS:
+				break;
+		}
+	}
+}
+
+/*
+ * Pass an answer to the function that waits for it; the process is idle again.
+ */
+static void
+on_answer(ModuleUse *use, Proc *proc, const ModuleReport *answer)
+{
+	WaitingQuestion *question = proc->question;
+	int64_t		now_ms = clock_monotonic_ms();
+
+	if (proc->state == PROC_STARTING)
+	{
+		on_started(use, proc, answer);
+		return;
+	}
+	/* an answer without a question: the process is out of step */
+	if (proc->state != PROC_BUSY)
+	{
+		end_process(use, proc, false);
+		return;
+	}
+	proc->state = PROC_IDLE;
+	proc->question = NULL;
+	if (answer->result != CLAV_UNAVAILABLE)
+		use->decided_ms = now_ms;
+	if (question->client.origin != NULL &&
+		(answer->result == CLAV_OK || answer->result == CLAV_REFUSED))
+		use->mean_answer_ms += ((double) (now_ms - question->since_ms) - use->mean_answer_ms) / 8;
+	finish(question, answer);
+}
+
+/*
+ * A new process has answered its settings.  If it refuses them, all waiting
+ * questions fail.
+ */
+static void
+on_started(ModuleUse *use, Proc *proc, const ModuleReport *answer)
+{
+	if (answer->result == CLAV_OK)
+	{
+		proc->state = PROC_IDLE;
+		use->functions = answer->n;
+		use->max_processes = answer->max_processes;
+		return;
+	}
+	/* the module has logged why */
+	elog_error("module %s does not accept its settings any more", use->module);
+	end_process(use, proc, true);
+	use->pause_until_ms = clock_monotonic_ms() + START_PAUSE_MS;
+	fail_queue(use, INT64_MAX);
+}
+
+/* Kill the process if it still runs.  Its question fails. */
+static void
+end_process(ModuleUse *use, Proc *proc, bool is_expected)
+{
+	WaitingQuestion *question = proc->question;
+
+	if (proc->state == PROC_STARTING && !is_expected)
+		use->pause_until_ms = clock_monotonic_ms() + START_PAUSE_MS;
+	close(proc->process.fd);
+	proc->process.fd = -1;
+	kill(proc->process.pid, SIGKILL);
+	proc->state = PROC_ENDING;
+	proc->is_expected = is_expected;
+	proc->question = NULL;
+	if (question != NULL)
+		finish(question, NULL);
+}
+
+/* Has the process gone? */
+static void
+reap(ModuleUse *use, Proc *proc)
+{
+	int			status;
+
+	if (waitpid(proc->process.pid, &status, WNOHANG) == 0)
+		return;
+	if (!proc->is_expected && WIFSIGNALED(status) && WTERMSIG(status) != SIGKILL)
+		elog_error("module %s: its process was ended by signal %d; the request that it worked on has failed",
+				   use->module, WTERMSIG(status));
+	else if (!proc->is_expected)
+		elog_error("module %s: its process has ended; the request that it worked on has failed",
+				   use->module);
+	*proc = (Proc) {.state = PROC_NONE};
+}
+
+/* ---- time ---- */
+
+/*
+ * Kill processes that answer too late, and fail questions that have waited too
+ * long.
+ */
+static void
+look_at_time(ModuleUse *use, int64_t now_ms)
+{
+	for (Proc *proc = use->procs; proc < use->procs + MAX_PROCESSES; proc++)
+	{
+		if ((proc->state != PROC_BUSY && proc->state != PROC_STARTING) ||
+			proc->until_ms > now_ms)
+			continue;
+		elog_error("module %s has not answered in time: its process is killed",
+				   use->module);
+		end_process(use, proc, true);
+	}
+	fail_queue(use, now_ms);
+}
+
+/*
+ * End the waiting questions of closed connections.  The next client of the slot
+ * can ask only after that (storage/ipc/mailbox.c).
+ */
+static void
+drop_abandoned(ModuleUse *use)
+{
+	WaitingQuestion *question = loginqueue_count(use->turns) > 0 ? TAILQ_FIRST(&use->queue) : NULL;
+
+	while (question != NULL)
+	{
+		const LoginTicket *client = &question->client;
+
+		if (client->origin == NULL || control_generation(client->slot) == client->generation)
+			question = TAILQ_NEXT(question, link);
+		else
+		{
+			/* the callback may change the queue */
+			finish(dequeue(use, question), NULL);
+			question = TAILQ_FIRST(&use->queue);
+		}
+	}
+}
+
+/* When the oldest waiting question fails, unless the module decides one before. */
+static int64_t
+queue_deadline_ms(const ModuleUse *use)
+{
+	int64_t		since_ms = TAILQ_FIRST(&use->queue)->since_ms;
+
+	return (since_ms > use->decided_ms ? since_ms : use->decided_ms) + guc_module_timeout;
+}
+
+/* End the questions that may not wait longer than until_ms. */
+static void
+fail_queue(ModuleUse *use, int64_t until_ms)
+{
+	while (use->nqueued > 0 && queue_deadline_ms(use) <= until_ms)
+		finish(dequeue(use, TAILQ_FIRST(&use->queue)), NULL);
+}
+
+/* answer: NULL if there is none. */
+static void
+finish(WaitingQuestion *question, const ModuleReport *answer)
+{
+	static const ModuleReport none = {
+		.kind = MODULE_ANSWER,
+		.result = CLAV_UNAVAILABLE,
+	};
+
+	question->done(question->arg, answer == NULL ? &none : answer);
+	secret_wipe(question->text.data, question->text.len);
+	buf_free(&question->text);
+	free(question);
+}
+
+/*
+ * End the processes of a module that is no longer needed, once it has answered
+ * all questions.  Frees `use` when the last process is gone.
+ */
+static void
+end_if_unused(ModuleUse *use)
+{
+	if (use->is_needed || use->nqueued > 0 || count(use, PROC_BUSY) > 0)
+		return;
+	for (Proc *proc = use->procs; proc < use->procs + MAX_PROCESSES; proc++)
+	{
+		if (proc->state == PROC_IDLE || proc->state == PROC_STARTING)
+			end_process(use, proc, true);
+	}
+	if (count(use, PROC_NONE) < MAX_PROCESSES)
+		return;
+	LIST_REMOVE(use, link);
+	secret_wipe(use->settings.data, use->settings.len);
+	buf_free(&use->settings);
+	loginqueue_destroy(use->turns);
+	free(use->module);
+	free(use);
+}
+
+/* ---- for the postmaster ---- */
+
+/*
+ * Start the module in a process of its own, which is killed afterwards.
+ * Returns the functions that the module has, or 0 with a line in error.
+ */
+uint64_t
+modules_try(const char *module, Bytes settings, bool is_method, char *error,
+			size_t error_size)
+{
+	ModuleProcess process;
+	struct pollfd fd = {.events = POLLIN};
+	const ModuleQuestion question = {.call = MODULE_START,.settings = settings};
+	ModuleReport report = {.n = 0};
+	bool		is_good = false;
+	int64_t		until_ms = clock_monotonic_ms() + TRY_TIMEOUT_MS;
+	int64_t		left_ms;
+
+	error[0] = '\0';
+	if (!moduleprocess_start(module, &process))
+		return errtext_fail(error, error_size, "could not start a process: %s",
+							strerror(errno));
+	fd.fd = process.fd;
+	(void) moduleprocess_ask(&process, &question);
+	/* it may log for ever */
+	while ((left_ms = until_ms - clock_monotonic_ms()) > 0 &&
+		   poll(&fd, 1, (int) left_ms) > 0 &&
+		   moduleprocess_receive(&process, &report) == MODULE_REPORTED)
+	{
+		if (report.kind == MODULE_LOG && report.result == CLAV_ERROR)
+			snprintf(error, error_size, "%.*s", (int) report.text.len, report.text.data);
+		else if (report.kind == MODULE_LOG)
+			moduleprocess_log(module, &report);
+		is_good = report.kind == MODULE_ANSWER && report.result == CLAV_OK;
+		if (report.kind == MODULE_ANSWER)
+			break;
+	}
+	if (!is_good && error[0] == '\0')
+		snprintf(error, error_size, "it does not start");
+	else if (is_good && is_method && (report.n & MODULE_HAS(MODULE_AUTHENTICATE)) == 0)
+	{
+		is_good = false;
+		snprintf(error, error_size, "it is no authentication method: name it in the setting \"modules\"");
+	}
+	else if (is_good && !is_method && (report.n & ~MODULE_HAS(MODULE_AUTHENTICATE)) == 0)
+	{
+		is_good = false;
+		snprintf(error, error_size, "it is an authentication method: name it in " HBA_FILE);
+	}
+	close(process.fd);
+	kill(process.pid, SIGKILL);
+	(void) waitpid(process.pid, NULL, 0);
+	return is_good ? report.n : 0;
+}

@@ -1,0 +1,43 @@
+/*
+ * process.h
+ *	  Starts the program clav_module with one module, and talks to it.
+ */
+#ifndef AUTHN_MODULE_PROCESS_H
+#define AUTHN_MODULE_PROCESS_H
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+#include "common/modulewire.h"
+
+typedef struct ModuleProcess
+{
+	pid_t		pid;			/* 0: there is none */
+	int			fd;				/* -1: closed */
+} ModuleProcess;
+
+/* False with errno set. */
+extern bool moduleprocess_start(const char *module, ModuleProcess *process);
+
+/*
+ * Never blocks.  False if the process does not take it: it has ended or is
+ * stopped.
+ */
+extern bool moduleprocess_ask(const ModuleProcess *process,
+							  const ModuleQuestion *question);
+
+typedef enum ModuleReceipt
+{
+	MODULE_NOTHING,				/* no report waits */
+	MODULE_REPORTED,
+	MODULE_ENDED				/* the process has ended, or writes nonsense */
+} ModuleReceipt;
+
+/* Never blocks.  The report is valid until the next call. */
+extern ModuleReceipt moduleprocess_receive(const ModuleProcess *process,
+										   ModuleReport *report);
+
+/* Write the log line of a report with the name of its module. */
+extern void moduleprocess_log(const char *module, const ModuleReport *report);
+
+#endif							/* AUTHN_MODULE_PROCESS_H */

@@ -1,0 +1,437 @@
+/*
+ * sessionauth.c
+ *	  Which identities the client of each slot has proved.
+ *
+ *	for each slot:  a page with the Handshake
+ *	then for each slot:  tokens[PROOF_TOKENS]
+ *	then for each slot:  SlotNote
+ *
+ * Each entry names the generation of the slot that it is for, which is written last
+ * and cleared first.  So a reader that finds its generation before and after the
+ * comparison has compared a whole entry, and nothing passes to the next owner.
+ *
+ * After control_seal() a backend can only read these records.  For the name of
+ * its certificate it keeps a second mapping of one page until the TLS handshake
+ * is over.
+ */
+#include "server.h"
+
+/* system */
+#include <stdalign.h>
+#include <stdatomic.h>
+#include <sys/mman.h>
+
+/* lib and utils */
+#include "lib/page.h"
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "authn/sessionauth.h"
+#include "authstore/authstore.h"
+#include "common/modulewire.h"
+
+typedef struct SessionAuth
+{
+	_Atomic uint64_t generation;	/* 0: empty */
+	_Atomic uint32_t is_revoked;
+	_Atomic uint32_t revocation;	/* number of the last one at this place, in the slot; 0: none */
+	uint32_t	kind;			/* IdentityKind */
+	uint32_t	user_len;
+	uint32_t	roles_len;
+	uint32_t	limits_len;
+	uint64_t	cred_rev;
+	uint64_t	login_index;	/* only the authenticator uses it */
+	char		user[AUTH_MAX_NAME_BYTES];
+	uint8_t		rights[PROOF_MAX_RIGHTS_BYTES]; /* roles, then limits */
+} SessionAuth;
+
+/* The record that the slot's process writes after the TLS handshake. */
+typedef struct Handshake
+{
+	SessionAuth certificate;
+	_Atomic uint64_t tls_generation;	/* the slot's owner has a connection with TLS, */
+	_Atomic uint64_t plain_generation;	/* or without; neither: it has not said so */
+} Handshake;
+
+static_assert(sizeof(Handshake) <= PAGE_MIN_BYTES, "a process can write one page");
+
+typedef struct SlotProofs
+{
+	SessionAuth tokens[PROOF_TOKENS];
+} SlotProofs;
+
+typedef struct SlotNote
+{
+	HbaOrigin	origin;			/* written by the postmaster while no process has the slot */
+	_Atomic uint32_t revocations;	/* by the authenticator */
+	_Atomic uint32_t nplaces;	/* that the owner has used, from 0 on; by the authenticator */
+	_Atomic uint64_t accepted_generation;	/* by the authenticator */
+	_Atomic uint64_t accepted_key;	/* of its user; by the authenticator */
+} SlotNote;
+
+/* set before the first fork, the same in all processes */
+static uint8_t *handshakes;
+static SlotProofs *records;
+static SlotNote *notes;
+
+/* of the own slot, writable; NULL: the name has been set */
+static Handshake *own_handshake;
+
+/* see proof_note_hit(); 0: none */
+static uint64_t hit_key;
+
+static Handshake *handshake_of(int slot);
+static uint64_t key_of(Bytes user);
+static void put(SessionAuth *proof, uint64_t generation, const Identity *identity);
+static bool is_proved(int slot, uint64_t generation, const Identity *identity, bool revoked_counts);
+static bool matches(const SessionAuth *proof, uint64_t generation,
+					const Identity *identity);
+
+size_t
+proof_shmem_size(const ControlSizes *sizes)
+{
+	return sizes->nslots * (page_size() + sizeof(SlotProofs) + sizeof(SlotNote));
+}
+
+void
+proof_shmem_init(void *memory, const ControlSizes *sizes)
+{
+	handshakes = memory;
+	records = (SlotProofs *) (handshakes + sizes->nslots * page_size());
+	notes = (SlotNote *) (records + sizes->nslots);
+}
+
+/* Postmaster.  The generation tells that nothing is valid; the names go, too. */
+void
+proof_reap(int slot)
+{
+	SlotProofs *record = &records[slot];
+
+	if (atomic_exchange(&handshake_of(slot)->certificate.generation, 0) != 0)
+		memset(handshake_of(slot)->certificate.user, 0, sizeof(handshake_of(slot)->certificate.user));
+	/* the rest was never touched */
+	for (uint32_t i = atomic_exchange(&notes[slot].nplaces, 0); i > 0; i--)
+	{
+		atomic_store(&record->tokens[i - 1].generation, 0);
+		atomic_store(&record->tokens[i - 1].revocation, 0);
+	}
+}
+
+void
+proof_set_origin(int slot, const HbaOrigin *origin)
+{
+	notes[slot].origin = *origin;
+}
+
+HbaOrigin
+proof_origin(int slot)
+{
+	const Handshake *handshake = handshake_of(slot);
+	HbaOrigin	origin = notes[slot].origin;
+	uint64_t	generation = control_generation(slot);
+
+	/* a listener for both */
+	if (!origin.is_tls && !origin.is_plain && !origin.is_local)
+	{
+		origin.is_tls = atomic_load(&handshake->tls_generation) == generation;
+		origin.is_plain = atomic_load(&handshake->plain_generation) == generation;
+	}
+	return origin;
+}
+
+void
+proof_prepare(void)
+{
+	Handshake  *handshake = handshake_of(control_own_slot());
+
+	/* with an old size of 0, mremap() adds a mapping of the same shared page */
+	own_handshake = mremap(handshake, 0, page_size(), MREMAP_MAYMOVE);
+	if (own_handshake == MAP_FAILED)
+		elog_fatal("could not map the record of the certificate: %s",
+				   strerror(errno));
+}
+
+void
+proof_set_handshake(bool is_tls, Bytes name)
+{
+	uint64_t	generation = control_generation(control_own_slot());
+
+	if (own_handshake == NULL)
+		return;
+	atomic_store(&own_handshake->certificate.generation, 0);
+	if (name.len > 0 && name.len <= AUTH_MAX_NAME_BYTES)
+		put(&own_handshake->certificate, generation, &(Identity) {.kind = IDENTITY_CN,.user = name});
+	atomic_store(is_tls ? &own_handshake->tls_generation : &own_handshake->plain_generation, generation);
+	munmap(own_handshake, page_size());
+	own_handshake = NULL;
+}
+
+void
+proof_set_token(int slot, uint64_t generation, uint32_t place,
+				const Identity *identity)
+{
+	SessionAuth *proof = &records[slot].tokens[place];
+
+	Assert(place < PROOF_TOKENS && identity->user.len <= AUTH_MAX_NAME_BYTES);
+	Assert(identity->roles.len + identity->limits.len <= PROOF_MAX_RIGHTS_BYTES);
+
+	/*
+	 * A token that is renewed is proved again.  Rewriting the same proof would
+	 * refuse the operations that the raft worker checks meanwhile.
+	 */
+	if (matches(proof, generation, identity))
+		atomic_store(&proof->is_revoked, 0);
+	else
+		put(proof, generation, identity);
+	if (atomic_load(&notes[slot].nplaces) <= place)
+		atomic_store(&notes[slot].nplaces, place + 1);
+}
+
+void
+proof_set_login(int slot, uint32_t place, uint64_t login_index)
+{
+	Assert(place < PROOF_TOKENS);
+	records[slot].tokens[place].login_index = login_index;
+}
+
+uint64_t
+proof_login(int slot, uint32_t place)
+{
+	Assert(place < PROOF_TOKENS);
+	return records[slot].tokens[place].login_index;
+}
+
+void
+proof_revoke_token(int slot, uint32_t place)
+{
+	Assert(place < PROOF_TOKENS);
+	atomic_store(&records[slot].tokens[place].is_revoked, 1);
+	atomic_store(&records[slot].tokens[place].revocation,
+				 atomic_load(&notes[slot].revocations) + 1);
+	atomic_fetch_add(&notes[slot].revocations, 1);
+	atomic_store(&control_slot(slot)->has_revocations, true);
+}
+
+/* Each turn of a backend calls this, so the flag is in a page that it uses anyway. */
+uint32_t
+proof_take_revoked(void)
+{
+	static uint32_t seen;
+	static bool has_seen;
+	int			slot = control_own_slot();
+	uint32_t	now;
+	uint32_t	places = 0;
+
+	if (likely(has_seen && !atomic_load(&control_slot(slot)->has_revocations)))
+		return 0;
+	/* before the count is read, so that a later revocation sets the flag again */
+	atomic_store(&control_slot(slot)->has_revocations, false);
+	now = atomic_load(&notes[slot].revocations);
+	/* the count goes on from the slot's last owner, whose proofs are void */
+	for (uint32_t i = 0; i < proof_count(slot) && (!has_seen || now != seen); i++)
+	{
+		const SessionAuth *proof = &records[slot].tokens[i];
+
+		if (atomic_load(&proof->revocation) > (has_seen ? seen : 0))
+			places |= UINT32_C(1) << i;
+	}
+	seen = now;
+	has_seen = true;
+	return places;
+}
+
+/* A late verdict for an earlier owner must not replace that for the present one. */
+void
+proof_note_accepted(int slot, uint64_t generation, Bytes user)
+{
+	if (generation < atomic_load(&notes[slot].accepted_generation))
+		return;
+	atomic_store(&notes[slot].accepted_key, key_of(user));
+	atomic_store(&notes[slot].accepted_generation, generation);
+}
+
+bool
+proof_has_any(int slot)
+{
+	uint64_t	generation = control_generation(slot);
+
+	return atomic_load(&notes[slot].accepted_generation) == generation ||
+		atomic_load(&handshake_of(slot)->certificate.generation) == generation;
+}
+
+uint64_t
+proof_user_key(int slot)
+{
+	ProofCopy	copy;
+	Identity	identity;
+
+	if (atomic_load(&notes[slot].accepted_generation) == control_generation(slot))
+		return atomic_load(&notes[slot].accepted_key);
+	if (hit_key != 0 && slot == control_own_slot())
+		return hit_key;
+	return proof_get(slot, PROOF_TOKENS, &copy, &identity) ? key_of(identity.user) : 0;
+}
+
+void
+proof_note_hit(Bytes user)
+{
+	hit_key = key_of(user);
+}
+
+uint32_t
+proof_count(int slot)
+{
+	return atomic_load(&notes[slot].nplaces);
+}
+
+bool
+proof_covers(int slot, uint64_t generation, const Identity *identity)
+{
+	return is_proved(slot, generation, identity, false);
+}
+
+bool
+proof_has_covered(int slot, uint64_t generation, const Identity *identity)
+{
+	return is_proved(slot, generation, identity, true);
+}
+
+/*
+ * Copy the proof at a place; PROOF_TOKENS is the place of the certificate.
+ * *identity borrows from *copy.  Returns false if the slot's current client has
+ * no valid proof there.
+ */
+bool
+proof_get(int slot, uint32_t place, ProofCopy *copy, Identity *identity)
+{
+	uint64_t	generation = control_generation(slot);
+	const SessionAuth *proof = place == PROOF_TOKENS ? &handshake_of(slot)->certificate :
+		&records[slot].tokens[place];
+	uint32_t	user_len;
+	uint32_t	roles_len;
+	uint32_t	limits_len;
+
+	Assert(place <= PROOF_TOKENS);
+	if (atomic_load(&proof->generation) != generation ||
+		atomic_load(&proof->is_revoked) != 0)
+		return false;
+	/* the backend of the slot writes the record of the certificate */
+	user_len = (uint32_t) size_min(proof->user_len, sizeof(copy->user));
+	roles_len = (uint32_t) size_min(proof->roles_len, sizeof(copy->rights));
+	limits_len = (uint32_t) size_min(proof->limits_len, sizeof(copy->rights) - roles_len);
+	memcpy(copy->user, proof->user, user_len);
+	memcpy(copy->rights, proof->rights, roles_len + limits_len);
+	*identity = (Identity) {
+		.kind = place == PROOF_TOKENS ? IDENTITY_CN : (IdentityKind) proof->kind,
+		.user = bytes_make(copy->user, user_len),
+		.cred_rev = proof->cred_rev,
+		.roles = bytes_make(copy->rights, roles_len),
+		.limits = bytes_make(copy->rights + roles_len, limits_len),
+	};
+	return atomic_load(&proof->generation) == generation;
+}
+
+bool
+proof_permits(int slot, uint64_t generation, const AccessList *access)
+{
+	static ProofCopy copy;
+	Identity	identity = {.kind = IDENTITY_NONE};
+	const StoreVersion *v = store_pin();
+	bool		is_permitted = authorize(v, &identity, access) == ERR_NONE;
+
+	for (uint32_t i = 0; i <= PROOF_TOKENS && !is_permitted; i++)
+		is_permitted = proof_get(slot, i, &copy, &identity) &&
+			authorize(v, &identity, access) == ERR_NONE;
+	store_unpin();
+	/*
+	 * a backend that has asked and ended has not the rights of the next client
+	 * in its slot
+	 */
+	return is_permitted && control_generation(slot) == generation;
+}
+
+/*
+ * Has the client of this slot and generation proved the identity?  With
+ * revoked_counts, a proof that was revoked since is enough.
+ */
+static bool
+is_proved(int slot, uint64_t generation, const Identity *identity, bool revoked_counts)
+{
+	const SlotProofs *record = &records[slot];
+
+	if (identity->kind == IDENTITY_NONE)
+		return true;
+	if (identity->kind == IDENTITY_CN && !control_hooks_have(MODULE_LIMIT))
+		return matches(&handshake_of(slot)->certificate, generation, identity);
+	/* nobody proves IDENTITY_INTERNAL */
+	for (int i = 0; i < PROOF_TOKENS; i++)
+	{
+		if (matches(&record->tokens[i], generation, identity) &&
+			(revoked_counts || atomic_load(&record->tokens[i].is_revoked) == 0))
+			return true;
+	}
+	return false;
+}
+
+static Handshake *
+handshake_of(int slot)
+{
+	return (Handshake *) (handshakes + (size_t) slot * page_size());
+}
+
+/* FNV-1a.  Two names with one hash would only share a connection limit. */
+static uint64_t
+key_of(Bytes user)
+{
+	uint64_t	hash = UINT64_C(0xcbf29ce484222325);
+
+	for (size_t i = 0; i < user.len; i++)
+		hash = (hash ^ user.data[i]) * UINT64_C(0x100000001b3);
+	return hash;
+}
+
+/*
+ * Write a proof.  Its generation is 0 meanwhile, so that readers in other
+ * processes do not accept half of it.
+ */
+static void
+put(SessionAuth *proof, uint64_t generation, const Identity *identity)
+{
+	atomic_store(&proof->generation, 0);
+	/* revocation stays: the process of the slot may not have seen it */
+	atomic_store(&proof->is_revoked, 0);
+	proof->kind = (uint32_t) identity->kind;
+	proof->cred_rev = identity->cred_rev;
+	proof->user_len = (uint32_t) identity->user.len;
+	proof->roles_len = (uint32_t) identity->roles.len;
+	proof->limits_len = (uint32_t) identity->limits.len;
+	memcpy(proof->user, identity->user.data, identity->user.len);
+	if (identity->roles.len > 0)
+		memcpy(proof->rights, identity->roles.data, identity->roles.len);
+	if (identity->limits.len > 0)
+		memcpy(proof->rights + identity->roles.len, identity->limits.data,
+			   identity->limits.len);
+	atomic_store(&proof->generation, generation);
+}
+
+/*
+ * Is this the proof of exactly this identity?  The generation is read twice,
+ * because put() may run in another process.
+ */
+static bool
+matches(const SessionAuth *proof, uint64_t generation, const Identity *identity)
+{
+	return atomic_load(&proof->generation) == generation &&
+		proof->kind == (uint32_t) identity->kind &&
+		proof->cred_rev == identity->cred_rev &&
+		proof->user_len == identity->user.len &&
+		proof->roles_len == identity->roles.len &&
+		proof->limits_len == identity->limits.len &&
+		memcmp(proof->user, identity->user.data, identity->user.len) == 0 &&
+		(identity->roles.len == 0 ||
+		 memcmp(proof->rights, identity->roles.data, identity->roles.len) == 0) &&
+		(identity->limits.len == 0 ||
+		 memcmp(proof->rights + identity->roles.len, identity->limits.data,
+				identity->limits.len) == 0) &&
+		atomic_load(&proof->generation) == generation;
+}

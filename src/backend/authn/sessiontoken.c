@@ -1,0 +1,296 @@
+/*
+ * sessiontoken.c
+ *	  The credentials of this connection that the authenticator has accepted.
+ *
+ * Most connections use one token, those of proxies a few.  When the table is
+ * full, the least recently used token is evicted.  If that token comes again,
+ * the authenticator checks it again.
+ *
+ * A read that was served on a hit may start a watch.  Each way out of the
+ * provisional state either gives the token a session authorization, or ends
+ * that watch.
+ */
+#include "server.h"
+
+/* libraries */
+#include <openssl/crypto.h>
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authn/sessionauth.h"
+#include "authn/sessiontoken.h"
+#include "authn/token_simple.h"
+
+/* these entries are not evicted, and each has a request in the mailbox queue */
+#define MAX_HITS (PROOF_TOKENS / 4)
+
+typedef struct SessionToken
+{
+	Credentials credentials;	/* its text is `text` */
+	Buf			text;			/* on the heap; empty: the slot is free */
+	MemContext *mcx;			/* has the texts of identity; NULL: none yet */
+	Identity	identity;
+	bool		is_revocable;	/* see Verdict */
+	bool		is_hit;			/* the check of a hit is under way */
+	bool		is_provisional; /* that is its first check */
+
+	/* CLOCK_MONOTONIC */
+	int64_t		good_until_ms;	/* 0: the authenticator has not accepted it */
+	int64_t		due_ms;			/* of the next check in the background */
+	int64_t		used_ms;
+} SessionToken;
+
+static SessionToken table[PROOF_TOKENS];
+static uint32_t nhits;			/* entries with is_hit */
+
+static SessionToken *find(const Credentials *credentials);
+static SessionToken *find_or_add(const Credentials *credentials,
+								 SessionToken *evicted);
+static void finish_eviction(SessionToken *evicted, SessionTokenEndFn end);
+static SessionToken *choose_victim(void);
+static void set_identity(SessionToken *entry, const Identity *identity);
+static void discard(SessionToken *entry, SessionTokenEndFn end);
+static SessionToken take_out(SessionToken *entry);
+static void destroy(SessionToken *removed);
+
+bool
+credentials_equal(const Credentials *a, const Credentials *b)
+{
+	Bytes		a_text = credentials_text(a);
+	Bytes		b_text = credentials_text(b);
+
+	return a->has_token == b->has_token && a_text.len == b_text.len &&
+		CRYPTO_memcmp(a_text.data, b_text.data, a_text.len) == 0;
+}
+
+const Identity *
+sessiontoken_find(const Credentials *credentials, bool *is_due)
+{
+	SessionToken *entry = find(credentials);
+	int64_t		now = clock_coarse_ms();
+
+	if (entry == NULL || entry->good_until_ms <= now)
+		return NULL;
+	entry->used_ms = now;
+	*is_due = entry->due_ms <= now;
+	if (*is_due)
+		entry->due_ms = INT64_MAX;
+	return &entry->identity;
+}
+
+uint32_t
+sessiontoken_assign(const Credentials *credentials, SessionTokenEndFn end)
+{
+	SessionToken evicted;
+	SessionToken *entry = find_or_add(credentials, &evicted);
+
+	finish_eviction(&evicted, end);
+	return (uint32_t) (entry - table);
+}
+
+bool
+sessiontoken_keep(const Credentials *credentials, const Verdict *reply)
+{
+	SessionToken *entry = find(credentials);
+	int64_t		now = clock_coarse_ms();
+	bool		must_end;
+
+	/* the entry was evicted meanwhile, so the token will be checked again */
+	if (entry == NULL)
+		return false;
+	if (reply->error != ERR_NONE)
+	{
+		/* watches outlive a token of the server, unless it is revoked */
+		must_end = entry->is_revocable || entry->is_provisional;
+		entry->good_until_ms = 0;
+		if (must_end || entry->mcx == NULL)
+			discard(entry, NULL);
+		return must_end;
+	}
+	must_end = entry->mcx != NULL &&
+		(!bytes_equal(entry->identity.user, reply->identity.user) ||
+		 !bytes_equal(entry->identity.roles, reply->identity.roles) ||
+		 !bytes_equal(entry->identity.limits, reply->identity.limits));
+	set_identity(entry, &reply->identity);
+	entry->is_revocable = reply->is_revocable;
+	entry->good_until_ms = now + reply->good_ms;
+	entry->due_ms = now + (reply->identity.login_index == 0 ?
+						   reply->good_ms / 2 :
+						   token_renewal_ms(reply->good_ms));
+	return must_end;
+}
+
+void
+sessiontoken_revoke(uint32_t slot, SessionTokenEndFn end)
+{
+	Assert(slot < PROOF_TOKENS);
+	if (table[slot].text.len > 0)
+		discard(&table[slot], end);
+}
+
+bool
+sessiontoken_may_hit(const Credentials *credentials)
+{
+	const SessionToken *entry = find(credentials);
+
+	return nhits < MAX_HITS || (entry != NULL && entry->is_hit);
+}
+
+bool
+sessiontoken_begin_hit(const Credentials *credentials, const Identity *identity,
+					   SessionTokenEndFn end)
+{
+	SessionToken evicted;
+	SessionToken *entry = find_or_add(credentials, &evicted);
+	bool		is_first = !entry->is_hit;
+
+	if (is_first)
+	{
+		Assert(nhits < MAX_HITS);
+		nhits++;
+		entry->is_hit = true;
+		entry->is_provisional = entry->mcx == NULL;
+		if (entry->is_provisional)
+			set_identity(entry, identity);
+	}
+	finish_eviction(&evicted, end);
+	return is_first;
+}
+
+void
+sessiontoken_end_hit(const Credentials *credentials, uint32_t slot,
+					 bool is_accepted, SessionTokenEndFn end)
+{
+	SessionToken *entry = find(credentials);
+
+	/* the token may have been revoked since, and have another slot now */
+	if (entry != &table[slot] || !entry->is_hit)
+		return;
+	if (entry->is_provisional && !is_accepted)
+	{
+		discard(entry, end);
+		return;
+	}
+	entry->is_hit = entry->is_provisional = false;
+	nhits--;
+}
+
+bool
+sessiontoken_is_provisional(const Credentials *credentials)
+{
+	const SessionToken *entry = nhits > 0 ? find(credentials) : NULL;
+
+	return entry != NULL && entry->is_provisional;
+}
+
+void
+sessiontoken_review(bool (*passes) (const Identity *identity),
+					SessionTokenEndFn end)
+{
+	for (int i = 0; i < PROOF_TOKENS && nhits > 0; i++)
+	{
+		if (table[i].is_provisional && !passes(&table[i].identity))
+			discard(&table[i], end);
+	}
+}
+
+static SessionToken *
+find(const Credentials *credentials)
+{
+	for (int i = 0; i < PROOF_TOKENS; i++)
+	{
+		if (table[i].text.len > 0 &&
+			credentials_equal(&table[i].credentials, credentials))
+			return &table[i];
+	}
+	return NULL;
+}
+
+/* The caller passes *evicted to finish_eviction() when the table is in order. */
+static SessionToken *
+find_or_add(const Credentials *credentials, SessionToken *evicted)
+{
+	SessionToken *entry = find(credentials);
+
+	*evicted = (SessionToken) {.mcx = NULL};
+	if (entry == NULL)
+	{
+		Bytes		text = credentials_text(credentials);
+
+		Assert(text.len > 0);
+		entry = choose_victim();
+		*evicted = take_out(entry);
+		buf_append(&entry->text, text.data, text.len);
+		entry->credentials = credentials_make(credentials->has_token,
+											  buf_bytes(&entry->text));
+	}
+	entry->used_ms = clock_coarse_ms();
+	return entry;
+}
+
+static void
+finish_eviction(SessionToken *evicted, SessionTokenEndFn end)
+{
+	if (evicted->is_revocable)
+		end(&evicted->credentials);
+	destroy(evicted);
+}
+
+/* A free entry, or else the least recently used one. */
+static SessionToken *
+choose_victim(void)
+{
+	SessionToken *oldest = NULL;
+
+	for (int i = 0; i < PROOF_TOKENS; i++)
+	{
+		if (table[i].text.len == 0)
+			return &table[i];
+		if (!table[i].is_hit &&
+			(oldest == NULL || table[i].used_ms < oldest->used_ms))
+			oldest = &table[i];
+	}
+	Assert(oldest != NULL);
+	return oldest;
+}
+
+static void
+set_identity(SessionToken *entry, const Identity *identity)
+{
+	mcx_destroy(entry->mcx);
+	entry->mcx = mcx_create(NULL, "session token");
+	entry->identity = identity_copy(entry->mcx, identity);
+}
+
+/* Free the slot, and then end the running requests, unless end is NULL. */
+static void
+discard(SessionToken *entry, SessionTokenEndFn end)
+{
+	SessionToken removed = take_out(entry);
+
+	if (end != NULL)
+		end(&removed.credentials);
+	destroy(&removed);
+}
+
+/* Free the slot.  The caller destroys the result. */
+static SessionToken
+take_out(SessionToken *entry)
+{
+	SessionToken removed = *entry;
+
+	nhits -= entry->is_hit;
+	*entry = (SessionToken) {.mcx = NULL};
+	return removed;
+}
+
+static void
+destroy(SessionToken *removed)
+{
+	secret_wipe(removed->text.data, removed->text.len);
+	buf_free(&removed->text);
+	mcx_destroy(removed->mcx);
+}

@@ -1,0 +1,67 @@
+/*
+ * staleness.c
+ *	  How long ago this member knew all users and rights of the cluster.
+ */
+#include "server.h"
+
+/* system */
+#include <stdatomic.h>
+
+/* lib and utils */
+#include "utils/clock.h"
+
+/* this layer and below */
+#include "authn/staleness.h"
+
+typedef struct Freshness
+{
+	/* atomic: written by the authenticator; CLOCK_MONOTONIC; 0: never */
+	_Atomic int64_t confirmed_ms;
+	_Atomic int64_t first_asked_ms;
+} Freshness;
+
+/* set before the first fork, the same in all processes */
+static Freshness *shared;
+
+size_t
+freshness_shmem_size(const ControlSizes *sizes)
+{
+	return sizeof(*shared);
+}
+
+void
+freshness_shmem_init(void *memory, const ControlSizes *sizes)
+{
+	shared = memory;
+}
+
+void
+freshness_note(int64_t time_ms)
+{
+	atomic_store(&shared->confirmed_ms, time_ms);
+}
+
+int64_t
+freshness_age_ms(void)
+{
+	int64_t		time_ms = atomic_load(&shared->confirmed_ms);
+
+	return time_ms == 0 ? INT64_MAX : clock_monotonic_ms() - time_ms;
+}
+
+void
+freshness_note_asking(int64_t time_ms)
+{
+	if (atomic_load(&shared->first_asked_ms) == 0)
+		atomic_store(&shared->first_asked_ms, time_ms);
+}
+
+int64_t
+freshness_silence_ms(void)
+{
+	int64_t		time_ms = atomic_load(&shared->confirmed_ms);
+
+	if (time_ms == 0)
+		time_ms = atomic_load(&shared->first_asked_ms);
+	return time_ms == 0 ? 0 : clock_monotonic_ms() - time_ms;
+}

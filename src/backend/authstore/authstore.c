@@ -1,0 +1,621 @@
+/*
+ * authstore.c
+ *	  The operations that change users, roles and permissions.
+ *
+ * There is one function for each kind of operation.  Its checks have the same
+ * order as in etcd, because the client gets the error of the first check that
+ * fails.  Nothing is changed before the last check, so an error leaves the
+ * draft as it was.
+ *
+ * Permissions are not checked here: apply has called authorize() on the same
+ * draft.
+ *
+ * Rules: doc/reference/etcd-auth.md 2, 6, 7.  Where we differ: granting a
+ * (key, range_end) that a role has replaces it exactly, names are
+ * bounded (section 10 there, no. 1 and 10).
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authstore/authstore.h"
+#include "authstore/passwordpair.h"
+#include "authstore/permhistory.h"
+#include "entry.h"
+
+/* the draft that is being changed, and the callbacks for its rows */
+typedef struct Change
+{
+	StoreVersion *draft;
+	const AuthSink *sink;
+} Change;
+
+static ErrCode auth_enable(const Change *change);
+static ErrCode auth_disable(const Change *change);
+static ErrCode user_add(const Change *change, const LogOp *op);
+static ErrCode user_delete(const Change *change, const LogOp *op);
+static ErrCode user_change_password(const Change *change, const LogOp *op);
+static ErrCode user_rehash(const Change *change, const LogOp *op);
+static ErrCode user_grant_role(const Change *change, const LogOp *op);
+static ErrCode user_revoke_role(const Change *change, const LogOp *op);
+static ErrCode role_add(const Change *change, const LogOp *op);
+static ErrCode role_delete(const Change *change, const LogOp *op);
+static ErrCode role_grant_permission(const Change *change, const LogOp *op);
+static ErrCode role_revoke_permission(const Change *change, const LogOp *op);
+static ErrCode role_limit(const Change *change, const LogOp *op);
+
+static void take_role_from_everybody(const Change *change, Bytes role);
+static void note_read_change(const Change *change, const RoleEntry *old,
+							 const RoleEntry *role, const KeyRange *range);
+static void replace_user(const Change *change, const UserEntry *old,
+						 const UserParts *parts);
+static void replace_hash(const Change *change, const UserEntry *old,
+						 uint64_t cred_rev, Bytes phc);
+static void replace_roles(const Change *change, const UserEntry *old,
+						  const Bytes *roles, uint32_t nroles);
+static void put_role(const Change *change, const RoleEntry *role);
+static Bytes *copy_role_names(const UserEntry *user);
+static uint32_t names_insert(Bytes *names, uint32_t n, Bytes name);
+static uint32_t names_remove(Bytes *names, uint32_t n, Bytes name);
+static void bump_revision(const Change *change);
+
+static void tell_user(const Change *change, Bytes name,
+					  const UserEntry *entry);
+static void tell_role(const Change *change, Bytes name,
+					  const RoleEntry *entry);
+static void tell_auth(const Change *change);
+static void tell_tokens_void(const Change *change, Bytes user);
+
+/* Such a role works by its name, even if it was not added. */
+bool
+auth_role_is_predefined(Bytes role)
+{
+	static const char *const names[] = {
+		AUTH_ROOT_ROLE, AUTH_ROLE_SNAPSHOT, AUTH_ROLE_COMPACT, AUTH_ROLE_STATUS,
+		AUTH_ROLE_CONSOLE,
+	};
+
+	for (size_t i = 0; i < lengthof(names); i++)
+	{
+		if (bytes_equal_cstr(role, names[i]))
+			return true;
+	}
+	return false;
+}
+
+bool
+auth_role_is_known(const StoreVersion *v, Bytes name)
+{
+	return auth_role_is_predefined(name) || auth_role(v, name) != NULL;
+}
+
+ErrCode
+auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
+{
+	Change		change = {draft, sink};
+
+	switch (op->kind)
+	{
+		case LOGOP_AUTH_ENABLE:
+			return auth_enable(&change);
+		case LOGOP_AUTH_DISABLE:
+			return auth_disable(&change);
+		case LOGOP_USER_ADD:
+			return user_add(&change, op);
+		case LOGOP_USER_DELETE:
+			return user_delete(&change, op);
+		case LOGOP_USER_CHANGE_PASSWORD:
+			return user_change_password(&change, op);
+		case LOGOP_USER_REHASH:
+			return user_rehash(&change, op);
+		case LOGOP_USER_GRANT_ROLE:
+			return user_grant_role(&change, op);
+		case LOGOP_USER_REVOKE_ROLE:
+			return user_revoke_role(&change, op);
+		case LOGOP_ROLE_ADD:
+			return role_add(&change, op);
+		case LOGOP_ROLE_DELETE:
+			return role_delete(&change, op);
+		case LOGOP_ROLE_GRANT_PERMISSION:
+			return role_grant_permission(&change, op);
+		case LOGOP_ROLE_REVOKE_PERMISSION:
+			return role_revoke_permission(&change, op);
+		case LOGOP_ROLE_LIMIT:
+			return role_limit(&change, op);
+		default:
+			return ERR_INTERNAL;
+	}
+}
+
+/* ---- on and off ---- */
+
+/*
+ * Needs a user root with the role root, or no client could administrate the
+ * cluster.
+ */
+static ErrCode
+auth_enable(const Change *change)
+{
+	const UserEntry *root;
+
+	if (change->draft->auth_enabled)
+		return ERR_NONE;
+	root = auth_user(change->draft, BYTES_LITERAL(AUTH_ROOT_USER));
+	if (root == NULL)
+		return ERR_ROOT_USER_NOT_EXIST;
+	if (!root->is_admin)
+		return ERR_ROOT_ROLE_NOT_EXIST;
+	change->draft->auth_enabled = true;
+	permhistory_add(change->draft, (PermChange) {.is_grant = false});
+	tell_auth(change);
+	return ERR_NONE;
+}
+
+/* All tokens become void. */
+static ErrCode
+auth_disable(const Change *change)
+{
+	if (!change->draft->auth_enabled)
+		return ERR_NONE;
+	change->draft->auth_enabled = false;
+	permhistory_clear(change->draft);
+	bump_revision(change);
+	tell_tokens_void(change, BYTES_EMPTY);
+	return ERR_NONE;
+}
+
+/* ---- users ---- */
+
+/*
+ * Add a user without roles.  The new auth revision becomes the revision of the
+ * user's credentials.
+ */
+static ErrCode
+user_add(const Change *change, const LogOp *op)
+{
+	UserParts	parts = {
+		.name = op->user.name,
+		.no_password = op->user.no_password};
+
+	if (parts.name.len == 0)
+		return ERR_USER_EMPTY;
+	if (parts.name.len > AUTH_MAX_NAME_BYTES)
+		return ERR_NAME_TOO_LONG;
+	if (op->user.phc.len > AUTH_MAX_PHC_BYTES)
+		return ERR_BAD_HASHED_PASSWORD;
+	if (auth_user(change->draft, parts.name) != NULL)
+		return ERR_USER_ALREADY_EXIST;
+	if (!parts.no_password)
+		parts.phc = op->user.phc;
+	bump_revision(change);
+	parts.cred_rev = change->draft->auth_revision;
+	replace_user(change, NULL, &parts);
+	return ERR_NONE;
+}
+
+/*
+ * Delete a user and void the user's tokens.  root cannot be deleted while
+ * authentication is on.
+ */
+static ErrCode
+user_delete(const Change *change, const LogOp *op)
+{
+	Bytes		name = op->user.name;
+	const UserEntry *user;
+
+	if (change->draft->auth_enabled && bytes_equal_cstr(name, AUTH_ROOT_USER))
+		return ERR_INVALID_AUTH_MGMT;
+	user = auth_user(change->draft, name);
+	if (user == NULL)
+		return ERR_USER_NOT_FOUND;
+	cowtree_delete(&change->draft->users, name);
+	user_retire(user);
+	tell_user(change, name, NULL);
+	permhistory_add(change->draft, (PermChange) {.user = name});
+	bump_revision(change);
+	tell_tokens_void(change, name);
+	return ERR_NONE;
+}
+
+/*
+ * A user without a password keeps having none, but gets a new credential
+ * revision.
+ */
+static ErrCode
+user_change_password(const Change *change, const LogOp *op)
+{
+	const UserEntry *old = auth_user(change->draft, op->user.name);
+	uint8_t		plain[AUTH_MAX_PHC_BYTES];
+	uint8_t		both[AUTH_MAX_PHC_BYTES];
+
+	if (old == NULL)
+		return ERR_USER_NOT_FOUND;
+	if (op->user.phc.len > AUTH_MAX_PHC_BYTES)
+		return ERR_BAD_HASHED_PASSWORD;
+	bump_revision(change);
+	replace_hash(change, old, change->draft->auth_revision,
+				 old->no_password ? BYTES_EMPTY :
+				 passwordpair_change(op->user.phc, user_phc(old, plain), both));
+	tell_tokens_void(change, op->user.name);
+	return ERR_NONE;
+}
+
+/*
+ * The same password with a new hash: tokens stay valid, so no revision changes.
+ * If the user got another password meanwhile, that one stays.
+ */
+static ErrCode
+user_rehash(const Change *change, const LogOp *op)
+{
+	const UserEntry *old = auth_user(change->draft, op->rehash.user);
+	uint8_t		plain[AUTH_MAX_PHC_BYTES];
+	uint8_t		both[AUTH_MAX_PHC_BYTES];
+
+	if (old == NULL || old->no_password || old->cred_rev != op->rehash.cred_rev)
+		return ERR_AUTH_FAILED;
+	if (op->rehash.phc.len > AUTH_MAX_PHC_BYTES)
+		return ERR_BAD_HASHED_PASSWORD;
+	replace_hash(change, old, old->cred_rev,
+				 passwordpair_rehash(op->rehash.phc, user_phc(old, plain), both));
+	return ERR_NONE;
+}
+
+/* Granting a role twice succeeds and leaves the auth revision as it is. */
+static ErrCode
+user_grant_role(const Change *change, const LogOp *op)
+{
+	const UserEntry *user = auth_user(change->draft, op->grant.user);
+	Bytes		role = op->grant.role;
+	Bytes	   *names;
+	uint32_t	n;
+
+	if (user == NULL)
+		return ERR_USER_NOT_FOUND;
+	if (!auth_role_is_known(change->draft, role))
+		return ERR_ROLE_NOT_FOUND;
+	if (user_has_role(user, role))
+		return ERR_NONE;
+	if (user->nroles >= AUTH_MAX_USER_ROLES)
+		return ERR_INVALID_AUTH_MGMT;
+	names = copy_role_names(user);
+	n = names_insert(names, user->nroles, role);
+	replace_roles(change, user, names, n);
+	free(names);
+	permhistory_add(change->draft, (PermChange) {.is_grant = true,.user = op->grant.user,.role = role});
+	bump_revision(change);
+	return ERR_NONE;
+}
+
+/* The user root keeps the role root while authentication is on. */
+static ErrCode
+user_revoke_role(const Change *change, const LogOp *op)
+{
+	Bytes		role = op->grant.role;
+	const UserEntry *user;
+	Bytes	   *names;
+	uint32_t	n;
+
+	if (change->draft->auth_enabled &&
+		bytes_equal_cstr(op->grant.user, AUTH_ROOT_USER) &&
+		bytes_equal_cstr(role, AUTH_ROOT_ROLE))
+		return ERR_INVALID_AUTH_MGMT;
+	user = auth_user(change->draft, op->grant.user);
+	if (user == NULL)
+		return ERR_USER_NOT_FOUND;
+	if (!user_has_role(user, role))
+		return ERR_ROLE_NOT_GRANTED;
+	names = copy_role_names(user);
+	n = names_remove(names, user->nroles, role);
+	replace_roles(change, user, names, n);
+	free(names);
+	permhistory_add(change->draft, (PermChange) {.user = op->grant.user});
+	bump_revision(change);
+	return ERR_NONE;
+}
+
+/* ---- roles ---- */
+
+static ErrCode
+role_add(const Change *change, const LogOp *op)
+{
+	Bytes		name = op->role.name;
+
+	if (name.len == 0)
+		return ERR_ROLE_EMPTY;
+	if (name.len > AUTH_MAX_NAME_BYTES)
+		return ERR_NAME_TOO_LONG;
+	if (auth_role(change->draft, name) != NULL)
+		return ERR_ROLE_ALREADY_EXIST;
+	put_role(change, role_make(name));
+	bump_revision(change);
+	return ERR_NONE;
+}
+
+/* Also revokes the role from all users. */
+static ErrCode
+role_delete(const Change *change, const LogOp *op)
+{
+	Bytes		name = op->role.name;
+	const RoleEntry *role;
+
+	if (change->draft->auth_enabled && bytes_equal_cstr(name, AUTH_ROOT_ROLE))
+		return ERR_INVALID_AUTH_MGMT;
+	role = auth_role(change->draft, name);
+	if (role == NULL)
+		return ERR_ROLE_NOT_FOUND;
+	take_role_from_everybody(change, name);
+	cowtree_delete(&change->draft->roles, name);
+	role_drop(role);
+	tell_role(change, name, NULL);
+	permhistory_add(change->draft, (PermChange) {.is_grant = false});
+	bump_revision(change);
+	return ERR_NONE;
+}
+
+/* Replaces the permission of the same (key, range_end). */
+static ErrCode
+role_grant_permission(const Change *change, const LogOp *op)
+{
+	const KeyRange *range = &op->role.range;
+	const RoleEntry *old;
+	RoleEntry  *role;
+
+	if (!perm_range_is_valid(range))
+		return ERR_INVALID_AUTH_MGMT;
+	if (range->begin.len > AUTH_MAX_PERM_KEY_BYTES ||
+		range->end.len > AUTH_MAX_PERM_KEY_BYTES)
+		return ERR_REQUEST_TOO_LARGE;
+	old = auth_role(change->draft, op->role.name);
+	if (old == NULL)
+		return ERR_ROLE_NOT_FOUND;
+	role = role_copy(old);
+	role_put_perm(role, op->role.perm_type, range);
+	note_read_change(change, old, role, range);
+	put_role(change, role);
+	bump_revision(change);
+	return ERR_NONE;
+}
+
+/* Only a range that was granted in exactly this form can be revoked. */
+static ErrCode
+role_revoke_permission(const Change *change, const LogOp *op)
+{
+	const RoleEntry *old = auth_role(change->draft, op->role.name);
+	RoleEntry  *role;
+
+	if (old == NULL)
+		return ERR_ROLE_NOT_FOUND;
+	if (!role_find_perm(old, &op->role.range, NULL))
+		return ERR_PERMISSION_NOT_GRANTED;
+	role = role_copy(old);
+	role_remove_perm(role, &op->role.range);
+	note_read_change(change, old, role, &op->role.range);
+	put_role(change, role);
+	bump_revision(change);
+	return ERR_NONE;
+}
+
+/* Set or remove a limit on bytes.  The role root is never limited. */
+static ErrCode
+role_limit(const Change *change, const LogOp *op)
+{
+	const RoleEntry *old = auth_role(change->draft, op->limit.role);
+	RoleEntry  *role;
+
+	if (bytes_equal_cstr(op->limit.role, AUTH_ROOT_ROLE))
+		return ERR_INVALID_AUTH_MGMT;
+	if (op->limit.prefix.len > AUTH_MAX_PERM_KEY_BYTES)
+		return ERR_REQUEST_TOO_LARGE;
+	if (old == NULL)
+		return ERR_ROLE_NOT_FOUND;
+	if (op->limit.max_bytes < 0 &&
+		cowtree_get(&old->limits, op->limit.prefix) == NULL)
+		return ERR_NO_BYTE_LIMIT;
+	role = role_copy(old);
+	role_set_limit(role, op->limit.prefix, op->limit.max_bytes);
+	put_role(change, role);
+	bump_revision(change);
+	return ERR_NONE;
+}
+
+/* ---- static: what the cases share ---- */
+
+/*
+ * Revoke a role from all users.  The users are collected first, because a
+ * cursor becomes invalid when its tree changes.
+ */
+static void
+take_role_from_everybody(const Change *change, Bytes role)
+{
+	const CowTree *users = &change->draft->users;
+	const UserEntry **holders =
+		xmalloc(users->nitems * sizeof(*holders) + 1);
+	size_t		nholders = 0;
+	CowCursor	cursor;
+	const CowItem *item;
+
+	item = cowtree_seek(users, &cursor, BYTES_EMPTY);
+	for (; item != NULL; item = cowtree_next(&cursor))
+	{
+		const UserEntry *user = (const UserEntry *) item;
+
+		if (user_has_role(user, role))
+			holders[nholders++] = user;
+	}
+	for (size_t i = 0; i < nholders; i++)
+	{
+		Bytes	   *names = copy_role_names(holders[i]);
+		uint32_t	n = names_remove(names, holders[i]->nroles, role);
+
+		replace_roles(change, holders[i], names, n);
+		free(names);
+	}
+	free(holders);
+}
+
+/* One permission of a role has changed.  Note it if it was or is one to read. */
+static void
+note_read_change(const Change *change, const RoleEntry *old,
+				 const RoleEntry *role, const KeyRange *range)
+{
+	if (role->read.nnodes != old->read.nnodes)
+		permhistory_add(change->draft, (PermChange) {
+			.is_grant = role->read.nnodes > old->read.nnodes,
+			.role = cowitem_key(&role->item),
+			.range = range,
+		});
+}
+
+/* Put a new version of a user into the draft. old is NULL for a new user. */
+static void
+replace_user(const Change *change, const UserEntry *old,
+			 const UserParts *parts)
+{
+	const UserEntry *user = user_make(parts);
+
+	cowtree_put(&change->draft->users, &user->item);
+	if (old != NULL)
+		user_retire(old);
+	tell_user(change, cowitem_key(&user->item), user);
+}
+
+/* Replace the password hash and the credential revision of a user. */
+static void
+replace_hash(const Change *change, const UserEntry *old, uint64_t cred_rev,
+			 Bytes phc)
+{
+	Bytes	   *roles = copy_role_names(old);
+	UserParts	parts = {
+		.name = cowitem_key(&old->item),
+		.cred_rev = cred_rev,
+		.no_password = old->no_password,
+		.phc = phc,
+		.roles = roles,
+		.nroles = old->nroles};
+
+	replace_user(change, old, &parts);
+	free(roles);
+}
+
+/* Replace the roles of a user; everything else stays. */
+static void
+replace_roles(const Change *change, const UserEntry *old, const Bytes *roles,
+			  uint32_t nroles)
+{
+	uint8_t		phc[AUTH_MAX_PHC_BYTES];
+	UserParts	parts = {
+		.name = cowitem_key(&old->item),
+		.cred_rev = old->cred_rev,
+		.no_password = old->no_password,
+		.phc = user_phc(old, phc),
+		.roles = roles,
+		.nroles = nroles};
+
+	replace_user(change, old, &parts);
+}
+
+/*
+ * Put a new version of a role into the draft.  An old version is retired
+ * without its trees, which the new one shares.
+ */
+static void
+put_role(const Change *change, const RoleEntry *role)
+{
+	const CowItem *old = cowtree_put(&change->draft->roles, &role->item);
+
+	Assert(cowitem_key(&role->item).len > 0);
+	if (old != NULL)
+		role_retire((const RoleEntry *) old);
+	tell_role(change, cowitem_key(&role->item), role);
+}
+
+/*
+ * The user's role names, with room for one more.  The caller frees the array;
+ * the names borrow from the user.
+ */
+static Bytes *
+copy_role_names(const UserEntry *user)
+{
+	Bytes	   *names = xmalloc((user->nroles + 1) * sizeof(*names));
+	RoleNameCursor cursor = user_roles(user);
+
+	for (uint32_t i = 0; role_names_next(&cursor, &names[i]); i++)
+		;
+	return names;
+}
+
+/*
+ * Insert a name into a sorted array with room for it.  Returns the new length.
+ */
+static uint32_t
+names_insert(Bytes *names, uint32_t n, Bytes name)
+{
+	uint32_t	i = n;
+
+	Assert(name.len > 0);
+	while (i > 0 && bytes_compare(names[i - 1], name) > 0)
+	{
+		names[i] = names[i - 1];
+		i--;
+	}
+	names[i] = name;
+	return n + 1;
+}
+
+/* Returns the new length. */
+static uint32_t
+names_remove(Bytes *names, uint32_t n, Bytes name)
+{
+	uint32_t	kept = 0;
+
+	for (uint32_t i = 0; i < n; i++)
+	{
+		if (!bytes_equal(names[i], name))
+			names[kept++] = names[i];
+	}
+	return kept;
+}
+
+/*
+ * Every change increments the auth revision, so that cached decisions become
+ * invalid.
+ */
+static void
+bump_revision(const Change *change)
+{
+	Assert(change->draft->auth_revision > 0);
+	change->draft->auth_revision++;
+	tell_auth(change);
+}
+
+/* ---- static: telling; a callback that is NULL does not want to know ---- */
+
+static void
+tell_user(const Change *change, Bytes name, const UserEntry *entry)
+{
+	if (change->sink != NULL && change->sink->on_user != NULL)
+		change->sink->on_user(change->sink->arg, name, entry);
+}
+
+static void
+tell_role(const Change *change, Bytes name, const RoleEntry *entry)
+{
+	if (change->sink != NULL && change->sink->on_role != NULL)
+		change->sink->on_role(change->sink->arg, name, entry);
+}
+
+static void
+tell_auth(const Change *change)
+{
+	if (change->sink != NULL && change->sink->on_auth != NULL)
+		change->sink->on_auth(change->sink->arg, change->draft);
+}
+
+static void
+tell_tokens_void(const Change *change, Bytes user)
+{
+	if (change->sink != NULL && change->sink->on_tokens_void != NULL)
+		change->sink->on_tokens_void(change->sink->arg, user);
+}

@@ -1,0 +1,540 @@
+/*
+ * entry.c
+ *	  Creates, copies and reads users, roles and permissions in store memory.
+ *
+ *	UserEntry   header | name | encrypted password hash | roles: (u32 length, bytes)...
+ *	RoleEntry   header | name          and four trees:
+ *		perms   exactly what was granted, by (key, range_end)
+ *		read    the intervals of READ and READWRITE
+ *		write   the intervals of WRITE and READWRITE
+ *		limits  on stored bytes, by prefix
+ *
+ * Items are immutable once they are in a published version.  The trees of a
+ * role are values in its item.  A changed role is a copy of the item, whose
+ * trees share all unchanged nodes with the old ones.
+ *
+ * In `perms`, the key of a permission (PermEntry) joins key and range_end so
+ * that byte order is the order of the pair.  Each 0x00 in the key is written as
+ * 00 ff.  Then 00 00 ends the key, and range_end follows unchanged.  Most keys
+ * have no zero byte and can be read from there; others are stored a second time
+ * behind it.
+ */
+#include "server.h"
+
+/* system */
+#include <endian.h>
+
+/* libraries */
+#include <isa-l/crc.h>
+
+/* lib and utils */
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authstore/hashcipher.h"
+#include "authstore/passwordpair.h"
+#include "entry.h"
+
+static void put_scheme(char *out, Bytes phc);
+static PermEntry *permentry_make(uint32_t perm_type, const KeyRange *range);
+static void permentry_retire(const PermEntry *perm);
+static size_t pair_size(const KeyRange *range);
+static void pair_write(const KeyRange *range, uint8_t *out);
+static size_t count_zeros(Bytes b);
+static void move_interval(PermTree *tree, const KeyRange *range, bool was_in,
+						  bool is_in);
+static void build_intervals(PermTree *tree, const RolePerm *perms, size_t n,
+							bool (*wanted) (uint32_t perm_type));
+static bool perm_reads(uint32_t perm_type);
+static bool perm_writes(uint32_t perm_type);
+static const CowItem *get_named(const CowTree *tree, Bytes name);
+static uint8_t *put(uint8_t *out, Bytes b);
+static KeyRange permentry_range(const PermEntry *perm);
+
+/* ---- looking ---- */
+
+const UserEntry *
+auth_user(const StoreVersion *v, Bytes name)
+{
+	/* the item is the first member */
+	return (const UserEntry *) get_named(&v->users, name);
+}
+
+const RoleEntry *
+auth_role(const StoreVersion *v, Bytes name)
+{
+	return (const RoleEntry *) get_named(&v->roles, name);
+}
+
+Bytes
+user_phc(const UserEntry *user, uint8_t *out)
+{
+	hashcipher_apply(user->phc_nonce, user_encrypted_phc(user), out);
+	return bytes_make(out, user->phc_len);
+}
+
+Bytes
+user_encrypted_phc(const UserEntry *user)
+{
+	return bytes_make((const uint8_t *) user + user->phc_offset,
+					  user->phc_len);
+}
+
+RoleNameCursor
+user_roles(const UserEntry *user)
+{
+	return (RoleNameCursor) {
+		(const uint8_t *) user + user->roles_offset,
+		(const uint8_t *) user + user->size};
+}
+
+bool
+role_names_next(RoleNameCursor *cursor, Bytes *name)
+{
+	uint32_t	len;
+
+	if (cursor->pos == cursor->end)
+		return false;
+	memcpy(&len, cursor->pos, sizeof(len));
+	len = le32toh(len);
+	*name = bytes_make(cursor->pos + sizeof(len), len);
+	cursor->pos += sizeof(len) + len;
+	return true;
+}
+
+bool
+user_has_role(const UserEntry *user, Bytes role)
+{
+	return role_names_contain(user_roles(user), role);
+}
+
+bool
+auth_is_limited(const StoreVersion *v, const Identity *identity,
+				RoleNameCursor *roles)
+{
+	RoleNameCursor names = {NULL, NULL};
+	const UserEntry *user;
+
+	if (!v->auth_enabled || identity->kind == IDENTITY_INTERNAL)
+		return false;
+	user = identity->kind == IDENTITY_GRANT ? NULL : auth_user(v, identity->user);
+	if (user != NULL)
+		names = user_roles(user);
+	else if (identity->roles.len > 0)
+		names = role_names_begin(identity->roles);
+	if (roles != NULL)
+		*roles = names;
+	return !role_names_contain(names, BYTES_LITERAL(AUTH_ROOT_ROLE));
+}
+
+/* The names are sorted, so the search can stop early. */
+bool
+role_names_contain(RoleNameCursor names, Bytes role)
+{
+	Bytes		name;
+
+	while (role_names_next(&names, &name))
+	{
+		int			c = bytes_compare(name, role);
+
+		if (c >= 0)
+			return c == 0;
+	}
+	return false;
+}
+
+void
+role_perms_begin(const RoleEntry *role, RolePermCursor *cursor)
+{
+	cursor->item = cowtree_seek(&role->perms, &cursor->cursor, BYTES_EMPTY);
+}
+
+bool
+role_perms_next(RolePermCursor *cursor, uint32_t *perm_type, KeyRange *range)
+{
+	const PermEntry *perm = (const PermEntry *) cursor->item;
+
+	if (perm == NULL)
+		return false;
+	*perm_type = perm->perm_type;
+	*range = permentry_range(perm);
+	cursor->item = cowtree_next(&cursor->cursor);
+	return true;
+}
+
+/* ---- users ---- */
+
+/* Also finds out whether the user is an administrator. */
+UserEntry *
+user_make(const UserParts *parts)
+{
+	size_t		size = sizeof(UserEntry) + parts->name.len + parts->phc.len;
+	UserEntry  *user;
+	uint8_t    *out;
+
+	Assert(parts->nroles <= AUTH_MAX_USER_ROLES &&
+		   parts->phc.len <= AUTH_MAX_PHC_BYTES);
+	for (uint32_t i = 0; i < parts->nroles; i++)
+		size += sizeof(uint32_t) + parts->roles[i].len;
+	Assert(size <= UINT32_MAX);
+
+	user = store_alloc(size);
+	*user = (UserEntry) {
+		.item = {.key_len = (uint32_t) parts->name.len,.key_offset = sizeof(UserEntry)},
+		.cred_rev = parts->cred_rev,
+		.size = (uint32_t) size,
+		.nroles = parts->nroles,
+		.phc_nonce = hashcipher_nonce(),
+		.phc_crc = ~crc32_iscsi((uint8_t *) (uintptr_t) parts->phc.data,
+								(int) parts->phc.len, ~UINT32_C(0)),
+		.phc_offset = (uint32_t) (sizeof(UserEntry) + parts->name.len),
+		.phc_len = (uint32_t) parts->phc.len,
+		.no_password = parts->no_password};
+	user->roles_offset = user->phc_offset + user->phc_len;
+	put_scheme(user->phc_scheme, passwordpair_split(parts->phc).current);
+
+	out = put((uint8_t *) (user + 1), parts->name);
+	hashcipher_apply(user->phc_nonce, parts->phc, out);
+	out += parts->phc.len;
+	for (uint32_t i = 0; i < parts->nroles; i++)
+	{
+		uint32_t	len = htole32((uint32_t) parts->roles[i].len);
+
+		out = put(out, bytes_make(&len, sizeof(len)));
+		out = put(out, parts->roles[i]);
+		if (bytes_equal_cstr(parts->roles[i], AUTH_ROOT_ROLE))
+			user->is_admin = true;
+	}
+	return user;
+}
+
+/*
+ * Algorithm, version and cost of a hash.  Those of etcd, "$2a$10$...", have no
+ * sign between salt and hash.
+ */
+static void
+put_scheme(char *out, Bytes phc)
+{
+	int			left = phc.len > 1 && phc.data[1] == '2' ? 3 : 4;
+	size_t		len = 0;
+
+	while (len < phc.len && (phc.data[len] != '$' || --left > 0))
+		len++;
+	if (len == phc.len)
+		return;
+	len = size_min(len, AUTH_SCHEME_BYTES - 1);
+	memcpy(out, phc.data, len);
+	out[len] = '\0';
+}
+
+void
+user_retire(const UserEntry *user)
+{
+	store_retire(user, user->size);
+}
+
+/* ---- roles ---- */
+
+RoleEntry *
+role_make(Bytes name)
+{
+	size_t		size = sizeof(RoleEntry) + name.len;
+	RoleEntry  *role = store_alloc(size);
+
+	Assert(name.len > 0 && name.len <= AUTH_MAX_NAME_BYTES);
+	*role = (RoleEntry) {
+		.item = {.key_len = (uint32_t) name.len,.key_offset = sizeof(RoleEntry)},
+		.size = (uint32_t) size};
+	put((uint8_t *) (role + 1), name);
+	return role;
+}
+
+RoleEntry *
+role_copy(const RoleEntry *old)
+{
+	RoleEntry  *copy = store_alloc(old->size);
+
+	Assert(old->size >= sizeof(*old));
+	memcpy(copy, old, old->size);
+	return copy;
+}
+
+void
+role_retire(const RoleEntry *role)
+{
+	store_retire(role, role->size);
+}
+
+/*
+ * The trees are read while they are retired, which is safe until the next
+ * publish.
+ */
+void
+role_drop(const RoleEntry *role)
+{
+	RoleEntry	trees = *role;
+	CowCursor	cursor;
+	const CowItem *item;
+
+	item = cowtree_seek(&trees.perms, &cursor, BYTES_EMPTY);
+	for (; item != NULL; item = cowtree_next(&cursor))
+		permentry_retire((const PermEntry *) item);
+	cowtree_drop(&trees.perms);
+	item = cowtree_seek(&trees.limits, &cursor, BYTES_EMPTY);
+	for (; item != NULL; item = cowtree_next(&cursor))
+		store_retire(item, sizeof(ByteLimit) + item->key_len);
+	cowtree_drop(&trees.limits);
+	permtree_drop(&trees.read);
+	permtree_drop(&trees.write);
+	role_retire(role);
+}
+
+/* A key range of a role has one permission; its type is replaced. */
+void
+role_put_perm(RoleEntry *mine, uint32_t perm_type, const KeyRange *range)
+{
+	PermEntry  *perm = permentry_make(perm_type, range);
+	const PermEntry *old;
+	bool		was_read = false;
+	bool		was_write = false;
+
+	Assert(perm_range_is_valid(range));
+	old = (const PermEntry *) cowtree_put(&mine->perms, &perm->item);
+	if (old != NULL)
+	{
+		was_read = perm_reads(old->perm_type);
+		was_write = perm_writes(old->perm_type);
+		permentry_retire(old);
+	}
+	move_interval(&mine->read, range, was_read, perm_reads(perm_type));
+	move_interval(&mine->write, range, was_write, perm_writes(perm_type));
+}
+
+/* Has the role a permission for exactly this range?  perm_type may be NULL. */
+bool
+role_find_perm(const RoleEntry *role, const KeyRange *range, uint32_t *perm_type)
+{
+	size_t		len = pair_size(range);
+	uint8_t    *pair = xmalloc(len);
+	const PermEntry *perm;
+
+	pair_write(range, pair);
+	perm = (const PermEntry *) cowtree_get(&role->perms, bytes_make(pair, len));
+	free(pair);
+	if (perm != NULL && perm_type != NULL)
+		*perm_type = perm->perm_type;
+	return perm != NULL;
+}
+
+/* Harmless if the role does not have the permission. */
+void
+role_remove_perm(RoleEntry *mine, const KeyRange *range)
+{
+	size_t		len = pair_size(range);
+	uint8_t    *pair = xmalloc(len);
+	const PermEntry *old;
+
+	pair_write(range, pair);
+	old = (const PermEntry *) cowtree_delete(&mine->perms,
+											 bytes_make(pair, len));
+	free(pair);
+	if (old == NULL)
+		return;
+	move_interval(&mine->read, range, perm_reads(old->perm_type), false);
+	move_interval(&mine->write, range, perm_writes(old->perm_type), false);
+	permentry_retire(old);
+}
+
+void
+role_set_limit(RoleEntry *mine, Bytes prefix, int64_t max_bytes)
+{
+	size_t		size = sizeof(ByteLimit) + prefix.len;
+	const CowItem *old = cowtree_delete(&mine->limits, prefix);
+	ByteLimit  *limit;
+
+	Assert(prefix.len <= AUTH_MAX_PERM_KEY_BYTES);
+	if (old != NULL)
+		store_retire(old, size);
+	if (max_bytes < 0)
+		return;
+	limit = store_alloc(size);
+	*limit = (ByteLimit) {
+		.item.key_len = (uint32_t) prefix.len,
+		.item.key_offset = offsetof(ByteLimit, prefix),
+		.max_bytes = max_bytes,
+	};
+	put(limit->prefix, prefix);
+	cowtree_put(&mine->limits, &limit->item);
+}
+
+void
+role_fill(RoleEntry *mine, const RolePerm *perms, size_t n)
+{
+	Assert(mine->perms.nitems == 0);
+	for (size_t i = 0; i < n; i++)
+	{
+		PermEntry  *perm = permentry_make(perms[i].perm_type, &perms[i].range);
+
+		cowtree_put(&mine->perms, &perm->item);
+	}
+	build_intervals(&mine->read, perms, n, perm_reads);
+	build_intervals(&mine->write, perms, n, perm_writes);
+}
+
+bool
+perm_range_is_valid(const KeyRange *range)
+{
+	if (range->begin.len == 0)
+		return false;
+	switch (range->kind)
+	{
+		case KEYRANGE_POINT:
+		case KEYRANGE_FROM:
+			return true;
+		case KEYRANGE_SPAN:
+			return !keyrange_is_empty(range);
+	}
+	return false;
+}
+
+/* ---- static: one permission ---- */
+
+/*
+ * Allocate a permission in the store.  If the first key of its range has a zero
+ * byte, the entry holds a plain copy of that key too.
+ */
+static PermEntry *
+permentry_make(uint32_t perm_type, const KeyRange *range)
+{
+	Bytes		begin = range->begin;
+	size_t		pair_len = pair_size(range);
+	bool		has_zero = count_zeros(begin) > 0;
+	size_t		size = sizeof(PermEntry) + pair_len +
+		(has_zero ? begin.len : 0);
+	PermEntry  *perm = store_alloc(size);
+
+	Assert(size <= UINT32_MAX);
+	*perm = (PermEntry) {
+		.item = {.key_len = (uint32_t) pair_len,.key_offset = sizeof(PermEntry)},
+		.size = (uint32_t) size,
+		.perm_type = perm_type,
+		.begin_offset = (uint32_t) (sizeof(PermEntry) +
+									(has_zero ? pair_len : 0)),
+		.begin_len = (uint32_t) begin.len,
+		.end_len = (uint32_t) keyrange_wire_end(range).len};
+	pair_write(range, perm->bytes);
+	if (has_zero)
+		put(perm->bytes + pair_len, begin);
+	return perm;
+}
+
+static void
+permentry_retire(const PermEntry *perm)
+{
+	store_retire(perm, perm->size);
+}
+
+/* The size of what pair_write() writes. */
+static size_t
+pair_size(const KeyRange *range)
+{
+	return range->begin.len + count_zeros(range->begin) + 2 +
+		keyrange_wire_end(range).len;
+}
+
+/* Join key and range_end; see the head of this file. */
+static void
+pair_write(const KeyRange *range, uint8_t *out)
+{
+	for (size_t i = 0; i < range->begin.len; i++)
+	{
+		*out++ = range->begin.data[i];
+		if (range->begin.data[i] == 0x00)
+			*out++ = 0xff;
+	}
+	*out++ = 0x00;
+	*out++ = 0x00;
+	put(out, keyrange_wire_end(range));
+}
+
+static size_t
+count_zeros(Bytes b)
+{
+	size_t		n = 0;
+
+	for (size_t i = 0; i < b.len; i++)
+		n += b.data[i] == 0x00;
+	return n;
+}
+
+/* ---- static: intervals ---- */
+
+/* Keep one interval tree in step with a permission that has changed. */
+static void
+move_interval(PermTree *tree, const KeyRange *range, bool was_in, bool is_in)
+{
+	if (is_in && !was_in)
+		permtree_insert(tree, range);
+	else if (was_in && !is_in)
+		permtree_delete(tree, range);
+}
+
+/* Build the tree of the permissions whose type is wanted. */
+static void
+build_intervals(PermTree *tree, const RolePerm *perms, size_t n,
+				bool (*wanted) (uint32_t perm_type))
+{
+	KeyRange   *ranges = xmalloc(n * sizeof(*ranges) + 1);
+	size_t		nranges = 0;
+
+	for (size_t i = 0; i < n; i++)
+	{
+		if (wanted(perms[i].perm_type))
+			ranges[nranges++] = perms[i].range;
+	}
+	permtree_build(tree, ranges, nranges);
+	free(ranges);
+}
+
+static bool
+perm_reads(uint32_t perm_type)
+{
+	return perm_type == PERM_READ || perm_type == PERM_READWRITE;
+}
+
+static bool
+perm_writes(uint32_t perm_type)
+{
+	return perm_type == PERM_WRITE || perm_type == PERM_READWRITE;
+}
+
+/* ---- static: names and bytes ---- */
+
+/* Names from clients may be empty or too long: there is no such item. */
+static const CowItem *
+get_named(const CowTree *tree, Bytes name)
+{
+	if (name.len == 0 || name.len > AUTH_MAX_NAME_BYTES)
+		return NULL;
+	return cowtree_get(tree, name);
+}
+
+/* Copy the bytes.  Returns the position behind them. */
+static uint8_t *
+put(uint8_t *out, Bytes b)
+{
+	if (b.len > 0)
+		memcpy(out, b.data, b.len);
+	return out + b.len;
+}
+
+static KeyRange
+permentry_range(const PermEntry *perm)
+{
+	Bytes		pair = cowitem_key(&perm->item);
+
+	return keyrange_make(
+		bytes_make((const uint8_t *) perm + perm->begin_offset,
+				   perm->begin_len),
+		bytes_make(pair.data + pair.len - perm->end_len, perm->end_len));
+}

@@ -1,0 +1,95 @@
+/*
+ * entry.h
+ *	  Creates users, roles and permissions in store memory.
+ *
+ * For authstore.c, which has the rules, and record.c, which has the
+ * records. Other code reads users and roles through authstore/authstore.h.
+ *
+ * Thread: apply, or the loader before it.
+ */
+#ifndef AUTHSTORE_ENTRY_H
+#define AUTHSTORE_ENTRY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "authstore/authstore.h"
+
+/*
+ * Limits, so that lengths and sizes fit into 32 bits.  They are part of the
+ * state machine: every member must have the same.
+ */
+#define AUTH_MAX_PERM_KEY_BYTES (1u << 28)
+#define AUTH_MAX_USER_ROLES (1u << 20)
+
+/* the parts of a user; roles are sorted, without duplicates */
+typedef struct UserParts
+{
+	Bytes		name;
+	uint64_t	cred_rev;
+	bool		no_password;
+	Bytes		phc;
+	const Bytes *roles;
+	uint32_t	nroles;
+} UserParts;
+
+/* copies all parts */
+extern UserEntry *user_make(const UserParts *parts);
+extern void user_retire(const UserEntry *user);
+
+/* one exact permission of a role; read-only outside entry.c */
+typedef struct PermEntry
+{
+	CowItem		item;			/* see permentry in entry.c */
+	uint32_t	size;			/* of the whole item */
+	uint32_t	perm_type;		/* PermType, or unknown: grants nothing */
+	uint32_t	begin_offset;
+	uint32_t	begin_len;
+	uint32_t	end_len;		/* etcd's range_end: the end of the item's key */
+	uint8_t		bytes[];
+} PermEntry;
+
+/* a range that a permission may have (doc/reference/etcd-auth.md 5) */
+extern bool perm_range_is_valid(const KeyRange *range);
+
+/* a role without permissions */
+extern RoleEntry *role_make(Bytes name);
+
+/*
+ * a copy that may be changed until it is put into the draft; retire the old
+ * one then
+ */
+extern RoleEntry *role_copy(const RoleEntry *old);
+
+/* retire the item only: its trees belong to the copy now */
+extern void role_retire(const RoleEntry *role);
+
+/* retire the item and all its trees */
+extern void role_drop(const RoleEntry *role);
+
+/* add, or replace the type of the same (key, range_end) */
+extern void role_put_perm(RoleEntry *mine, uint32_t perm_type,
+						  const KeyRange *range);
+extern void role_remove_perm(RoleEntry *mine, const KeyRange *range);
+
+/* add or replace the limit on a prefix; a negative max_bytes removes it */
+extern void role_set_limit(RoleEntry *mine, Bytes prefix, int64_t max_bytes);
+
+typedef struct RolePerm
+{
+	uint32_t	perm_type;
+	KeyRange	range;
+} RolePerm;
+
+/*
+ * fill an empty role; perms are sorted by (key, range_end), without duplicates
+ */
+extern void role_fill(RoleEntry *mine, const RolePerm *perms, size_t n);
+
+/* ---- the frame of records: version, fields, checksum (record.c) ---- */
+
+#define AUTH_RECORD_VERSION 1
+extern void authrecord_close(Buf *out, size_t start, Bytes name);
+extern bool authrecord_open(Bytes name, Bytes record, Cursor *cur);
+
+#endif							/* AUTHSTORE_ENTRY_H */

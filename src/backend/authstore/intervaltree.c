@@ -1,0 +1,642 @@
+/*
+ * intervaltree.c
+ *	  Copy-on-write AVL tree of intervals, augmented with the greatest end.
+ *
+ *	                    [d, m)                  order: begin, then end
+ *	                  /        \                max: of the whole subtree
+ *	            [b, x)          [h, open)       low_max: of the left subtree
+ *	           /      \                         and the node itself
+ *	      [a, b)      [c]
+ *
+ * permtree_reach(key) walks down one path.  If a node begins at or before the
+ * key, then so do all nodes to its left.  Their greatest end (low_max) is a
+ * candidate, and the walk continues to the right.  Otherwise it continues to
+ * the left.
+ *
+ * max and low_max point to the node that has that end, in the same subtree.  A
+ * change that replaces a node also replaces all nodes above it, so these
+ * pointers are never stale.  A node contains the bytes of its range.  This
+ * saves a cache miss on every check, and a change copies a few bytes more.
+ *
+ * Each node has the number of the draft that made it.  A node of the current
+ * draft was never published, so it is changed in place and freed at once.  So
+ * two PermTrees of one draft must not share nodes.  They do not, because a
+ * changed RoleEntry replaces the old one.
+ */
+#include "server.h"
+
+/* this layer and below */
+#include "authstore/intervaltree.h"
+#include "storage/cow/store.h"
+
+struct PermNode
+{
+	const PermNode *left;
+	const PermNode *right;
+	const PermNode *max;		/* has the greatest end in this subtree */
+	const PermNode *low_max;	/* likewise, without the right subtree */
+	uint64_t	stamp;			/* number of the draft that made it */
+	uint32_t	height;			/* a leaf has 1 */
+	KeyRangeKind kind;
+	uint32_t	begin_len;
+	uint32_t	end_len;		/* KEYRANGE_SPAN only */
+	uint8_t		bytes[];		/* begin, end */
+};
+
+/* a position between keys: before the key `bytes`, or right behind it */
+typedef struct Bound
+{
+	Bytes		bytes;
+	bool		plus_zero;		/* a byte 0x00 follows */
+} Bound;
+
+static PermNode *make_node(const KeyRange *range);
+static const PermNode *build_balanced(const KeyRange *ranges, size_t n);
+static const PermNode *insert_at(const PermNode *node, PermNode *fresh);
+static const PermNode *delete_at(const PermNode *node, const KeyRange *range);
+static const PermNode *join(const PermNode *left, const PermNode *right);
+static const PermNode *take_first(const PermNode *node, PermNode **first);
+static void drop_subtree(const PermNode *node);
+
+static PermNode *rebalance(PermNode *node);
+static PermNode *rotate_left(PermNode *node);
+static PermNode *rotate_right(PermNode *node);
+static void fix(PermNode *node);
+static PermNode *own(const PermNode *node);
+static void discard(const PermNode *node);
+static uint32_t height(const PermNode *node);
+static size_t node_size(const PermNode *node);
+
+static const PermNode *furthest(const PermTree *tree, Bound at);
+static const PermNode *furthest_of(const PermTree *const *trees, uint32_t n,
+								   Bound at);
+static bool covers_point(const PermTree *const *trees, uint32_t n, Bytes key);
+static bool covers_stretch(const PermTree *const *trees, uint32_t n,
+						   const KeyRange *range);
+
+static const PermNode *find(const PermTree *tree, const KeyRange *range);
+static const PermNode *later_end(const PermNode *a, const PermNode *b);
+static bool ends_behind(const PermNode *node, Bound bound);
+static Bound node_end(const PermNode *node);
+static Bytes node_begin(const PermNode *node);
+static KeyRange node_range(const PermNode *node);
+static int	compare_ranges(const KeyRange *a, const KeyRange *b);
+static int	compare_bounds(Bound a, Bound b);
+static const char *check_subtree(const PermNode *node, const PermNode **prev,
+								 uint64_t *count);
+
+void
+permtree_insert(PermTree *tree, const KeyRange *range)
+{
+	Assert(range->begin.len <= UINT32_MAX && range->end.len <= UINT32_MAX);
+	Assert(!keyrange_is_empty(range));
+	if (find(tree, range) != NULL)
+		return;
+	tree->root = insert_at(tree->root, make_node(range));
+	tree->nnodes++;
+}
+
+bool
+permtree_delete(PermTree *tree, const KeyRange *range)
+{
+	Assert(!keyrange_is_empty(range));
+	if (find(tree, range) == NULL)
+		return false;
+	tree->root = delete_at(tree->root, range);
+	tree->nnodes--;
+	return true;
+}
+
+void
+permtree_build(PermTree *tree, const KeyRange *ranges, size_t n)
+{
+	for (size_t i = 1; i < n; i++)
+		Assert(compare_ranges(&ranges[i - 1], &ranges[i]) < 0);
+	tree->root = build_balanced(ranges, n);
+	tree->nnodes = n;
+}
+
+void
+permtree_drop(PermTree *tree)
+{
+	drop_subtree(tree->root);
+	*tree = (PermTree) {0};
+}
+
+PermReach
+permtree_reach(const PermTree *tree, Bytes key, bool key_plus_zero)
+{
+	const PermNode *best = furthest(tree, (Bound) {key, key_plus_zero});
+	Bound		end;
+
+	if (best == NULL)
+		return (PermReach) {.kind = REACH_NOTHING};
+	if (best->kind == KEYRANGE_FROM)
+		return (PermReach) {.kind = REACH_OPEN};
+	end = node_end(best);
+	return (PermReach) {REACH_END, end.bytes, end.plus_zero};
+}
+
+bool
+permtree_union_covers(const PermTree *const *trees, uint32_t n,
+					  const KeyRange *range)
+{
+	switch (range->kind)
+	{
+		case KEYRANGE_POINT:
+			return covers_point(trees, n, range->begin);
+		case KEYRANGE_SPAN:
+			if (keyrange_is_empty(range))
+				return covers_point(trees, n, range->begin);
+			return covers_stretch(trees, n, range);
+		case KEYRANGE_FROM:
+			return covers_stretch(trees, n, range);
+	}
+	/* an invalid kind is never covered */
+	return false;
+}
+
+const char *
+permtree_check(const PermTree *tree)
+{
+	const PermNode *prev = NULL;
+	uint64_t	count = 0;
+	const char *wrong = check_subtree(tree->root, &prev, &count);
+
+	if (wrong == NULL && count != tree->nnodes)
+		wrong = "permission tree: number of nodes is wrong";
+	return wrong;
+}
+
+/* ---- changing ---- */
+
+/* Allocate a node without children in the draft, with a copy of the range. */
+static PermNode *
+make_node(const KeyRange *range)
+{
+	size_t		end_len = range->kind == KEYRANGE_SPAN ? range->end.len : 0;
+	PermNode   *node;
+
+	node = store_alloc(sizeof(*node) + range->begin.len + end_len);
+	*node = (PermNode) {
+		.stamp = store_draft()->number,
+		.kind = range->kind,
+		.begin_len = (uint32_t) range->begin.len,
+		.end_len = (uint32_t) end_len};
+	if (range->begin.len > 0)
+		memcpy(node->bytes, range->begin.data, range->begin.len);
+	if (end_len > 0)
+		memcpy(node->bytes + range->begin.len, range->end.data, end_len);
+	fix(node);
+	return node;
+}
+
+/* Build a subtree from sorted ranges. */
+static const PermNode *
+build_balanced(const KeyRange *ranges, size_t n)
+{
+	size_t		middle = n / 2;
+	PermNode   *node;
+
+	if (n == 0)
+		return NULL;
+	node = make_node(&ranges[middle]);
+	node->left = build_balanced(ranges, middle);
+	node->right = build_balanced(ranges + middle + 1, n - middle - 1);
+	fix(node);
+	return node;
+}
+
+/* Returns the new root of the subtree. */
+static const PermNode *
+insert_at(const PermNode *node, PermNode *fresh)
+{
+	KeyRange	range = node_range(fresh);
+	KeyRange	here;
+	PermNode   *mine;
+
+	if (node == NULL)
+		return fresh;
+	mine = own(node);
+	here = node_range(mine);
+	if (compare_ranges(&range, &here) < 0)
+		mine->left = insert_at(mine->left, fresh);
+	else
+		mine->right = insert_at(mine->right, fresh);
+	return rebalance(mine);
+}
+
+/* Returns the new root of the subtree, which contains the range. */
+static const PermNode *
+delete_at(const PermNode *node, const KeyRange *range)
+{
+	KeyRange	here = node_range(node);
+	int			c = compare_ranges(range, &here);
+	PermNode   *mine;
+
+	if (c == 0)
+	{
+		const PermNode *left = node->left;
+		const PermNode *right = node->right;
+
+		discard(node);
+		return join(left, right);
+	}
+	mine = own(node);
+	if (c < 0)
+		mine->left = delete_at(mine->left, range);
+	else
+		mine->right = delete_at(mine->right, range);
+	return rebalance(mine);
+}
+
+/*
+ * Join two subtrees whose heights differ by at most one; left comes before
+ * right.
+ */
+static const PermNode *
+join(const PermNode *left, const PermNode *right)
+{
+	PermNode   *first;
+
+	if (left == NULL)
+		return right;
+	if (right == NULL)
+		return left;
+	right = take_first(right, &first);
+	first->left = left;
+	first->right = right;
+	return rebalance(first);
+}
+
+/*
+ * Remove the first node of a subtree. *first may be changed and linked
+ * elsewhere.
+ */
+static const PermNode *
+take_first(const PermNode *node, PermNode **first)
+{
+	PermNode   *mine = own(node);
+
+	if (mine->left == NULL)
+	{
+		*first = mine;
+		return mine->right;
+	}
+	mine->left = take_first(mine->left, first);
+	return rebalance(mine);
+}
+
+static void
+drop_subtree(const PermNode *node)
+{
+	if (node == NULL)
+		return;
+	drop_subtree(node->left);
+	drop_subtree(node->right);
+	discard(node);
+}
+
+/*
+ * Balance a node of this draft.  Its subtrees are sound, and their heights
+ * differ by at most two.  Returns the new root of the subtree.
+ */
+static PermNode *
+rebalance(PermNode *node)
+{
+	const PermNode *left = node->left;
+	const PermNode *right = node->right;
+
+	if (height(left) > height(right) + 1)
+	{
+		if (height(left->left) < height(left->right))
+			node->left = rotate_left(own(left));
+		return rotate_right(node);
+	}
+	if (height(right) > height(left) + 1)
+	{
+		if (height(right->right) < height(right->left))
+			node->right = rotate_right(own(right));
+		return rotate_left(node);
+	}
+	fix(node);
+	return node;
+}
+
+static PermNode *
+rotate_left(PermNode *node)
+{
+	PermNode   *top = own(node->right);
+
+	Assert(node->stamp == store_draft()->number);
+	node->right = top->left;
+	top->left = node;
+	fix(node);
+	fix(top);
+	return top;
+}
+
+static PermNode *
+rotate_right(PermNode *node)
+{
+	PermNode   *top = own(node->left);
+
+	Assert(node->stamp == store_draft()->number);
+	node->left = top->right;
+	top->right = node;
+	fix(node);
+	fix(top);
+	return top;
+}
+
+/* Calculate height and greatest ends from the children. */
+static void
+fix(PermNode *node)
+{
+	const PermNode *left = node->left;
+	const PermNode *right = node->right;
+	uint32_t	lower = height(left) > height(right) ?
+		height(left) : height(right);
+
+	node->height = lower + 1;
+	node->low_max = left == NULL ? node : later_end(left->max, node);
+	node->max = right == NULL ? node->low_max :
+		later_end(node->low_max, right->max);
+}
+
+/*
+ * Returns a node that may be changed: the node itself if it is of this draft,
+ * else a copy.  The caller calls fix() for it and for all nodes above, because
+ * max and low_max may still point to the old node.
+ */
+static PermNode *
+own(const PermNode *node)
+{
+	uint64_t	draft = store_draft()->number;
+	PermNode   *copy;
+
+	if (node->stamp == draft)
+		return (PermNode *) node;
+	copy = store_alloc(node_size(node));
+	memcpy(copy, node, node_size(node));
+	copy->stamp = draft;
+	store_retire(node, node_size(node));
+	return copy;
+}
+
+/* Free a node of this draft; retire one that was published. */
+static void
+discard(const PermNode *node)
+{
+	if (node->stamp == store_draft()->number)
+		store_free((PermNode *) node, node_size(node));
+	else
+		store_retire(node, node_size(node));
+}
+
+static uint32_t
+height(const PermNode *node)
+{
+	return node == NULL ? 0 : node->height;
+}
+
+static size_t
+node_size(const PermNode *node)
+{
+	return sizeof(*node) + node->begin_len + node->end_len;
+}
+
+/* ---- asking ---- */
+
+/*
+ * The node with the greatest end among those that begin at or before `at`, or
+ * NULL.
+ */
+static const PermNode *
+furthest(const PermTree *tree, Bound at)
+{
+	const PermNode *node = tree->root;
+	const PermNode *best = NULL;
+
+	while (node != NULL)
+	{
+		if (compare_bounds((Bound) {node_begin(node), false}, at) <= 0)
+		{
+			best = best == NULL ? node->low_max :
+				later_end(best, node->low_max);
+			if (best->kind == KEYRANGE_FROM)
+				break;
+			node = node->right;
+		}
+		else
+			node = node->left;
+	}
+	return best;
+}
+
+/* The same over several trees. */
+static const PermNode *
+furthest_of(const PermTree *const *trees, uint32_t n, Bound at)
+{
+	const PermNode *best = NULL;
+
+	for (uint32_t i = 0; i < n; i++)
+	{
+		const PermNode *node = furthest(trees[i], at);
+
+		if (node != NULL)
+			best = best == NULL ? node : later_end(best, node);
+	}
+	return best;
+}
+
+/* Has one of the trees a range that holds this key? */
+static bool
+covers_point(const PermTree *const *trees, uint32_t n, Bytes key)
+{
+	Bound		at = {key, false};
+
+	for (uint32_t i = 0; i < n; i++)
+	{
+		const PermNode *node = furthest(trees[i], at);
+
+		if (node != NULL && ends_behind(node, at))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Is a range that is not empty covered?  Go from its begin to the furthest end
+ * of the grants that begin there or before.  Continue from that end, until the
+ * end of the range is reached or no grant leads further.
+ *
+ * XXX Each grant on the way costs a step.  A range that is covered by very
+ * many touching grants (a..b, b..c, ...) needs as many steps.
+ */
+static bool
+covers_stretch(const PermTree *const *trees, uint32_t n, const KeyRange *range)
+{
+	Bound		at = {range->begin, false};
+
+	for (;;)
+	{
+		const PermNode *node = furthest_of(trees, n, at);
+
+		if (node == NULL)
+			return false;
+		if (node->kind == KEYRANGE_FROM)
+			return true;
+		if (range->kind == KEYRANGE_SPAN &&
+			compare_bounds(node_end(node), (Bound) {range->end, false}) >= 0)
+			return true;
+		if (!ends_behind(node, at))
+			return false;
+		at = node_end(node);
+	}
+}
+
+/* The node with exactly this range, or NULL. */
+static const PermNode *
+find(const PermTree *tree, const KeyRange *range)
+{
+	const PermNode *node = tree->root;
+
+	while (node != NULL)
+	{
+		KeyRange	here = node_range(node);
+		int			c = compare_ranges(range, &here);
+
+		if (c == 0)
+			break;
+		node = c < 0 ? node->left : node->right;
+	}
+	return node;
+}
+
+/* the node that ends later; a if they end at the same key */
+static const PermNode *
+later_end(const PermNode *a, const PermNode *b)
+{
+	if (a->kind == KEYRANGE_FROM)
+		return a;
+	if (b->kind == KEYRANGE_FROM)
+		return b;
+	return compare_bounds(node_end(a), node_end(b)) < 0 ? b : a;
+}
+
+static bool
+ends_behind(const PermNode *node, Bound bound)
+{
+	return node->kind == KEYRANGE_FROM ||
+		compare_bounds(node_end(node), bound) > 0;
+}
+
+/* Not for KEYRANGE_FROM, which has no end. */
+static Bound
+node_end(const PermNode *node)
+{
+	Assert(node->kind != KEYRANGE_FROM);
+	if (node->kind == KEYRANGE_POINT)
+		return (Bound) {node_begin(node), true};
+	return (Bound) {
+		bytes_make(node->bytes + node->begin_len, node->end_len), false};
+}
+
+static Bytes
+node_begin(const PermNode *node)
+{
+	return bytes_make(node->bytes, node->begin_len);
+}
+
+static KeyRange
+node_range(const PermNode *node)
+{
+	return (KeyRange) {
+		.kind = node->kind,
+		.begin = node_begin(node),
+		.end = bytes_make(node->bytes + node->begin_len, node->end_len)};
+}
+
+/*
+ * The order of the tree is that of (key, range_end).  So [k] and [k, k +
+ * 0x00), which hold the same key, are two grants.
+ */
+static int
+compare_ranges(const KeyRange *a, const KeyRange *b)
+{
+	int			c = bytes_compare(a->begin, b->begin);
+
+	if (c != 0)
+		return c;
+	return bytes_compare(keyrange_wire_end(a), keyrange_wire_end(b));
+}
+
+/*
+ * Compare as memcmp() does.  A bound with plus_zero counts as its bytes and one
+ * zero byte.
+ */
+static int
+compare_bounds(Bound a, Bound b)
+{
+	size_t		shared = size_min(a.bytes.len, b.bytes.len);
+	int			c = shared == 0 ? 0 :
+		memcmp(a.bytes.data, b.bytes.data, shared);
+
+	if (c != 0)
+		return c;
+	if (a.bytes.len == b.bytes.len)
+		return (int) a.plus_zero - (int) b.plus_zero;
+	if (a.bytes.len > b.bytes.len)
+		return -compare_bounds(b, a);
+
+	/*
+	 * a is shorter; compare its zero, if it has one, with the next byte of b
+	 */
+	if (!a.plus_zero || b.bytes.data[a.bytes.len] != 0x00)
+		return -1;
+	return a.bytes.len + 1 < b.bytes.len + (b.plus_zero ? 1 : 0) ? -1 : 0;
+}
+
+/*
+ * *prev is the node before this subtree in order, and afterwards its last
+ * node.
+ */
+static const char *
+check_subtree(const PermNode *node, const PermNode **prev, uint64_t *count)
+{
+	const char *wrong;
+	uint32_t	left;
+	uint32_t	right;
+
+	if (node == NULL)
+		return NULL;
+	if ((wrong = check_subtree(node->left, prev, count)) != NULL)
+		return wrong;
+	if (*prev != NULL)
+	{
+		KeyRange	before = node_range(*prev);
+		KeyRange	here = node_range(node);
+
+		if (compare_ranges(&before, &here) >= 0)
+			return "permission tree: out of order";
+	}
+	*prev = node;
+	*count += 1;
+	if ((wrong = check_subtree(node->right, prev, count)) != NULL)
+		return wrong;
+
+	left = height(node->left);
+	right = height(node->right);
+	if (node->height != (left > right ? left : right) + 1)
+		return "permission tree: height is wrong";
+	if (left > right + 1 || right > left + 1)
+		return "permission tree: out of balance";
+	if (node->low_max !=
+		(node->left == NULL ? node : later_end(node->left->max, node)))
+		return "permission tree: greatest end on the left is wrong";
+	if (node->max != (node->right == NULL ? node->low_max :
+					  later_end(node->low_max, node->right->max)))
+		return "permission tree: greatest end is wrong";
+	return NULL;
+}

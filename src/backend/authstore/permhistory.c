@@ -1,0 +1,176 @@
+/*
+ * permhistory.c
+ *	  The latest changes of permissions to read, for running watches.
+ *
+ * A backend does not see every state of the store: apply publishes once for a
+ * batch, and the backend may miss versions.  If it misses a revocation, a write
+ * and a new grant, then both versions that it sees permit the watch, and the
+ * watch would report that write.  The history tells the backend what lay between.
+ *
+ * Up to the first revocation that concerns the watch, its permissions have only
+ * grown.  From then on, each role that has got no grant had at least the
+ * permissions that it has now.  So the watch goes on if these roles are enough.
+ *
+ * So a watch may be ended needlessly if, between two of its checks, a revocation
+ * is followed by a grant of its keys through a role that it needs.  It also ends
+ * if it has missed a revocation and the history lacks some of the changes.
+ *
+ * The history is not replicated and not stored, because no watch outlives the
+ * store memory of its member.
+ */
+#include "server.h"
+
+/* system */
+#include <endian.h>
+
+/* lib and utils */
+#include "lib/buf.h"
+
+/* this layer and below */
+#include "authstore/authstore.h"
+#include "authstore/permhistory.h"
+
+#define MAX_CHANGES 8192
+/* a range with longer bounds is kept as "any keys" */
+#define MAX_RANGE_BYTES 1024
+
+typedef struct ChangeEntry
+{
+	CowItem		item;
+	uint64_t	number_be;		/* the key */
+	size_t		size;
+	PermChange	change;			/* points into this entry */
+	KeyRange	range;
+	uint8_t		bytes[];
+} ChangeEntry;
+
+static void remove_oldest(StoreVersion *draft);
+static Bytes put(uint8_t **out, Bytes b);
+static bool concerns(const PermChange *change, Bytes user, const KeyRange *range);
+static void remove_role(Buf *roles, Bytes role);
+
+void
+permhistory_add(StoreVersion *draft, PermChange change)
+{
+	const KeyRange *range = change.range;
+	size_t		size = sizeof(ChangeEntry) + change.user.len + change.role.len;
+	ChangeEntry *entry;
+	uint8_t    *out;
+
+	if (!draft->auth_enabled)
+		return;
+	if (range != NULL && range->begin.len + range->end.len > MAX_RANGE_BYTES)
+		range = NULL;
+	if (range != NULL)
+		size += range->begin.len + range->end.len;
+	entry = store_alloc(size);
+	*entry = (ChangeEntry) {
+		.item = {.key_len = sizeof(uint64_t),.key_offset = offsetof(ChangeEntry, number_be)},
+		.number_be = htobe64(++draft->nperm_changes),
+		.size = size,
+		.change.is_grant = change.is_grant,
+	};
+	out = entry->bytes;
+	entry->change.user = put(&out, change.user);
+	entry->change.role = put(&out, change.role);
+	if (range != NULL)
+	{
+		entry->range.kind = range->kind;
+		entry->range.begin = put(&out, range->begin);
+		entry->range.end = put(&out, range->end);
+		entry->change.range = &entry->range;
+	}
+	cowtree_put(&draft->perm_changes, &entry->item);
+	if (!change.is_grant)
+		draft->last_revocation = draft->nperm_changes;
+	if (draft->perm_changes.nitems > MAX_CHANGES)
+		remove_oldest(draft);
+}
+
+/* The disabling counts as a change that the history lacks. */
+void
+permhistory_clear(StoreVersion *draft)
+{
+	while (draft->perm_changes.nitems > 0)
+		remove_oldest(draft);
+	draft->nperm_changes++;
+}
+
+bool
+permhistory_steady_roles(const StoreVersion *v, uint64_t since,
+						 const Identity *identity, const KeyRange *range,
+						 Buf *roles)
+{
+	uint64_t	first_be = htobe64(since + 1);
+	RoleNameCursor names = {NULL, NULL};
+	CowCursor	cursor;
+	bool		is_revoked = false;
+
+	if (v->nperm_changes - since > v->perm_changes.nitems)
+		return false;
+	(void) auth_is_limited(v, identity, &names);
+	buf_append(roles, names.pos, (size_t) (names.end - names.pos));
+	for (const CowItem *item = cowtree_seek(&v->perm_changes, &cursor,
+											bytes_make(&first_be, sizeof(first_be)));
+		 item != NULL; item = cowtree_next(&cursor))
+	{
+		const PermChange *change = &((const ChangeEntry *) item)->change;
+
+		if (!concerns(change, identity->user, range))
+			continue;
+		if (!change->is_grant)
+			is_revoked = true;
+		else if (is_revoked)
+			remove_role(roles, change->role);
+	}
+	return true;
+}
+
+static void
+remove_oldest(StoreVersion *draft)
+{
+	CowCursor	cursor;
+	const CowItem *oldest = cowtree_seek(&draft->perm_changes, &cursor, BYTES_EMPTY);
+
+	cowtree_delete(&draft->perm_changes, cowitem_key(oldest));
+	store_retire(oldest, ((const ChangeEntry *) oldest)->size);
+}
+
+/* Copy b to *out and move *out behind it.  Returns the copy. */
+static Bytes
+put(uint8_t **out, Bytes b)
+{
+	Bytes		copy = bytes_make(*out, b.len);
+
+	if (b.len > 0)
+		memcpy(*out, b.data, b.len);
+	*out += b.len;
+	return copy;
+}
+
+static bool
+concerns(const PermChange *change, Bytes user, const KeyRange *range)
+{
+	return (change->user.len == 0 || bytes_equal(change->user, user)) &&
+		(change->range == NULL || keyrange_overlaps(change->range, range));
+}
+
+/* Take a name out of a list of role names, if it is there. */
+static void
+remove_role(Buf *roles, Bytes role)
+{
+	RoleNameCursor names = role_names_begin(buf_bytes(roles));
+	Buf			others;
+	Bytes		name;
+
+	if (!role_names_contain(names, role))
+		return;
+	buf_init(&others, NULL);
+	while (role_names_next(&names, &name))
+	{
+		if (!bytes_equal(name, role))
+			role_names_add(&others, name);
+	}
+	buf_free(roles);
+	*roles = others;
+}

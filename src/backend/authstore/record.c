@@ -1,0 +1,368 @@
+/*
+ * record.c
+ *	  Records of users and roles, for the tables and for snapshots.
+ *
+ *	user record := version u8, flags u8, credential revision u64,
+ *		phc bytes, number of roles varint, role names bytes ..., crc u32
+ *	role record := version u8, number of permissions varint,
+ *		(type varint, key bytes, range_end bytes) ...,
+ *		limits up to the crc: (prefix bytes, max_bytes varint) ..., crc u32
+ *
+ *	bytes := length varint, that many bytes		flags: 1 no password
+ *
+ * Role names and limits are sorted, and permissions by (key, range_end); there
+ * are no duplicates.
+ *
+ * crc is CRC32C over the name, which is the key of the record, and the record
+ * up to crc.  A record that was damaged, cut, or stored under another name is
+ * refused, and the server does not start.  Otherwise a user could get more
+ * permissions than were granted.  The crc detects accidents, not an attacker
+ * who may write the files.
+ *
+ * Derived data (is_admin, the interval trees) is not stored.
+ */
+#include "server.h"
+
+/* libraries */
+#include <isa-l/crc.h>
+
+/* lib and utils */
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authstore/authstore.h"
+#include "entry.h"
+#include "storage/bdb/tables.h"
+
+#define CRC_BYTES 4
+#define CRC_CHUNK_BYTES (1u << 30)
+
+/* the least bytes that a role name and a permission take; bounds the arrays */
+#define ROLE_NAME_MIN_BYTES 2
+#define PERM_MIN_BYTES 4
+
+enum
+{
+	USER_RECORD_NO_PASSWORD = 1,
+	USER_RECORD_ALL_FLAGS = 1
+};
+
+static uint32_t record_crc(Bytes name, Bytes body);
+static uint32_t crc_add(uint32_t crc, Bytes b);
+
+static void put_limits(Buf *out, const CowTree *limits);
+static bool get_limits(Cursor cur, RoleEntry *role);
+static bool get_user(Cursor *cur, UserParts *parts);
+static bool get_role_names(Cursor *cur, Bytes *names, uint32_t n);
+static bool get_perms(Cursor *cur, RolePerm *perms, size_t n);
+static bool get_perm(Cursor *cur, RolePerm *perm);
+static bool perm_is_behind(const RolePerm *perm, const RolePerm *before);
+static bool get_count(Cursor *cur, size_t min_bytes, uint64_t max,
+					  uint64_t *n);
+static bool get_bytes(Cursor *cur, size_t max, Bytes *b);
+static bool name_is_sound(Bytes name);
+
+void
+user_encode(const UserEntry *user, Buf *out)
+{
+	uint8_t		phc[AUTH_MAX_PHC_BYTES];
+
+	user_encode_with_phc(user, user_phc(user, phc), out);
+}
+
+void
+user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out)
+{
+	size_t		start = out->len;
+	RoleNameCursor cursor = user_roles(user);
+	Bytes		role;
+
+	buf_put_u8(out, AUTH_RECORD_VERSION);
+	buf_put_u8(out, user->no_password ? USER_RECORD_NO_PASSWORD : 0);
+	buf_put_u64(out, user->cred_rev);
+	buf_put_bytes(out, phc);
+	buf_put_varint(out, user->nroles);
+	while (role_names_next(&cursor, &role))
+		buf_put_bytes(out, role);
+	authrecord_close(out, start, cowitem_key(&user->item));
+}
+
+/* Append the record of a role: version, permissions, limits, checksum. */
+void
+role_encode(const RoleEntry *role, Buf *out)
+{
+	size_t		start = out->len;
+	RolePermCursor cursor;
+	uint32_t	perm_type;
+	KeyRange	range;
+
+	buf_put_u8(out, AUTH_RECORD_VERSION);
+	buf_put_varint(out, role->perms.nitems);
+	role_perms_begin(role, &cursor);
+	while (role_perms_next(&cursor, &perm_type, &range))
+	{
+		buf_put_varint(out, perm_type);
+		buf_put_bytes(out, range.begin);
+		buf_put_bytes(out, keyrange_wire_end(&range));
+	}
+	put_limits(out, &role->limits);
+	authrecord_close(out, start, cowitem_key(&role->item));
+}
+
+const char *
+auth_load(StoreVersion *draft, Bytes key, Bytes record)
+{
+	Cursor		cur = cursor_make(record);
+
+	if (bytes_equal(key, AUTH_KEY_ENABLED))
+	{
+		if (record.len != 1 || record.data[0] > 1)
+			return "the record is neither on nor off";
+		draft->auth_enabled = record.data[0] == 1;
+		return NULL;
+	}
+	if (!bytes_equal(key, AUTH_KEY_REVISION))
+		return "there is no such record";
+	return record.len == sizeof(uint64_t) &&
+		cursor_get_u64be(&cur, &draft->auth_revision) &&
+		draft->auth_revision > 0 ? NULL : "the record is not an auth revision";
+}
+
+/* A record comes from disk or a snapshot, so everything is checked. */
+bool
+user_load(StoreVersion *draft, Bytes name, Bytes record)
+{
+	UserParts	parts = {.name = name};
+	Cursor		cur;
+	uint64_t	nroles;
+	Bytes	   *roles;
+	bool		sound;
+
+	if (!authrecord_open(name, record, &cur) ||
+		(draft != NULL && auth_user(draft, name) != NULL) ||
+		!get_user(&cur, &parts) ||
+		!get_count(&cur, ROLE_NAME_MIN_BYTES, AUTH_MAX_USER_ROLES, &nroles))
+		return false;
+
+	roles = xmalloc(nroles * sizeof(*roles) + 1);
+	parts.roles = roles;
+	parts.nroles = (uint32_t) nroles;
+	sound = get_role_names(&cur, roles, parts.nroles) &&
+		cursor_left(&cur) == 0;
+	if (sound && draft != NULL)
+		cowtree_put(&draft->users, &user_make(&parts)->item);
+	free(roles);
+	return sound;
+}
+
+/* A record comes from disk or a snapshot, so everything is checked. */
+bool
+role_load(StoreVersion *draft, Bytes name, Bytes record)
+{
+	Cursor		cur;
+	uint64_t	nperms;
+	RolePerm   *perms;
+	bool		sound;
+
+	if (!authrecord_open(name, record, &cur) ||
+		(draft != NULL && auth_role(draft, name) != NULL) ||
+		!get_count(&cur, PERM_MIN_BYTES, UINT64_MAX, &nperms))
+		return false;
+
+	perms = xmalloc((size_t) nperms * sizeof(*perms) + 1);
+	sound = get_perms(&cur, perms, (size_t) nperms) && get_limits(cur, NULL);
+	if (sound && draft != NULL)
+	{
+		RoleEntry  *role = role_make(name);
+
+		role_fill(role, perms, (size_t) nperms);
+		(void) get_limits(cur, role);
+		cowtree_put(&draft->roles, &role->item);
+	}
+	free(perms);
+	return sound;
+}
+
+/* ---- the frame ---- */
+
+/* Append the checksum of the record that began at `start` of out. */
+void
+authrecord_close(Buf *out, size_t start, Bytes name)
+{
+	Assert(start <= out->len && name.len <= AUTH_MAX_NAME_BYTES);
+	buf_put_u32(out, record_crc(name, bytes_make(out->data + start,
+												 out->len - start)));
+}
+
+/* Check name, checksum and version.  Afterwards cur is behind the version. */
+bool
+authrecord_open(Bytes name, Bytes record, Cursor *cur)
+{
+	Cursor		tail;
+	Bytes		body;
+	uint32_t	crc;
+	uint8_t		version;
+
+	if (!name_is_sound(name) || record.len < CRC_BYTES)
+		return false;
+	body = bytes_make(record.data, record.len - CRC_BYTES);
+	tail = cursor_make(bytes_make(record.data + body.len, CRC_BYTES));
+	*cur = cursor_make(body);
+	return cursor_get_u32(&tail, &crc) && crc == record_crc(name, body) &&
+		cursor_get_u8(cur, &version) && version == AUTH_RECORD_VERSION;
+}
+
+/*
+ * The length of the name comes first, so that no byte of the record can count
+ * as part of the name.
+ */
+static uint32_t
+record_crc(Bytes name, Bytes body)
+{
+	uint8_t		len[2] = {(uint8_t) name.len, (uint8_t) (name.len >> 8)};
+	uint32_t	crc = UINT32_MAX;
+
+	crc = crc_add(crc, bytes_make(len, sizeof(len)));
+	crc = crc_add(crc, name);
+	return ~crc_add(crc, body);
+}
+
+static uint32_t
+crc_add(uint32_t crc, Bytes b)
+{
+	/* the library takes the length as an int */
+	while (b.len > 0)
+	{
+		size_t		n = size_min(b.len, CRC_CHUNK_BYTES);
+
+		crc = crc32_iscsi((unsigned char *) b.data, (int) n, crc);
+		b = bytes_make(b.data + n, b.len - n);
+	}
+	return crc;
+}
+
+/* ---- the fields ---- */
+
+static void
+put_limits(Buf *out, const CowTree *limits)
+{
+	COWTREE_FOREACH(item, limits)
+	{
+		buf_put_bytes(out, cowitem_key(item));
+		buf_put_varint(out, (uint64_t) container_of(item, ByteLimit, item)->max_bytes);
+	}
+}
+
+/* Read the rest of a record as limits.  Without a role they are only checked. */
+static bool
+get_limits(Cursor cur, RoleEntry *role)
+{
+	Bytes		before = BYTES_EMPTY;
+
+	for (size_t i = 0; cursor_left(&cur) > 0; i++)
+	{
+		Bytes		prefix;
+		uint64_t	max_bytes;
+
+		if (!get_bytes(&cur, AUTH_MAX_PERM_KEY_BYTES, &prefix) ||
+			!cursor_get_short_varint(&cur, &max_bytes) || max_bytes > INT64_MAX ||
+			(i > 0 && bytes_compare(before, prefix) >= 0))
+			return false;
+		if (role != NULL)
+			role_set_limit(role, prefix, (int64_t) max_bytes);
+		before = prefix;
+	}
+	return true;
+}
+
+/* Read all fields but the roles. */
+static bool
+get_user(Cursor *cur, UserParts *parts)
+{
+	uint8_t		flags;
+
+	if (!cursor_get_u8(cur, &flags) || (flags & ~USER_RECORD_ALL_FLAGS) != 0 ||
+		!cursor_get_u64(cur, &parts->cred_rev) || parts->cred_rev == 0 ||
+		!get_bytes(cur, AUTH_MAX_PHC_BYTES, &parts->phc))
+		return false;
+	parts->no_password = (flags & USER_RECORD_NO_PASSWORD) != 0;
+	return !parts->no_password || parts->phc.len == 0;
+}
+
+/* Names must be sorted and different. */
+static bool
+get_role_names(Cursor *cur, Bytes *names, uint32_t n)
+{
+	for (uint32_t i = 0; i < n; i++)
+	{
+		if (!get_bytes(cur, AUTH_MAX_NAME_BYTES, &names[i]) ||
+			!name_is_sound(names[i]) ||
+			(i > 0 && bytes_compare(names[i - 1], names[i]) >= 0))
+			return false;
+	}
+	return true;
+}
+
+/* Read n permissions, which must be in ascending order. */
+static bool
+get_perms(Cursor *cur, RolePerm *perms, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+	{
+		if (!get_perm(cur, &perms[i]) ||
+			(i > 0 && !perm_is_behind(&perms[i], &perms[i - 1])))
+			return false;
+	}
+	return true;
+}
+
+static bool
+get_perm(Cursor *cur, RolePerm *perm)
+{
+	uint64_t	perm_type;
+	Bytes		begin;
+	Bytes		end;
+
+	if (!cursor_get_short_varint(cur, &perm_type) || perm_type > UINT32_MAX ||
+		!get_bytes(cur, AUTH_MAX_PERM_KEY_BYTES, &begin) ||
+		!get_bytes(cur, AUTH_MAX_PERM_KEY_BYTES, &end))
+		return false;
+	perm->perm_type = (uint32_t) perm_type;
+	perm->range = keyrange_make(begin, end);
+	return perm_range_is_valid(&perm->range);
+}
+
+/* The order of permissions in a record. */
+static bool
+perm_is_behind(const RolePerm *perm, const RolePerm *before)
+{
+	int			c = bytes_compare(before->range.begin, perm->range.begin);
+
+	if (c != 0)
+		return c < 0;
+	return bytes_compare(keyrange_wire_end(&before->range),
+						 keyrange_wire_end(&perm->range)) < 0;
+}
+
+/* Read the number of items that follow, each of at least min_bytes. */
+static bool
+get_count(Cursor *cur, size_t min_bytes, uint64_t max, uint64_t *n)
+{
+	return cursor_get_short_varint(cur, n) && *n <= max &&
+		*n <= cursor_left(cur) / min_bytes;
+}
+
+static bool
+get_bytes(Cursor *cur, size_t max, Bytes *b)
+{
+	uint64_t	len;
+
+	return cursor_get_short_varint(cur, &len) && len <= max &&
+		cursor_get_raw(cur, (size_t) len, b);
+}
+
+static bool
+name_is_sound(Bytes name)
+{
+	return name.len > 0 && name.len <= AUTH_MAX_NAME_BYTES;
+}

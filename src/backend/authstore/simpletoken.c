@@ -1,0 +1,590 @@
+/*
+ * simpletoken.c
+ *	  The logins behind simple tokens, in the store and in the table "auth".
+ *
+ * One piece of store memory is an item of three trees.  Their keys are ends of
+ * the same text, with big-endian numbers:
+ *
+ *	kind of owner, name | index of last use | index of login
+ *	|                   |                   `-- by_index: finds a token
+ *	|                   `-- by_use: the first one gives way when all is full
+ *	`-- by_owner: the same for one user
+ *
+ * Rows have a name of 8 bytes and a log index as their key.  Records are
+ * framed with version and checksum like those of users (record.c).
+ *
+ *	"login///" index	hash, ttl u32, expires, issued, age at last use, index
+ *						of last use (u64 each), identity_encode() of the owner
+ *	"revoked/" index	nothing
+ *	"voidupto" index	nothing; at most one row
+ *
+ * Backends can read all of this.  No token can be made from its hash.
+ */
+#include "server.h"
+
+/* system */
+#include <endian.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "authstore/simpletoken.h"
+#include "entry.h"
+
+#define INDEX_BYTES sizeof(uint64_t)
+#define ROW_NAME_BYTES (LOGIN_ROW_KEY_BYTES - INDEX_BYTES)
+
+/* times beyond this are nonsense, and sums of them could overflow */
+#define MAX_TIME (UINT64_C(1) << 52)
+
+typedef struct LoginEntry
+{
+	CowItem		by_index;
+	CowItem		by_use;
+	CowItem		by_owner;
+	size_t		size;
+	SimpleToken info;			/* its texts are in text[] */
+	uint8_t		text[];			/* the key of by_owner, then the roles */
+} LoginEntry;
+
+typedef struct RevokedEntry
+{
+	CowItem		item;
+	uint64_t	key;			/* big-endian */
+} RevokedEntry;
+
+typedef enum RowKind
+{
+	ROW_LOGIN,
+	ROW_REVOKED,
+	ROW_VOID,
+	ROW_KINDS
+} RowKind;
+
+static const char *const row_names[ROW_KINDS] = {"login///", "revoked/", "voidupto"};
+
+static const char *read_row(Bytes key, Bytes record, uint64_t applied_index, SimpleToken *login);
+static const SimpleToken *next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms);
+static void trim_all(const LoginChange *change, uint64_t keep);
+static void trim_owner(const LoginChange *change, const Identity *owner, uint64_t keep);
+static void remove_login(const LoginChange *change, const SimpleToken *login);
+static void link_login(StoreVersion *draft, const SimpleToken *login);
+static void unlink_login(StoreVersion *draft, const SimpleToken *login);
+static void link_revoked(StoreVersion *draft, uint64_t index);
+static void put_owner_key(const Identity *owner, Buf *out);
+static const CowItem *item_at(const CowTree *tree, uint64_t index);
+static uint64_t index_after(const CowTree *tree, uint64_t index);
+static uint64_t index_in(Bytes key);
+static void put_row(const LoginChange *change, RowKind kind, uint64_t index);
+static void remove_row(const LoginChange *change, RowKind kind, uint64_t index);
+static Bytes row_key(RowKind kind, uint64_t index, uint8_t key[LOGIN_ROW_KEY_BYTES]);
+static RowKind row_kind(Bytes key);
+static void encode_row(const StoreVersion *v, Bytes key, Buf *out);
+static bool decode_login(Cursor *cur, SimpleToken *login);
+static bool get_time(Cursor *cur, int64_t *time);
+static int64_t bounded_time(uint64_t time);
+
+/* ---- looking ---- */
+
+const SimpleToken *
+login_find(const StoreVersion *v, uint64_t index)
+{
+	const CowItem *item = item_at(&v->logins.by_index, index);
+
+	return item == NULL ? NULL : &container_of(item, LoginEntry, by_index)->info;
+}
+
+const SimpleToken *
+login_after(const StoreVersion *v, uint64_t index)
+{
+	return login_find(v, index_after(&v->logins.by_index, index));
+}
+
+const SimpleToken *
+login_find_hash(const StoreVersion *v, const uint8_t hash[TOKEN_HASH_BYTES])
+{
+	CowCursor	cursor;
+	const CowItem *item = cowtree_seek(&v->logins.by_index, &cursor, BYTES_EMPTY);
+
+	for (; item != NULL; item = cowtree_next(&cursor))
+	{
+		const SimpleToken *login = &container_of(item, LoginEntry, by_index)->info;
+
+		if (memcmp(login->hash, hash, TOKEN_HASH_BYTES) == 0)
+			return login;
+	}
+	return NULL;
+}
+
+uint64_t
+login_count_fresher(const StoreVersion *v, const SimpleToken *login)
+{
+	Bytes		key = cowitem_key(&container_of(login, LoginEntry, info)->by_use);
+
+	return v->logins.by_use.nitems - 1 - cowtree_living_below(&v->logins.by_use, key);
+}
+
+/*
+ * A full list of revocations forgets its lowest index.  So every login below
+ * that list which has ended counts as revoked, even if it has only expired.
+ */
+bool
+login_is_revoked(const StoreVersion *v, uint64_t index)
+{
+	const CowTree *revoked = &v->logins.revoked;
+
+	if (revoked->nitems == 0 || index == 0)
+		return false;
+	if (item_at(revoked, index) != NULL)
+		return true;
+	return revoked->nitems >= LOGIN_MAX_REVOKED &&
+		index < index_after(revoked, 0) && login_find(v, index) == NULL;
+}
+
+/* ---- changing ---- */
+
+void
+login_add(const LoginChange *change, const LogOp *op, bool is_inherited)
+{
+	bool		is_stored = op->authenticate.is_stored;
+	SimpleToken login = {
+		.index = change->index,
+		.owner.kind = is_stored ? IDENTITY_TOKEN : IDENTITY_GRANT,
+		.owner.user = op->authenticate.user,
+		.owner.cred_rev = op->authenticate.cred_rev,
+		.owner.roles = is_stored ? BYTES_EMPTY : op->authenticate.roles,
+		.ttl_sec = op->authenticate.ttl_sec,
+		.expires_s = op->authenticate.expires_s < 0 ? 1 :
+		bounded_time((uint64_t) op->authenticate.expires_s),
+		.issued_ms = bounded_time((uint64_t) op->authenticate.issued_ms),
+		.used_index = change->index,
+		.born_ms = change->now_ms,
+		.is_inherited = is_inherited,
+	};
+
+	Assert(op->authenticate.max_logins > 0 && op->authenticate.max_per_user > 0);
+	memcpy(login.hash, op->authenticate.token_hash, TOKEN_HASH_BYTES);
+	trim_owner(change, &login.owner, op->authenticate.max_per_user - 1);
+	trim_all(change, op->authenticate.max_logins - 1);
+	link_login(change->draft, &login);
+	put_row(change, ROW_LOGIN, login.index);
+}
+
+void
+login_note_uses(const LoginChange *change, Bytes uses)
+{
+	Cursor		cur = cursor_make(uses);
+	const SimpleToken *old;
+	int64_t		age_ms;
+
+	while ((old = next_use(change->draft, &cur, &age_ms)) != NULL)
+	{
+		SimpleToken	login = *old;
+
+		if (age_ms <= old->used_age_ms)
+			continue;
+		login.used_age_ms = age_ms;
+		login.used_index = change->index;
+		/* this member may have applied the login late */
+		if (login.born_ms > change->now_ms - age_ms)
+			login.born_ms = change->now_ms - age_ms;
+		/* the retired entry keeps the texts until the draft is published */
+		unlink_login(change->draft, old);
+		link_login(change->draft, &login);
+		put_row(change, ROW_LOGIN, login.index);
+	}
+}
+
+void
+login_expire(const LoginChange *change, Bytes uses)
+{
+	Cursor		cur = cursor_make(uses);
+	const SimpleToken *login;
+	int64_t		age_ms;
+
+	while ((login = next_use(change->draft, &cur, &age_ms)) != NULL)
+	{
+		if (login->used_age_ms <= age_ms)
+			remove_login(change, login);
+	}
+}
+
+bool
+login_revoke(const LoginChange *change, const uint8_t hash[TOKEN_HASH_BYTES])
+{
+	const SimpleToken *login = login_find_hash(change->draft, hash);
+	CowTree    *revoked = &change->draft->logins.revoked;
+
+	if (login == NULL)
+		return false;
+	link_revoked(change->draft, login->index);
+	put_row(change, ROW_REVOKED, login->index);
+	remove_login(change, login);
+	if (revoked->nitems > LOGIN_MAX_REVOKED)
+	{
+		uint64_t	lowest = index_after(revoked, 0);
+
+		store_retire(cowtree_delete(revoked, cowitem_key(item_at(revoked, lowest))),
+					 sizeof(RevokedEntry));
+		remove_row(change, ROW_REVOKED, lowest);
+	}
+	return true;
+}
+
+void
+login_void(const LoginChange *change, Bytes user)
+{
+	LoginTable *logins = &change->draft->logins;
+
+	if (user.len > 0)
+	{
+		trim_owner(change, &(Identity) {.kind = IDENTITY_TOKEN,.user = user}, 0);
+		return;
+	}
+	trim_all(change, 0);
+	if (logins->void_index != 0)
+		remove_row(change, ROW_VOID, logins->void_index);
+	logins->void_index = change->index;
+	put_row(change, ROW_VOID, logins->void_index);
+}
+
+/* ---- rows ---- */
+
+bool
+login_walk_next(LoginWalk *walk, const StoreVersion *v, Bytes *key, Buf *record)
+{
+	for (; walk->kind < ROW_KINDS; walk->kind++)
+	{
+		if (walk->kind == ROW_VOID)
+			walk->index = walk->index == 0 ? v->logins.void_index : 0;
+		else
+			walk->index = index_after(walk->kind == ROW_LOGIN ? &v->logins.by_index :
+									  &v->logins.revoked, walk->index);
+		if (walk->index == 0)
+			continue;
+		*key = row_key((RowKind) walk->kind, walk->index, walk->key);
+		encode_row(v, *key, record);
+		return true;
+	}
+	return false;
+}
+
+bool
+login_owns_row(Bytes key)
+{
+	return row_kind(key) != ROW_KINDS;
+}
+
+const char *
+login_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms)
+{
+	RowKind		kind = row_kind(key);
+	SimpleToken login;
+	const char *problem = read_row(key, record, draft->applied_index, &login);
+
+	if (problem != NULL)
+		return problem;
+	login.born_ms = now_ms - login.used_age_ms;
+	if (kind == ROW_LOGIN)
+		link_login(draft, &login);
+	else if (kind == ROW_REVOKED)
+		link_revoked(draft, login.index);
+	else
+		draft->logins.void_index = login.index;
+	return NULL;
+}
+
+const char *
+login_check_row(Bytes key, Bytes record, uint64_t applied_index)
+{
+	SimpleToken login;
+
+	return read_row(key, record, applied_index, &login);
+}
+
+/* Returns NULL, or why the row is not sound. */
+static const char *
+read_row(Bytes key, Bytes record, uint64_t applied_index, SimpleToken *login)
+{
+	RowKind		kind = row_kind(key);
+	Cursor		cur;
+
+	Assert(kind != ROW_KINDS);
+	*login = (SimpleToken) {.index = index_in(key),.is_inherited = true};
+	if (login->index == 0 || login->index > applied_index)
+		return "the key is not the index of an applied entry";
+	if (!authrecord_open(key, record, &cur) ||
+		(kind == ROW_LOGIN && !decode_login(&cur, login)) || cursor_left(&cur) != 0)
+		return "the record is not that of a login";
+	return NULL;
+}
+
+/* ---- static: the trees ---- */
+
+/* The next login of the list that still exists; NULL at the end. */
+static const SimpleToken *
+next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms)
+{
+	uint64_t	index;
+	uint64_t	age;
+
+	while (cursor_get_u64(uses, &index) && cursor_get_u64(uses, &age))
+	{
+		const SimpleToken *login = login_find(v, index);
+
+		*age_ms = bounded_time(age);
+		if (login != NULL)
+			return login;
+	}
+	return NULL;
+}
+
+/* Remove the least recently used logins until only `keep` are left. */
+static void
+trim_all(const LoginChange *change, uint64_t keep)
+{
+	const CowTree *tree = &change->draft->logins.by_use;
+	CowCursor	cursor;
+
+	while (tree->nitems > keep)
+	{
+		const CowItem *item = cowtree_seek(tree, &cursor, BYTES_EMPTY);
+
+		remove_login(change, &container_of(item, LoginEntry, by_use)->info);
+	}
+}
+
+/* The same among the logins of one owner. */
+static void
+trim_owner(const LoginChange *change, const Identity *owner, uint64_t keep)
+{
+	const CowTree *tree = &change->draft->logins.by_owner;
+	CowCursor	cursor;
+	Buf			end;
+	Bytes		begin;
+	uint64_t	n;
+
+	buf_init(&end, NULL);
+	put_owner_key(owner, &end);
+	buf_put_u64be(&end, UINT64_MAX);
+	begin = bytes_make(end.data, end.len - INDEX_BYTES);
+	n = cowtree_living_below(tree, buf_bytes(&end)) - cowtree_living_below(tree, begin);
+	for (; n > keep; n--)
+	{
+		const CowItem *item = cowtree_seek(tree, &cursor, begin);
+
+		remove_login(change, &container_of(item, LoginEntry, by_owner)->info);
+	}
+	buf_free(&end);
+}
+
+static void
+remove_login(const LoginChange *change, const SimpleToken *login)
+{
+	remove_row(change, ROW_LOGIN, login->index);
+	unlink_login(change->draft, login);
+}
+
+/* Copy the login into store memory, and put it into the three trees. */
+static void
+link_login(StoreVersion *draft, const SimpleToken *login)
+{
+	const Identity *owner = &login->owner;
+	LoginEntry *entry;
+	Buf			text;
+	size_t		key_len;
+	size_t		key_end;		/* from the start of the entry */
+
+	Assert(login_find(draft, login->index) == NULL);
+	buf_init(&text, NULL);
+	put_owner_key(owner, &text);
+	buf_put_u64be(&text, login->used_index);
+	buf_put_u64be(&text, login->index);
+	key_len = text.len;
+	key_end = offsetof(LoginEntry, text) + key_len;
+	buf_append(&text, owner->roles.data, owner->roles.len);
+
+	entry = store_alloc(sizeof(*entry) + text.len);
+	*entry = (LoginEntry) {
+		.by_index.key_len = INDEX_BYTES,
+		.by_index.key_offset = key_end - INDEX_BYTES - offsetof(LoginEntry, by_index),
+		.by_use.key_len = 2 * INDEX_BYTES,
+		.by_use.key_offset = key_end - 2 * INDEX_BYTES - offsetof(LoginEntry, by_use),
+		.by_owner.key_len = (uint32_t) key_len,
+		.by_owner.key_offset = key_end - key_len - offsetof(LoginEntry, by_owner),
+		.size = sizeof(*entry) + text.len,
+		.info = *login,
+	};
+	memcpy(entry->text, text.data, text.len);
+	buf_free(&text);
+	entry->info.owner.user.data = entry->text + key_len - 2 * INDEX_BYTES - owner->user.len;
+	entry->info.owner.roles.data = entry->text + key_len;
+	cowtree_put(&draft->logins.by_index, &entry->by_index);
+	cowtree_put(&draft->logins.by_use, &entry->by_use);
+	cowtree_put(&draft->logins.by_owner, &entry->by_owner);
+}
+
+static void
+unlink_login(StoreVersion *draft, const SimpleToken *login)
+{
+	const LoginEntry *entry = container_of(login, LoginEntry, info);
+
+	cowtree_delete(&draft->logins.by_index, cowitem_key(&entry->by_index));
+	cowtree_delete(&draft->logins.by_use, cowitem_key(&entry->by_use));
+	cowtree_delete(&draft->logins.by_owner, cowitem_key(&entry->by_owner));
+	Assert(draft->logins.by_owner.nitems == draft->logins.by_index.nitems);
+	store_retire(entry, entry->size);
+}
+
+static void
+link_revoked(StoreVersion *draft, uint64_t index)
+{
+	RevokedEntry *entry = store_alloc(sizeof(*entry));
+
+	*entry = (RevokedEntry) {
+		.item.key_len = INDEX_BYTES,
+		.item.key_offset = offsetof(RevokedEntry, key),
+		.key = htobe64(index),
+	};
+	cowtree_put(&draft->logins.revoked, &entry->item);
+}
+
+/* With the length, so that no name is the beginning of another. */
+static void
+put_owner_key(const Identity *owner, Buf *out)
+{
+	buf_put_u8(out, (uint8_t) owner->kind);
+	buf_put_bytes(out, owner->user);
+}
+
+static const CowItem *
+item_at(const CowTree *tree, uint64_t index)
+{
+	uint64_t	key = htobe64(index);
+
+	return cowtree_get(tree, bytes_make(&key, sizeof(key)));
+}
+
+/* The next greater index in the tree; 0: there is none. */
+static uint64_t
+index_after(const CowTree *tree, uint64_t index)
+{
+	uint64_t	key = htobe64(index + 1);
+	CowCursor	cursor;
+	const CowItem *item = cowtree_seek(tree, &cursor, bytes_make(&key, sizeof(key)));
+
+	return item == NULL ? 0 : index_in(cowitem_key(item));
+}
+
+/* Keys of trees and rows end with the index. */
+static uint64_t
+index_in(Bytes key)
+{
+	uint64_t	index;
+
+	Assert(key.len >= INDEX_BYTES);
+	memcpy(&index, key.data + key.len - INDEX_BYTES, INDEX_BYTES);
+	return be64toh(index);
+}
+
+/* ---- static: rows ---- */
+
+static void
+put_row(const LoginChange *change, RowKind kind, uint64_t index)
+{
+	uint8_t		room[LOGIN_ROW_KEY_BYTES];
+	Bytes		key = row_key(kind, index, room);
+	Buf			record;
+
+	buf_init(&record, NULL);
+	encode_row(change->draft, key, &record);
+	change->on_row(change->arg, key, buf_bytes(&record));
+	buf_free(&record);
+}
+
+static void
+remove_row(const LoginChange *change, RowKind kind, uint64_t index)
+{
+	uint8_t		room[LOGIN_ROW_KEY_BYTES];
+
+	change->on_row(change->arg, row_key(kind, index, room), BYTES_EMPTY);
+}
+
+static Bytes
+row_key(RowKind kind, uint64_t index, uint8_t key[LOGIN_ROW_KEY_BYTES])
+{
+	index = htobe64(index);
+	memcpy(key, row_names[kind], ROW_NAME_BYTES);
+	memcpy(key + ROW_NAME_BYTES, &index, INDEX_BYTES);
+	return bytes_make(key, LOGIN_ROW_KEY_BYTES);
+}
+
+/* ROW_KINDS: it is another row of the table. */
+static RowKind
+row_kind(Bytes key)
+{
+	RowKind		kind = key.len == LOGIN_ROW_KEY_BYTES ? ROW_LOGIN : ROW_KINDS;
+
+	while (kind < ROW_KINDS && memcmp(key.data, row_names[kind], ROW_NAME_BYTES) != 0)
+		kind++;
+	return kind;
+}
+
+static void
+encode_row(const StoreVersion *v, Bytes key, Buf *out)
+{
+	size_t		start = out->len;
+
+	buf_put_u8(out, AUTH_RECORD_VERSION);
+	if (row_kind(key) == ROW_LOGIN)
+	{
+		const SimpleToken *login = login_find(v, index_in(key));
+
+		buf_append(out, login->hash, TOKEN_HASH_BYTES);
+		buf_put_u32(out, login->ttl_sec);
+		buf_put_u64(out, (uint64_t) login->expires_s);
+		buf_put_u64(out, (uint64_t) login->issued_ms);
+		buf_put_u64(out, (uint64_t) login->used_age_ms);
+		buf_put_u64(out, login->used_index);
+		identity_encode(&login->owner, out);
+	}
+	authrecord_close(out, start, key);
+}
+
+static bool
+decode_login(Cursor *cur, SimpleToken *login)
+{
+	Bytes		hash;
+	Bytes		rest;
+
+	if (!cursor_get_raw(cur, TOKEN_HASH_BYTES, &hash) ||
+		!cursor_get_u32(cur, &login->ttl_sec) ||
+		!get_time(cur, &login->expires_s) || !get_time(cur, &login->issued_ms) ||
+		!get_time(cur, &login->used_age_ms) ||
+		!cursor_get_u64(cur, &login->used_index) ||
+		!cursor_get_raw(cur, cursor_left(cur), &rest) ||
+		!identity_decode(&rest, &login->owner))
+		return false;
+	memcpy(login->hash, hash.data, TOKEN_HASH_BYTES);
+	return rest.len == 0 && login->owner.limits.len == 0 &&
+		simpletoken_owner_fits(login->owner.user, login->owner.roles) &&
+		(login->owner.kind == IDENTITY_TOKEN || login->owner.kind == IDENTITY_GRANT);
+}
+
+static bool
+get_time(Cursor *cur, int64_t *time)
+{
+	uint64_t	value;
+
+	if (!cursor_get_u64(cur, &value) || value > MAX_TIME)
+		return false;
+	*time = (int64_t) value;
+	return true;
+}
+
+static int64_t
+bounded_time(uint64_t time)
+{
+	return (int64_t) (time < MAX_TIME ? time : MAX_TIME);
+}

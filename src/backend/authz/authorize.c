@@ -1,0 +1,515 @@
+/*
+ * authorize.c
+ *	  Decides whether an identity may do what a list asks for.
+ *
+ * The backend calls authorize() before it proposes an operation, and apply
+ * calls it again with the same list, on the state that the operation
+ * changes.  The result depends only on the arguments, so it is the same on
+ * every member.
+ *
+ * Order of the checks (etcd's is in doc/reference/etcd-auth.md 8):
+ *
+ *	NEED_REFUSED in the list: denied, even for the server and with auth off
+ *	the server itself, or auth is off: allowed
+ *	for each need in turn; the first error is the result:
+ *		open to every client: allowed
+ *		no identity: user name is empty
+ *		token_is_valid() says no: invalid token
+ *		no user has the certificate's name: permission denied, except for
+ *			NEED_ANY_NAME
+ *		a module denies the keys to this identity: permission denied
+ *		the user is an administrator: allowed
+ *		a key would lock the owner of its lease out: permission denied
+ *		otherwise the roles decide: allowed, or permission denied
+ *
+ * With the token of a deleted user, etcd answers "permission denied" or "user
+ * name not found", and accepts it where any identity will do.  Here the token
+ * is invalid.  NEED_ANY_NAME is only for the list of alarms: etcdctl's health
+ * check asks for it and must work with every certificate, as it does with etcd.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authstore/authstore.h"
+#include "authstore/permhistory.h"
+#include "authstore/tokenvalid.h"
+#include "authz/authorize.h"
+#include "common/policy.h"
+#include "state/lease/lease.h"
+
+#define FEW_ROLES 32
+
+/* the trees of the caller's roles, collected when first needed */
+typedef struct RoleTrees
+{
+	bool		collected;
+	uint32_t	n;
+	const PermTree **read;
+	const PermTree **write;
+	const PermTree *few_read[FEW_ROLES];
+	const PermTree *few_write[FEW_ROLES];
+} RoleTrees;
+
+typedef struct Caller
+{
+	const StoreVersion *v;
+	ErrCode		error;			/* unless ERR_NONE, there is no valid user */
+	bool		has_name;		/* a certificate proves a name, even if no
+								 * user has it */
+	bool		is_admin;		/* has the role root */
+	Bytes		limits;			/* of the identity */
+	bool		roles_are_replaced; /* for keys, by what the limits allow */
+	Bytes		name;
+	RoleNameCursor role_names;
+	RoleTrees	roles;
+} Caller;
+
+static ErrCode check_list(const StoreVersion *v, const Identity *identity,
+						  const Bytes *roles, const AccessList *list);
+static ErrCode check_list_is_sound(const AccessList *list, bool is_internal);
+static void caller_find(Caller *caller, const Identity *identity);
+static void caller_set_user(Caller *caller, const UserEntry *user);
+static void caller_set_roles(Caller *caller, Bytes roles);
+static void caller_fini(Caller *caller);
+static ErrCode check_op(Caller *caller, const AccessOp *op);
+static ErrCode check_user_op(Caller *caller, const AccessOp *op);
+static bool owner_may_write(const Caller *caller, const AccessOp *op);
+static bool is_denied(const Caller *caller, const AccessOp *op);
+static bool limits_permit_lease(const Caller *caller, uint8_t access,
+								const LeaseEntry *lease);
+static bool limits_permit_key(const Caller *caller, uint8_t access, const KeyRange *range);
+static void collect_roles(Caller *caller);
+static bool covers_every_lease(Caller *caller);
+static bool covers_lease(Caller *caller, AccessNeed need,
+						 const LeaseEntry *lease);
+static PermReach furthest_reach(const PermTree *const *trees, uint32_t n,
+								Bytes key);
+static ErrCode allowed_if(bool condition);
+
+ErrCode
+authorize(const StoreVersion *v, const Identity *identity,
+		  const AccessList *list)
+{
+	return check_list(v, identity, NULL, list);
+}
+
+bool
+authorize_read_since(const StoreVersion *v, uint64_t since,
+					 const Identity *identity, const KeyRange *range)
+{
+	AccessOp	read = {.need = NEED_READ,.range = *range};
+	const AccessList list = {.ops = &read,.n = 1};
+	Buf			roles;
+	Bytes		names;
+	bool		is_permitted;
+
+	if (v->last_revocation <= since)
+		return true;
+	buf_init(&roles, NULL);
+	is_permitted = permhistory_steady_roles(v, since, identity, range, &roles);
+	names = buf_bytes(&roles);
+	is_permitted = is_permitted &&
+		check_list(v, identity, &names, &list) == ERR_NONE;
+	buf_free(&roles);
+	return is_permitted;
+}
+
+/*
+ * Check the needs in their order and return the first error.  The server itself
+ * passes, and so does every client while authentication is off, if the list is
+ * sound.  Unless roles is NULL, they replace those of the identity.
+ */
+static ErrCode
+check_list(const StoreVersion *v, const Identity *identity, const Bytes *roles,
+		   const AccessList *list)
+{
+	bool		is_internal = identity->kind == IDENTITY_INTERNAL;
+	ErrCode		error = check_list_is_sound(list, is_internal);
+	Caller		caller;
+
+	if (error != ERR_NONE || is_internal || !v->auth_enabled)
+		return error;
+
+	/*
+	 * caller is not zeroed, because the arrays in it are large and seldom used
+	 */
+	caller.v = v;
+	caller.roles.collected = false;
+	caller_find(&caller, identity);
+	if (roles != NULL)
+		caller_set_roles(&caller, *roles);
+	for (uint32_t i = 0; i < list->n && error == ERR_NONE; i++)
+		error = check_op(&caller, &list->ops[i]);
+	caller_fini(&caller);
+	return error;
+}
+
+/* An empty list means that no code has judged the request. */
+static ErrCode
+check_list_is_sound(const AccessList *list, bool is_internal)
+{
+	if (list->n == 0)
+		return ERR_PERMISSION_DENIED;
+	for (uint32_t i = 0; i < list->n; i++)
+	{
+		AccessNeed	need = list->ops[i].need;
+
+		/* NEED_REFUSED is the last; greater numbers are invalid */
+		if (need >= NEED_REFUSED || (need == NEED_INTERNAL && !is_internal))
+			return ERR_PERMISSION_DENIED;
+	}
+	return ERR_NONE;
+}
+
+/* Find the user of an identity, and the error if there is none. */
+static void
+caller_find(Caller *caller, const Identity *identity)
+{
+	const UserEntry *user;
+	Cursor		items;
+
+	Assert(caller->v->auth_enabled);
+	caller->limits = identity->limits;
+	caller->roles_are_replaced =
+		(limits_open(identity->limits, &items) & LIMITS_REPLACE_ROLES) != 0;
+	caller->error = ERR_USER_EMPTY;
+	caller->has_name = false;
+	if (!token_is_valid(caller->v, identity, &user))
+	{
+		caller->error = ERR_INVALID_AUTH_TOKEN;
+		return;
+	}
+	switch (identity->kind)
+	{
+		case IDENTITY_TOKEN:
+			caller_set_user(caller, user);
+			break;
+		case IDENTITY_CN:
+			/*
+			 * a certificate proves the name, so the credential revision does
+			 * not matter
+			 */
+			caller->has_name = identity->user.len > 0;
+			if (caller->has_name)
+				caller->error = ERR_PERMISSION_DENIED;
+			if (user != NULL)
+				caller_set_user(caller, user);
+			break;
+		case IDENTITY_GRANT:
+			if (identity->user.len == 0)
+				break;
+			caller->error = ERR_NONE;
+			caller->name = identity->user;
+			caller_set_roles(caller, identity->roles);
+			break;
+		case IDENTITY_NONE:
+		case IDENTITY_INTERNAL:
+			break;
+	}
+}
+
+static void
+caller_set_user(Caller *caller, const UserEntry *user)
+{
+	caller->error = ERR_NONE;
+	caller->name = cowitem_key(&user->item);
+	caller->is_admin = user->is_admin;
+	caller->role_names = user_roles(user);
+}
+
+static void
+caller_set_roles(Caller *caller, Bytes roles)
+{
+	caller->role_names = role_names_begin(roles);
+	caller->is_admin = role_names_contain(caller->role_names, BYTES_LITERAL(AUTH_ROOT_ROLE));
+}
+
+static void
+caller_fini(Caller *caller)
+{
+	if (caller->roles.collected &&
+		caller->roles.read != caller->roles.few_read)
+	{
+		free(caller->roles.read);
+		free(caller->roles.write);
+	}
+}
+
+/* Check one need.  An administrator has all permissions. */
+static ErrCode
+check_op(Caller *caller, const AccessOp *op)
+{
+	Assert(op->need < NEED_REFUSED);
+	if (op->need == NEED_NOBODY ||
+		(op->need == NEED_ANY_NAME && caller->has_name))
+		return ERR_NONE;
+	if (caller->error != ERR_NONE)
+		return caller->error;
+	if (caller->limits.len > 0 && is_denied(caller, op))
+		return ERR_PERMISSION_DENIED;
+	return caller->is_admin ? ERR_NONE : check_user_op(caller, op);
+}
+
+/*
+ * Do the limits forbid it?  Where they replace the roles, what they do not
+ * allow is forbidden, but not to an administrator.
+ */
+static bool
+is_denied(const Caller *caller, const AccessOp *op)
+{
+	switch (op->need)
+	{
+		case NEED_READ:
+			return !limits_permit_key(caller, LIMIT_READ, &op->range);
+		case NEED_WRITE:
+			return !limits_permit_key(caller, LIMIT_WRITE, &op->range);
+		case NEED_LEASE_READ:
+			return !limits_permit_lease(caller, LIMIT_READ, lease_find(caller->v, op->lease));
+		case NEED_LEASE_WRITE:
+			return !limits_permit_lease(caller, LIMIT_WRITE, lease_find(caller->v, op->lease));
+		case NEED_EVERY_LEASE_READ:
+			COWTREE_FOREACH(item, &caller->v->leases)
+			{
+				if (!limits_permit_lease(caller, LIMIT_READ, lease_from_item(item)))
+					return true;
+			}
+			return false;
+		case NEED_ADMIN:
+			/*
+			 * an administrator of users can create another user, or turn
+			 * authentication off
+			 */
+			return limits_deny_everything(caller->limits);
+		case NEED_SELF_OR_ADMIN:
+			return !bytes_equal(op->name, caller->name) && limits_deny_everything(caller->limits);
+		case NEED_ROLE_OR_ADMIN:
+			/* a snapshot has all keys */
+			return bytes_equal_cstr(op->name, AUTH_ROLE_SNAPSHOT) &&
+				!limits_permit_key(caller, LIMIT_READ, &(KeyRange) {
+				.kind = KEYRANGE_FROM,
+				.begin = BYTES_LITERAL("\0"),
+			});
+		default:
+			return false;
+	}
+}
+
+/* On all keys of a lease.  A lease that does not exist has none. */
+static bool
+limits_permit_lease(const Caller *caller, uint8_t access, const LeaseEntry *lease)
+{
+	LeaseKeyCursor cursor;
+	const KvVersion *kv = lease == NULL ? NULL :
+		lease_keys_seek(lease, &cursor, BYTES_EMPTY);
+
+	for (; kv != NULL; kv = lease_keys_next(&cursor))
+	{
+		const KeyRange key = {.kind = KEYRANGE_POINT,.begin = kvversion_key(kv)};
+
+		if (!limits_permit_key(caller, access, &key))
+			return false;
+	}
+	return true;
+}
+
+static bool
+limits_permit_key(const Caller *caller, uint8_t access, const KeyRange *range)
+{
+	return !limits_deny(caller->limits, access, range) &&
+		(!caller->roles_are_replaced || caller->is_admin ||
+		 limits_allow(caller->limits, access, range));
+}
+
+/* Check one need of a user who is not an administrator. */
+static ErrCode
+check_user_op(Caller *caller, const AccessOp *op)
+{
+	Assert(caller->error == ERR_NONE && !caller->is_admin);
+	if (op->need == NEED_LEASE_WRITE && op->range.begin.len > 0 && !owner_may_write(caller, op))
+		return ERR_PERMISSION_DENIED;
+	/* is_denied() has decided about keys */
+	if (caller->roles_are_replaced &&
+		(op->need == NEED_READ || op->need == NEED_WRITE || op->need == NEED_LEASE_READ ||
+		 op->need == NEED_LEASE_WRITE || op->need == NEED_EVERY_LEASE_READ))
+		return ERR_NONE;
+	switch (op->need)
+	{
+		case NEED_ANY_NAME:
+		case NEED_IDENTITY:
+			return ERR_NONE;
+		case NEED_READ:
+			collect_roles(caller);
+			return allowed_if(permtree_union_covers(
+				caller->roles.read, caller->roles.n, &op->range));
+		case NEED_WRITE:
+			collect_roles(caller);
+			return allowed_if(permtree_union_covers(
+				caller->roles.write, caller->roles.n, &op->range));
+		case NEED_SELF_OR_ADMIN:
+			return allowed_if(bytes_equal(op->name, caller->name));
+		case NEED_ROLE_OR_ADMIN:
+			return allowed_if(role_names_contain(caller->role_names, op->name));
+		case NEED_LEASE_WRITE:
+		case NEED_LEASE_READ:
+			return allowed_if(covers_lease(caller, op->need,
+										   lease_find(caller->v, op->lease)));
+		case NEED_EVERY_LEASE_READ:
+			return allowed_if(covers_every_lease(caller));
+		case NEED_NOBODY:
+		case NEED_ADMIN:
+		case NEED_INTERNAL:
+		case NEED_REFUSED:
+			break;
+	}
+	return ERR_PERMISSION_DENIED;
+}
+
+/*
+ * May the owner of a lease write the key that the caller attaches?  The rights to
+ * a lease follow from its keys, so the owner could not renew or revoke it otherwise.
+ */
+static bool
+owner_may_write(const Caller *caller, const AccessOp *op)
+{
+	const LeaseEntry *lease = lease_find(caller->v, op->lease);
+	AccessOp	write = {.need = NEED_WRITE,.range = op->range};
+	Identity	owner = {.kind = IDENTITY_CN};
+
+	if (lease == NULL || lease->owner == NULL)
+		return true;
+	owner.user = cowitem_key(&lease->owner->item);
+	if (bytes_equal(owner.user, caller->name))
+		return true;
+	/* only the stored roles of the owner are known here */
+	return !caller->roles_are_replaced &&
+		authorize(caller->v, &owner, &(AccessList) {.ops = &write,.n = 1}) == ERR_NONE;
+}
+
+/* May the caller read the keys of all leases? */
+static bool
+covers_every_lease(Caller *caller)
+{
+	COWTREE_FOREACH(item, &caller->v->leases)
+	{
+		if (!covers_lease(caller, NEED_LEASE_READ, lease_from_item(item)))
+			return false;
+	}
+	return true;
+}
+
+/*
+ * Do the roles cover all keys of a lease?  A lease that does not exist has
+ * none.
+ *
+ * Where a grant covers a key, the walk continues behind the end of that
+ * grant.  So the cost depends on the number of grants, not on the number of
+ * keys.
+ */
+static bool
+covers_lease(Caller *caller, AccessNeed need, const LeaseEntry *lease)
+{
+	const PermTree *const *trees;
+	LeaseKeyCursor cursor;
+	const KvVersion *kv;
+
+	if (lease == NULL)
+		return true;
+	collect_roles(caller);
+	trees = need == NEED_LEASE_WRITE ? caller->roles.write :
+		caller->roles.read;
+	kv = lease_keys_seek(lease, &cursor, BYTES_EMPTY);
+	while (kv != NULL)
+	{
+		Bytes		key = kvversion_key(kv);
+		PermReach	reach = furthest_reach(trees, caller->roles.n, key);
+
+		if (reach.kind == REACH_NOTHING)
+			return false;
+		if (reach.kind == REACH_OPEN)
+			return true;
+		/* only the grant of this single key ends right behind it */
+		Assert(!reach.end_plus_zero || bytes_equal(reach.end, key));
+		if (reach.end_plus_zero)
+			kv = lease_keys_next(&cursor);
+		else
+			kv = lease_keys_seek(lease, &cursor, reach.end);
+	}
+	return true;
+}
+
+/*
+ * How far the grants that contain the key reach.  REACH_NOTHING: none contains
+ * it.
+ */
+static PermReach
+furthest_reach(const PermTree *const *trees, uint32_t n, Bytes key)
+{
+	PermReach	best = {.kind = REACH_NOTHING};
+
+	for (uint32_t i = 0; i < n && best.kind != REACH_OPEN; i++)
+	{
+		PermReach	reach = permtree_reach(trees[i], key, false);
+		int			c;
+
+		if (reach.kind == REACH_OPEN)
+			best = reach;
+		if (reach.kind != REACH_END)
+			continue;
+		c = bytes_compare(reach.end, key);
+		/* the grant ends before the key */
+		if (c < 0 || (c == 0 && !reach.end_plus_zero))
+			continue;
+		c = best.kind == REACH_NOTHING ? 1 :
+			bytes_compare(reach.end, best.end);
+		if (c > 0 || (c == 0 && reach.end_plus_zero))
+			best = reach;
+	}
+	return best;
+}
+
+/*
+ * Collect the trees of the user's roles, once for each authorize().  A role
+ * that does not exist grants nothing (the role root need not exist).
+ */
+static void
+collect_roles(Caller *caller)
+{
+	RoleTrees  *roles = &caller->roles;
+	uint32_t	nroles = 0;
+	RoleNameCursor cursor = caller->role_names;
+	Bytes		name;
+
+	if (roles->collected)
+		return;
+	while (role_names_next(&cursor, &name))
+		nroles++;
+	cursor = caller->role_names;
+	roles->collected = true;
+	roles->n = 0;
+	roles->read = roles->few_read;
+	roles->write = roles->few_write;
+	if (nroles > FEW_ROLES)
+	{
+		roles->read = xmalloc(nroles * sizeof(*roles->read));
+		roles->write = xmalloc(nroles * sizeof(*roles->write));
+	}
+	while (role_names_next(&cursor, &name))
+	{
+		const RoleEntry *role = auth_role(caller->v, name);
+
+		if (role == NULL)
+			continue;
+		roles->read[roles->n] = &role->read;
+		roles->write[roles->n] = &role->write;
+		roles->n++;
+	}
+}
+
+static ErrCode
+allowed_if(bool condition)
+{
+	return condition ? ERR_NONE : ERR_PERMISSION_DENIED;
+}

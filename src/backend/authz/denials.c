@@ -1,0 +1,75 @@
+/*
+ * denials.c
+ *	  The last refusals of each connection, with their reasons: for the console.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+
+/* this layer and below */
+#include "authz/denials.h"
+#include "storage/ipc/procstat.h"
+
+static uint8_t copy_key(uint8_t *to, Bytes key);
+static void copy_text(char *to, size_t size, Bytes text);
+
+/* Put a refusal on the board of this process, in place of the oldest one. */
+void
+denials_note(uint16_t rpc, Bytes user, const AccessOp *failed, ErrCode error)
+{
+	static uint32_t place;
+	Denial		denial = {
+		.at_ms = clock_realtime_ms(),
+		.rpc = rpc,
+		.error = (uint16_t) error,
+		.need = failed == NULL ? NEED_NOBODY : (uint8_t) failed->need,
+	};
+
+	if (control_self() == NULL)
+		return;
+	if (failed != NULL && (failed->need == NEED_READ || failed->need == NEED_WRITE))
+	{
+		denial.range_kind = (uint8_t) failed->range.kind;
+		denial.begin_len = copy_key(denial.begin, failed->range.begin);
+		denial.end_len = copy_key(denial.end, failed->range.end);
+	}
+	control_copy_user(denial.user, user);
+	copy_text(denial.peer, SLOT_PEER_BYTES, bytes_from_cstr(control_self()->peer));
+	board_put(BOARD_DENIALS, place++, &denial, sizeof(denial));
+}
+
+bool
+denials_next(uint32_t *position, Denial *denial)
+{
+	int			slot;
+	bool		is_current;
+
+	if (!board_next(BOARD_DENIALS, position, denial, sizeof(*denial), &slot, &is_current))
+		return false;
+	denial->begin_len = (uint8_t) size_min(denial->begin_len, DENIAL_KEY_BYTES);
+	denial->end_len = (uint8_t) size_min(denial->end_len, DENIAL_KEY_BYTES);
+	denial->user[SLOT_USER_BYTES - 1] = '\0';
+	denial->peer[SLOT_PEER_BYTES - 1] = '\0';
+	return true;
+}
+
+static uint8_t
+copy_key(uint8_t *to, Bytes key)
+{
+	size_t		len = size_min(key.len, DENIAL_KEY_BYTES);
+
+	if (len > 0)
+		memcpy(to, key.data, len);
+	return (uint8_t) len;
+}
+
+static void
+copy_text(char *to, size_t size, Bytes text)
+{
+	size_t		len = size_min(text.len, size - 1);
+
+	if (len > 0)
+		memcpy(to, text.data, len);
+	to[len] = '\0';
+}

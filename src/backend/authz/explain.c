@@ -1,0 +1,136 @@
+/*
+ * explain.c
+ *	  Explains a decision of authorize().
+ *
+ * The report calls authorize() for one need after the other, and then finds
+ * the grant behind each need that is met.  So authorize() itself records no
+ * reasons, and a request that does not ask for them costs no more.
+ */
+#include "server.h"
+
+/* this layer and below */
+#include "authstore/authstore.h"
+#include "authz/authorize.h"
+#include "state/lease/lease.h"
+
+static AccessGrant find_grant(const StoreVersion *v, const Identity *identity,
+							  const AccessOp *op);
+static AccessGrant grant_on_key(const StoreVersion *v, RoleNameCursor names,
+								bool writes, Bytes key);
+static AccessGrant grant_on_lease(const StoreVersion *v, RoleNameCursor names,
+								  bool writes, const LeaseEntry *lease);
+static bool reaches_further(const KeyRange *a, const KeyRange *b);
+
+/*
+ * Decide as authorize() does, then check each need alone to find the reasons.
+ */
+ErrCode
+authorize_report(const StoreVersion *v, const Identity *identity,
+				 const AccessList *list, AccessReport *report)
+{
+	ErrCode		error = authorize(v, identity, list);
+	AccessGrant *grants = mcx_alloc0(list->mcx, (list->n + 1) * sizeof(*grants));
+
+	*report = (AccessReport) {.grants = grants};
+	for (uint32_t i = 0; i < list->n && report->failed == NULL; i++)
+	{
+		const AccessList one = {.ops = &list->ops[i],.n = 1};
+
+		if (authorize(v, identity, &one) != ERR_NONE)
+			report->failed = &list->ops[i];
+		else
+			grants[report->ngrants++] = find_grant(v, identity, &list->ops[i]);
+	}
+	Assert(list->n == 0 || (error != ERR_NONE) == (report->failed != NULL));
+	return error;
+}
+
+/* Find the grant for a need that is met. */
+static AccessGrant
+find_grant(const StoreVersion *v, const Identity *identity, const AccessOp *op)
+{
+	const AccessGrant none = {.role = BYTES_EMPTY};
+	RoleNameCursor names = role_names_begin(identity->roles);
+
+	if (!v->auth_enabled || identity->kind == IDENTITY_INTERNAL ||
+		op->need == NEED_NOBODY || op->need == NEED_ANY_NAME ||
+		op->need == NEED_IDENTITY)
+		return none;
+	/* a need is met, so the user exists */
+	if (identity->kind != IDENTITY_GRANT)
+		names = user_roles(auth_user(v, identity->user));
+	if (role_names_contain(names, BYTES_LITERAL(AUTH_ROOT_ROLE)))
+		return (AccessGrant) {.role = BYTES_LITERAL(AUTH_ROOT_ROLE)};
+	switch (op->need)
+	{
+		case NEED_READ:
+		case NEED_WRITE:
+			return grant_on_key(v, names, op->need == NEED_WRITE,
+								op->range.begin);
+		case NEED_LEASE_READ:
+		case NEED_LEASE_WRITE:
+			return grant_on_lease(v, names, op->need == NEED_LEASE_WRITE,
+								  lease_find(v, op->lease));
+		case NEED_ROLE_OR_ADMIN:
+			return (AccessGrant) {.role = op->name};
+		default:
+			return none;
+	}
+}
+
+/*
+ * The grant that contains the key and reaches furthest, among all roles of the
+ * user.
+ */
+static AccessGrant
+grant_on_key(const StoreVersion *v, RoleNameCursor names, bool writes,
+			 Bytes key)
+{
+	const uint32_t wanted = writes ? PERM_WRITE : PERM_READ;
+	AccessGrant best = {.role = BYTES_EMPTY};
+	Bytes		name;
+
+	while (role_names_next(&names, &name))
+	{
+		const RoleEntry *role = auth_role(v, name);
+		RolePermCursor perms;
+		uint32_t	perm_type;
+		KeyRange	range;
+
+		if (role == NULL)
+			continue;
+		role_perms_begin(role, &perms);
+		while (role_perms_next(&perms, &perm_type, &range))
+		{
+			if ((perm_type == wanted || perm_type == PERM_READWRITE) &&
+				keyrange_contains(&range, key) &&
+				(best.role.len == 0 || reaches_further(&range, &best.range)))
+				best = (AccessGrant) {.role = name,.range = range};
+		}
+	}
+	return best;
+}
+
+/* The grant on the first key of the lease; empty if it has no key. */
+static AccessGrant
+grant_on_lease(const StoreVersion *v, RoleNameCursor names, bool writes,
+			   const LeaseEntry *lease)
+{
+	LeaseKeyCursor cursor;
+	const KvVersion *first = lease == NULL ? NULL :
+		lease_keys_seek(lease, &cursor, BYTES_EMPTY);
+
+	if (first == NULL)
+		return (AccessGrant) {.role = BYTES_EMPTY};
+	return grant_on_key(v, names, writes, kvversion_key(first));
+}
+
+/* Does a reach further than b?  Both contain the same key. */
+static bool
+reaches_further(const KeyRange *a, const KeyRange *b)
+{
+	Assert(a->kind <= KEYRANGE_FROM && b->kind <= KEYRANGE_FROM);
+	if (a->kind != b->kind)
+		return a->kind == KEYRANGE_FROM || b->kind == KEYRANGE_POINT;
+	return a->kind == KEYRANGE_SPAN && bytes_compare(a->end, b->end) > 0;
+}

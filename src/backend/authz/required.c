@@ -1,0 +1,227 @@
+/*
+ * required.c
+ *	  Lists the permissions that a request needs.
+ *
+ * The list covers the whole operation, with nested transactions, their compares
+ * and both branches, whichever will run.  Its ranges are the ones that will be
+ * executed.
+ *
+ * An unknown kind of operation becomes NEED_REFUSED, and so does a transaction
+ * that is nested deeper than a log entry can be.
+ *
+ * Rules: doc/reference/etcd-auth.md 9.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "lib/array.h"
+
+/* this layer and below */
+#include "authstore/authstore.h"
+#include "authz/authorize.h"
+
+
+static void add_op(AccessList *list, const AccessOp *op);
+static void add_range_op(AccessList *list, const RangeOp *op);
+static void add_put(AccessList *list, const PutOp *op);
+static void add_delete(AccessList *list, const DeleteOp *op);
+static void add_txn(AccessList *list, const TxnOp *txn, unsigned depth);
+static void add_kvops(AccessList *list, const KvOp *ops, uint32_t n,
+					  unsigned depth);
+static void add_kvop(AccessList *list, const KvOp *op, unsigned depth);
+
+void
+access_init(AccessList *list, MemContext *mcx)
+{
+	Assert(mcx != NULL);
+	*list = (AccessList) {.mcx = mcx};
+}
+
+void
+access_add(AccessList *list, AccessNeed need)
+{
+	add_op(list, &(AccessOp) {.need = need});
+}
+
+void
+access_add_range(AccessList *list, AccessNeed need, const KeyRange *range)
+{
+	add_op(list, &(AccessOp) {.need = need, .range = *range});
+}
+
+void
+access_add_name(AccessList *list, AccessNeed need, Bytes name)
+{
+	add_op(list, &(AccessOp) {.need = need, .name = name});
+}
+
+void
+access_add_lease(AccessList *list, AccessNeed need, int64_t lease)
+{
+	add_op(list, &(AccessOp) {.need = need, .lease = lease});
+}
+
+void
+access_add_kvop(AccessList *list, const KvOp *op)
+{
+	add_kvop(list, op, 1);
+}
+
+/* Add the rights that a log operation needs.  An unknown kind is refused. */
+void
+access_add_logop(AccessList *list, const LogOp *op)
+{
+	list->op = op;
+	switch (op->kind)
+	{
+		case LOGOP_PUT:
+			add_put(list, &op->put);
+			return;
+		case LOGOP_DELETE:
+			add_delete(list, &op->delete);
+			return;
+		case LOGOP_TXN:
+			add_txn(list, &op->txn, 1);
+			return;
+		case LOGOP_LEASE_GRANT:
+			access_add(list, NEED_IDENTITY);
+			return;
+		case LOGOP_LEASE_REVOKE:
+		case LOGOP_LEASE_RENEW:
+			access_add(list, NEED_IDENTITY);
+			access_add_lease(list, NEED_LEASE_WRITE, op->lease.id);
+			return;
+		case LOGOP_LEASE_CHECKPOINT:
+			access_add(list, NEED_INTERNAL);
+			return;
+		case LOGOP_COMPACT:
+			access_add_name(list, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_COMPACT));
+			return;
+		case LOGOP_AUTH_ENABLE:
+		case LOGOP_AUTH_DISABLE:
+		case LOGOP_USER_ADD:
+		case LOGOP_USER_DELETE:
+		case LOGOP_USER_CHANGE_PASSWORD:
+		case LOGOP_USER_GRANT_ROLE:
+		case LOGOP_USER_REVOKE_ROLE:
+		case LOGOP_ROLE_ADD:
+		case LOGOP_ROLE_DELETE:
+		case LOGOP_ROLE_GRANT_PERMISSION:
+		case LOGOP_ROLE_REVOKE_PERMISSION:
+		case LOGOP_ROLE_LIMIT:
+		case LOGOP_TOKEN_REVOKE:
+		case LOGOP_MEMBER_ADD:
+		case LOGOP_MEMBER_REMOVE:
+		case LOGOP_MEMBER_UPDATE:
+		case LOGOP_MEMBER_PROMOTE:
+		case LOGOP_ALARM:
+			access_add(list, NEED_ADMIN);
+			return;
+		case LOGOP_QUOTA_REACHED:
+			/* a backend reports it for a client that was permitted to write */
+			access_add(list, NEED_IDENTITY);
+			return;
+		case LOGOP_LOGIN:
+		case LOGOP_LOGINS_USED:
+		case LOGOP_LOGINS_EXPIRED:
+		case LOGOP_USER_REHASH:
+		case LOGOP_MEMBER_PUBLISH:
+		case LOGOP_COMPARE:
+			access_add(list, NEED_INTERNAL);
+			return;
+	}
+	access_add(list, NEED_REFUSED);
+}
+
+/* ---- static ---- */
+
+/* Add the rights that one operation of a transaction needs. */
+static void
+add_kvop(AccessList *list, const KvOp *op, unsigned depth)
+{
+	switch (op->kind)
+	{
+		case KVOP_RANGE:
+			add_range_op(list, &op->range);
+			return;
+		case KVOP_PUT:
+			add_put(list, &op->put);
+			return;
+		case KVOP_DELETE:
+			add_delete(list, &op->delete);
+			return;
+		case KVOP_TXN:
+			add_txn(list, &op->txn, depth);
+			return;
+	}
+	access_add(list, NEED_REFUSED);
+}
+
+/* count_only and keys_only need READ too, because they reveal keys. */
+static void
+add_range_op(AccessList *list, const RangeOp *op)
+{
+	access_add_range(list, NEED_READ, &op->range);
+}
+
+/* prev_kv and the lease need permissions of their own. */
+static void
+add_put(AccessList *list, const PutOp *op)
+{
+	KeyRange	key = keyrange_make(op->key, BYTES_EMPTY);
+
+	access_add_range(list, NEED_WRITE, &key);
+	if (op->lease != 0)
+		add_op(list, &(AccessOp) {.need = NEED_LEASE_WRITE, .lease = op->lease, .range = key});
+	if (op->prev_kv)
+		access_add_range(list, NEED_READ, &key);
+}
+
+static void
+add_delete(AccessList *list, const DeleteOp *op)
+{
+	if (op->prev_kv)
+		access_add_range(list, NEED_READ, &op->range);
+	access_add_range(list, NEED_WRITE, &op->range);
+}
+
+/*
+ * Add the rights for the comparisons and for both branches, whichever will run.
+ */
+static void
+add_txn(AccessList *list, const TxnOp *txn, unsigned depth)
+{
+	uint32_t	before = list->n;
+
+	Assert(depth > 0);
+	if (depth > LOGOP_MAX_TXN_DEPTH)
+	{
+		access_add(list, NEED_REFUSED);
+		return;
+	}
+	for (uint32_t i = 0; i < txn->ncompares; i++)
+		access_add_range(list, NEED_READ, &txn->compares[i].range);
+	add_kvops(list, txn->success, txn->nsuccess, depth);
+	add_kvops(list, txn->failure, txn->nfailure, depth);
+
+	/*
+	 * An empty transaction needs no permission on a key, but it needs a user:
+	 * there is no anonymous access.  (etcd answers it to any client.)
+	 */
+	if (list->n == before)
+		access_add(list, NEED_IDENTITY);
+}
+
+static void
+add_kvops(AccessList *list, const KvOp *ops, uint32_t n, unsigned depth)
+{
+	for (uint32_t i = 0; i < n; i++)
+		add_kvop(list, &ops[i], depth + 1);
+}
+
+static void
+add_op(AccessList *list, const AccessOp *op)
+{
+	array_reserve(list->mcx, list->ops, list->cap, list->n + 1);
+	list->ops[list->n++] = *op;
+}

@@ -1,0 +1,353 @@
+/*
+ * adminworker.c
+ *	  The steward: does for the console what a backend cannot do, because it is
+ *	  sealed.
+ *
+ *	CANCEL   signal the backend of a console session     who has the session's key
+ *	KILL     end the backend of any client               administrators
+ *	SET      ALTER SYSTEM: write claviger.auto.conf      administrators
+ *	RELOAD   signal the postmaster                       administrators
+ *
+ * It also keeps the history of calls (request/callhistory.h).
+ *
+ * Whether the client is an administrator, the steward asks authn/sessionauth.h and not
+ * the backend.  A signal goes through a pidfd, and after it was opened the
+ * process is looked for again, so that a number that was given to another
+ * process hits nobody.
+ */
+#include "server.h"
+
+/* system */
+#include <poll.h>
+#include <signal.h>
+#include <sys/pidfd.h>
+#include <sys/queue.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authn/authmsg.h"
+#include "authn/sessionauth.h"
+#include "request/callhistory.h"
+#include "request/rpcstats.h"
+#include "storage/ipc/auxprocess.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/mailbox.h"
+
+typedef struct Reply
+{
+	const char *sqlstate;		/* "00000": done */
+	char		text[1024];
+} Reply;
+
+/* a KILL SESSION that is not answered yet, because the process still runs */
+typedef struct PendingKill
+{
+	LIST_ENTRY(PendingKill) link;
+	MailboxQuestion question;	/* its text is no longer valid */
+	int32_t		pid;
+	int			pidfd;
+	int64_t		began_ms;
+	bool		is_forced;		/* SIGKILL was sent */
+} PendingKill;
+
+/* from SIGINT to SIGKILL */
+#define KILL_GRACE_MS 2000
+/* from SIGINT to the answer that the process has not ended */
+#define KILL_TIMEOUT_MS 4000
+#define KILL_POLL_MS 10
+
+static pid_t postmaster;
+static LIST_HEAD(, PendingKill) kills;
+
+static int64_t note_calls(void);
+static void serve(const MailboxQuestion *question);
+static void send_reply(const MailboxQuestion *question, const Reply *reply);
+static void refuse_question(Reply *reply, const char *sqlstate, const char *text);
+static bool may_administer(const MailboxQuestion *question, Reply *reply);
+static void cancel(const Inquiry *inquiry);
+static bool begin_kill(const MailboxQuestion *question, const Inquiry *inquiry, Reply *reply);
+static int64_t advance_kills(void);
+static bool is_kill_over(PendingKill *pending, Reply *reply);
+static void set(const Inquiry *inquiry, Reply *reply);
+static void reload(Reply *reply);
+static int32_t pid_of(Bytes text);
+static int	find_client(int32_t pid);
+static int	signal_client(int32_t pid, int signo);
+
+/*
+ * Do for console sessions what their sandbox forbids, until the server stops.
+ */
+void
+StewardMain(const AuxiliaryStart *start)
+{
+	MailboxQuestion question;
+
+	postmaster = getppid();
+	auxiliary_begin(start, "steward");
+	mailbox_serve(MAILBOX_STEWARD);
+	do
+	{
+		while (mailbox_next(MAILBOX_STEWARD, &question))
+			serve(&question);
+	} while (auxiliary_wait(clock_earlier(note_calls(), advance_kills())));
+	auxiliary_end();
+}
+
+/* Returns after how many milliseconds to call it again. */
+static int64_t
+note_calls(void)
+{
+	int64_t		now_ms = clock_monotonic_ms();
+	RpcSums		totals[RPC_COUNT] = {{0}};
+	RpcStats	stats;
+
+	if (callhistory_time_left(now_ms) == 0)
+	{
+		for (int id = RPC_NONE + 1; id < RPC_COUNT; id++)
+		{
+			rpcstats_get((RpcId) id, &stats);
+			totals[id] = rpcstats_sum(&stats);
+		}
+		callhistory_end_period(totals, now_ms, clock_realtime_ms());
+	}
+	return callhistory_time_left(now_ms);
+}
+
+/*
+ * Answer one question with an SQLSTATE and a text.  All but a cancellation need
+ * an administrator.
+ */
+static void
+serve(const MailboxQuestion *question)
+{
+	Inquiry		inquiry;
+	Reply		reply = {.sqlstate = "00000"};
+	bool		is_pending = false;
+
+	if (!inquiry_decode(question->text, &inquiry))
+		refuse_question(&reply, "XX000", "the question makes no sense");
+	else if (inquiry.kind == INQUIRY_CANCEL)
+		cancel(&inquiry);
+	else if (may_administer(question, &reply))
+	{
+		if (inquiry.kind == INQUIRY_KILL)
+			is_pending = begin_kill(question, &inquiry, &reply);
+		else if (inquiry.kind == INQUIRY_SET)
+			set(&inquiry, &reply);
+		else if (inquiry.kind == INQUIRY_RELOAD)
+			reload(&reply);
+		else
+			refuse_question(&reply, "XX000", "the question makes no sense");
+	}
+	if (!is_pending)
+		send_reply(question, &reply);
+}
+
+static void
+send_reply(const MailboxQuestion *question, const Reply *reply)
+{
+	Buf			text;
+	Buf			answer;
+
+	buf_init(&text, NULL);
+	buf_init(&answer, NULL);
+	buf_printf(&text, "%s%s", reply->sqlstate, reply->text);
+	verdict_encode(&(Verdict) {.text = buf_bytes(&text)}, &answer);
+	mailbox_answer(MAILBOX_STEWARD, question->slot, question->id, buf_bytes(&answer));
+	buf_free(&text);
+	buf_free(&answer);
+}
+
+static void
+refuse_question(Reply *reply, const char *sqlstate, const char *text)
+{
+	reply->sqlstate = sqlstate;
+	snprintf(reply->text, sizeof(reply->text), "%s", text);
+}
+
+/*
+ * Has the asking client proved to be an administrator?  If not, sets the
+ * refusal.
+ */
+static bool
+may_administer(const MailboxQuestion *question, Reply *reply)
+{
+	AccessOp	need = {.need = NEED_ADMIN};
+
+	if (proof_permits(question->slot, question->generation, &(AccessList) {.ops = &need,.n = 1}))
+		return true;
+	refuse_question(reply, "42501", "permission denied");
+	return false;
+}
+
+/* The client learns nothing of the result, as with PostgreSQL. */
+static void
+cancel(const Inquiry *inquiry)
+{
+	int32_t		pid = pid_of(inquiry->user);
+	int			slot = find_client(pid);
+	uint32_t	key;
+	int			fd;
+
+	if (slot < 0 || inquiry->secret.len != sizeof(key))
+		return;
+	memcpy(&key, inquiry->secret.data, sizeof(key));
+	if (key != 0 && atomic_load(&control_slot(slot)->cancel_key) == key &&
+		(fd = signal_client(pid, CONTROL_CANCEL_SIGNAL)) >= 0)
+		close(fd);
+}
+
+/*
+ * Begin KILL SESSION; advance_kills() answers it.  Returns false with the
+ * refusal set if there is no such session.
+ */
+static bool
+begin_kill(const MailboxQuestion *question, const Inquiry *inquiry, Reply *reply)
+{
+	int32_t		pid = pid_of(inquiry->user);
+	/* SIGTERM would wait for a query without end, or for a client that does not read */
+	int			pidfd = signal_client(pid, SIGINT);
+	PendingKill *pending;
+
+	if (pidfd < 0)
+	{
+		refuse_question(reply, "42704", "there is no such session");
+		return false;
+	}
+	pending = xmalloc(sizeof(*pending));
+	*pending = (PendingKill) {
+		.question = *question,.pid = pid,.pidfd = pidfd,.began_ms = clock_monotonic_ms()};
+	LIST_INSERT_HEAD(&kills, pending, link);
+	return true;
+}
+
+/*
+ * Answer each KILL SESSION that is over.  Returns after how many milliseconds
+ * to call it again, or -1.
+ */
+static int64_t
+advance_kills(void)
+{
+	PendingKill *next;
+
+	for (PendingKill *pending = LIST_FIRST(&kills); pending != NULL; pending = next)
+	{
+		Reply		reply = {.sqlstate = "00000"};
+
+		next = LIST_NEXT(pending, link);
+		if (!is_kill_over(pending, &reply))
+			continue;
+		send_reply(&pending->question, &reply);
+		LIST_REMOVE(pending, link);
+		close(pending->pidfd);
+		free(pending);
+	}
+	return LIST_EMPTY(&kills) ? -1 : KILL_POLL_MS;
+}
+
+/*
+ * Has the process ended, or is the time over?  A backend sees SIGINT only in its
+ * event loop, so a backend that is stuck gets SIGKILL.
+ */
+static bool
+is_kill_over(PendingKill *pending, Reply *reply)
+{
+	int64_t		waited_ms = clock_monotonic_ms() - pending->began_ms;
+
+	if (poll(&(struct pollfd) {.fd = pending->pidfd,.events = POLLIN}, 1, 0) > 0)
+	{
+		elog_info("ended the connection of process %d, by the console", pending->pid);
+		return true;
+	}
+	if (pending->is_forced && waited_ms >= KILL_TIMEOUT_MS)
+	{
+		refuse_question(reply, "58000", "the process of the session was killed, but has not ended yet");
+		return true;
+	}
+	if (!pending->is_forced && waited_ms >= KILL_GRACE_MS)
+	{
+		(void) pidfd_send_signal(pending->pidfd, SIGKILL, NULL, 0);
+		pending->is_forced = true;
+	}
+	return false;
+}
+
+/*
+ * ALTER SYSTEM.  The inquiry's user is the setting's name, its secret the
+ * value; place 1 means RESET.
+ */
+static void
+set(const Inquiry *inquiry, Reply *reply)
+{
+	char	   *name = strndup((const char *) inquiry->user.data, inquiry->user.len);
+	char	   *value = strndup((const char *) inquiry->secret.data, inquiry->secret.len);
+
+	if (guc_alter_system(name, inquiry->place == 1 ? NULL : value, reply->text,
+						 sizeof(reply->text)))
+		elog_info("setting %s was changed in claviger.auto.conf, by the console", name);
+	else
+		reply->sqlstate = "22023";
+	free(name);
+	free(value);
+}
+
+static void
+reload(Reply *reply)
+{
+	elog_info("reload, by the console");
+	/* if it has ended, this process has another parent */
+	if (getppid() != postmaster || kill(postmaster, SIGHUP) != 0)
+		refuse_question(reply, "58000", "the postmaster does not answer");
+}
+
+/* 0: it is no number */
+static int32_t
+pid_of(Bytes text)
+{
+	int32_t		pid = 0;
+
+	for (size_t i = 0; i < text.len; i++)
+	{
+		if (text.data[i] < '0' || text.data[i] > '9' || pid > INT32_MAX / 10 - 1)
+			return 0;
+		pid = pid * 10 + (text.data[i] - '0');
+	}
+	return pid;
+}
+
+/* The slot of a process that serves a client; -1: there is none. */
+static int
+find_client(int32_t pid)
+{
+	for (uint32_t i = control_sizes()->auxiliary_slots; i < control_sizes()->nslots && pid > 0; i++)
+	{
+		const ProcSlot *slot = control_slot((int) i);
+		uint32_t	state = atomic_load(&slot->state);
+
+		if (atomic_load(&slot->pid) == pid && state >= SLOT_HANDSHAKE && state <= SLOT_ACTIVE)
+			return (int) i;
+	}
+	return -1;
+}
+
+/*
+ * Signal a client's backend.  The pidfd and the second look ensure that no
+ * other process with a reused id gets the signal.  Returns the pidfd, which the
+ * caller closes, or -1.
+ */
+static int
+signal_client(int32_t pid, int signo)
+{
+	int			fd = find_client(pid) < 0 ? -1 : pidfd_open(pid, 0);
+
+	if (fd < 0 || (find_client(pid) >= 0 && pidfd_send_signal(fd, signo, NULL, 0) == 0))
+		return fd;
+	close(fd);
+	return -1;
+}

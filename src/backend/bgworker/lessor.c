@@ -1,0 +1,587 @@
+/*
+ * lessor.c
+ *	  The lessor: revokes expired leases, and saves the remaining time of leases
+ *	  that live long.
+ *
+ * The lessor reads deadlines on pinned versions and proposes revokes.  The raft
+ * worker decides whether the lease has expired (state/lease/lease.h), so a keepalive
+ * that arrives at the same time either renews the lease or fails.
+ *
+ * Finding expired leases.  A deadline only moves later, and no lease is granted
+ * for less than the minimum time to live (1.5 election timeouts, in full
+ * seconds).  The lessor walks over all leases at least once in that time.  So
+ * each walk finds every lease that can expire before the next walk, and between
+ * two walks the lessor looks at these leases only, each at its deadline:
+ *
+ *	walk            walk            walk          every SCAN_MS
+ *	  |  due: a, b    |  due: c       |
+ *	  '----a------b---'---------c-----'
+ *
+ * A walk over 100 000 leases takes 2 ms (measured).  It is done in slices, so
+ * that no version stays pinned for long.
+ *
+ * Rate.  The lessor proposes at most RATE revokes per second, as etcd does, and
+ * at most OUTSTANDING of them have no answer yet.  So many leases that expire
+ * together do not fill the queue of the log.
+ *
+ * Order.  The owners of expired leases take turns; leases without an owner count
+ * as those of one.  Of one owner, leases with keys are revoked first, because
+ * clients may wait for the deletion of the keys.  Then the earliest deadline
+ * comes first.
+ *
+ * Work.  The lessor has one budget in the raft worker, like a user, and its
+ * revokes wait in one ring.  So that one owner cannot fill the ring with large
+ * revokes, an owner misses its turns while OWNER_KEYS of its keys are on their way.
+ *
+ * Checkpoints.  Deadlines are kept in memory only, so after a restart each
+ * lease would have its full time again.  Therefore the remaining time of a
+ * lease that no client has renewed for lease_checkpoint_interval is written to
+ * the log, and that of all leases when the server stops.  A lease that is
+ * renewed regularly needs no checkpoint: its remaining time is close to its
+ * full time.
+ *
+ * A member that has just started has the same gap in its knowledge, and may lead
+ * next.  So the lessor also writes the remaining time of all leases when a member
+ * has connected and caught up.
+ */
+#include "server.h"
+
+/* system */
+#include <search.h>
+#include <sys/queue.h>
+
+/* lib and utils */
+#include "lib/array.h"
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/errcodes.h"
+#include "utils/guc.h"
+#include "utils/injection.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "state/lease/lease.h"
+#include "storage/cow/store.h"
+#include "storage/ipc/auxprocess.h"
+#include "storage/ipc/raftstatus.h"
+
+/* between walks; less than the minimum time to live of a lease */
+#define SCAN_MS 1000
+/* between looks for members that have connected, in a cluster */
+#define PEERS_MS 100
+/* leases looked at under one pin */
+#define SLICE 4096
+/* revokes per second, and revokes that have no answer yet */
+#define RATE 1000
+#define OUTSTANDING 256
+/* keys in the unanswered revokes of one owner: about 10 ms of apply */
+#define OWNER_KEYS 4096
+/* pause after a revoke that failed */
+#define BACK_OFF_MS 1000
+/* leases in one log entry */
+#define CHECKPOINT_LEASES 1000
+/* limit for the last checkpoints when the server stops */
+#define LAST_WORD_MS 5000
+/* a shorter lease starts again: its client needs some seconds to reconnect */
+#define CHECKPOINT_MIN_SEC 10
+
+typedef struct Due
+{
+	int64_t		deadline_ms;
+	int64_t		id;
+} Due;
+
+/* the earliest first */
+typedef struct DueHeap
+{
+	Due		   *items;
+	size_t		n;
+	uint32_t	cap;
+} DueHeap;
+
+typedef struct Owner
+{
+	/*
+	 * The address of the LeaseOwner, never followed.  A user who gets a used
+	 * address only inherits a place in the turns.
+	 */
+	uintptr_t	id;
+	TAILQ_ENTRY(Owner) link;
+
+	/* leases that can expire before the next walk, by whether they had keys */
+	DueHeap		with_keys;
+	DueHeap		empty;
+
+	/* revokes that have no answer yet, and their keys */
+	uint32_t	nrevoking;
+	uint64_t	nkeys_revoking;
+} Owner;
+
+/* a revoke that has no answer yet */
+typedef struct Revoke
+{
+	Owner	   *owner;
+	uint64_t	nkeys;
+} Revoke;
+
+static TAILQ_HEAD(, Owner) turns = TAILQ_HEAD_INITIALIZER(turns);
+static void *owners_by_id;		/* for tsearch() */
+
+static int64_t next_scan_ms;
+static int64_t next_checkpoint_ms;
+static int64_t next_revoke_ms;	/* the rate allows no revoke before this */
+static int64_t paused_until_ms; /* after a revoke that failed */
+static uint32_t nrevoking;
+
+static LeaseCheckpoint checkpoints[CHECKPOINT_LEASES];
+static uint32_t ncheckpoints;
+
+/* for each place of RaftStatus.members: connected_since_ms at the last note */
+static int64_t noted_since_ms[STATUS_MAX_MEMBERS];
+
+static int64_t look(void);
+static bool take_newcomers(void);
+static void note_all_rests(void);
+static void scan(int64_t now_ms, int64_t horizon_ms);
+static bool scan_slice(uint64_t *from, int64_t now_ms, int64_t horizon_ms,
+					   bool is_checkpoint);
+static void remember_due(const LeaseEntry *lease, int64_t deadline_ms);
+static void forget_due(void);
+static Owner *owner_of(const LeaseEntry *lease);
+static int	owner_compare(const void *a, const void *b);
+static int64_t revoke_due(int64_t now_ms);
+static Owner *next_owner(int64_t now_ms, int64_t *next_ms);
+static DueHeap *next_due(Owner *owner, int64_t now_ms);
+static bool revoke(Owner *owner, int64_t id);
+static void on_revoked(void *arg, const Completion *done);
+static void note_rest(const LeaseEntry *lease, int64_t now_ms, bool is_exact);
+static void propose_checkpoint(void);
+static void last_word(void);
+static void heap_push(DueHeap *heap, Due d);
+static void heap_pop(DueHeap *heap);
+
+void
+LessorMain(const AuxiliaryStart *start)
+{
+	auxiliary_begin(start, "lessor");
+	next_checkpoint_ms = clock_monotonic_ms() + guc_lease_checkpoint_interval;
+	while (auxiliary_wait(look()))
+		continue;
+	last_word();
+	auxiliary_end();
+}
+
+/* Do what is due now.  Returns the ms until there is more to do. */
+static int64_t
+look(void)
+{
+	int64_t		now_ms = clock_monotonic_ms();
+	int64_t		next_ms;
+
+	if (!auxiliary_is_leader())
+	{
+		forget_due();
+		next_scan_ms = 0;
+		return PEERS_MS;
+	}
+	if (take_newcomers())
+		note_all_rests();
+	if (now_ms >= next_scan_ms)
+	{
+		next_scan_ms = now_ms + SCAN_MS;
+		scan(now_ms, next_scan_ms);
+	}
+	next_ms = revoke_due(clock_monotonic_ms());
+	if (next_ms > next_scan_ms)
+		next_ms = next_scan_ms;
+	if (!atomic_load(&store_raft_status()->reads_are_local))
+		next_ms = clock_earlier(next_ms, now_ms + PEERS_MS);
+	now_ms = clock_monotonic_ms();
+	return next_ms <= now_ms ? 0 : next_ms - now_ms;
+}
+
+/* ---- looking ---- */
+
+/*
+ * Walk over all leases: remember those that can expire until horizon_ms, and
+ * propose checkpoints if they are due.
+ */
+static void
+scan(int64_t now_ms, int64_t horizon_ms)
+{
+	bool		is_checkpoint = now_ms >= next_checkpoint_ms;
+	uint64_t	from = 0;
+
+	forget_due();
+	while (scan_slice(&from, now_ms, horizon_ms, is_checkpoint))
+		continue;
+	if (!is_checkpoint)
+		return;
+	propose_checkpoint();
+	next_checkpoint_ms = now_ms + guc_lease_checkpoint_interval;
+}
+
+/*
+ * Look at up to SLICE leases, beginning with the id *from, and move *from
+ * behind them.  Returns false after the last lease.
+ */
+static bool
+scan_slice(uint64_t *from, int64_t now_ms, int64_t horizon_ms,
+		   bool is_checkpoint)
+{
+	const StoreVersion *v = store_pin();
+	uint8_t		key[LEASE_KEY_BYTES];
+	CowCursor	cursor;
+	const CowItem *item;
+	uint32_t	n = 0;
+
+	lease_key((int64_t) *from, key);
+	for (item = cowtree_seek(&v->leases, &cursor,
+							 bytes_make(key, sizeof(key)));
+		 item != NULL && n < SLICE; item = cowtree_next(&cursor), n++)
+	{
+		const LeaseEntry *lease = lease_from_item(item);
+		int64_t		deadline_ms = atomic_load(&lease->clock->deadline_ms);
+
+		if (deadline_ms <= horizon_ms)
+			remember_due(lease, deadline_ms);
+		else if (is_checkpoint)
+			note_rest(lease, now_ms, false);
+	}
+	if (item != NULL)
+		*from = (uint64_t) lease_from_item(item)->id;
+	store_unpin();
+	return item != NULL;
+}
+
+static void
+remember_due(const LeaseEntry *lease, int64_t deadline_ms)
+{
+	Owner	   *owner = owner_of(lease);
+
+	/* the revoke of this lease is outstanding, unless it has failed */
+	if (deadline_ms == LEASE_OVER && owner->nrevoking > 0)
+		return;
+	heap_push(lease_nkeys(lease) > 0 ? &owner->with_keys : &owner->empty,
+			  (Due) {.deadline_ms = deadline_ms,.id = lease->id});
+}
+
+/* Empty all heaps.  An owner that still waits keeps its place in the turns. */
+static void
+forget_due(void)
+{
+	Owner	   *next;
+
+	for (Owner *owner = TAILQ_FIRST(&turns); owner != NULL; owner = next)
+	{
+		bool		is_waiting = owner->with_keys.n + owner->empty.n > 0;
+
+		next = TAILQ_NEXT(owner, link);
+		owner->with_keys.n = owner->empty.n = 0;
+		if (is_waiting || owner->nrevoking > 0)
+			continue;
+		TAILQ_REMOVE(&turns, owner, link);
+		(void) tdelete(owner, &owners_by_id, owner_compare);
+		free(owner->with_keys.items);
+		free(owner->empty.items);
+		free(owner);
+	}
+}
+
+/* Find the owner, or add it at the end of the turns. */
+static Owner *
+owner_of(const LeaseEntry *lease)
+{
+	Owner		key = {.id = (uintptr_t) lease->owner};
+	Owner	  **found = tfind(&key, &owners_by_id, owner_compare);
+	Owner	   *owner;
+
+	if (found != NULL)
+		return *found;
+	owner = xmalloc(sizeof(*owner));
+	*owner = key;
+	if (tsearch(owner, &owners_by_id, owner_compare) == NULL)
+		elog_fatal("out of memory");
+	TAILQ_INSERT_TAIL(&turns, owner, link);
+	return owner;
+}
+
+static int
+owner_compare(const void *a, const void *b)
+{
+	const Owner *left = a;
+	const Owner *right = b;
+
+	return (left->id > right->id) - (left->id < right->id);
+}
+
+/* ---- revoking ---- */
+
+/*
+ * Revoke expired leases, as many as the limits allow.  Returns the time of the
+ * next call; INT64_MAX: after the next answer or walk.
+ */
+static int64_t
+revoke_due(int64_t now_ms)
+{
+	Owner	   *owner;
+	int64_t		next_ms;
+
+	while ((owner = next_owner(now_ms, &next_ms)) != NULL)
+	{
+		DueHeap    *heap = next_due(owner, now_ms);
+
+		if (now_ms < paused_until_ms)
+			return paused_until_ms;
+		/* the next answer wakes this process */
+		if (nrevoking >= OUTSTANDING)
+			return INT64_MAX;
+		if (now_ms < next_revoke_ms)
+			return next_revoke_ms;
+		if (!revoke(owner, heap->items[0].id))
+			return now_ms + 1;
+		heap_pop(heap);
+		TAILQ_REMOVE(&turns, owner, link);
+		TAILQ_INSERT_TAIL(&turns, owner, link);
+	}
+	return next_ms;
+}
+
+/*
+ * The first owner that has an expired lease and may revoke it.  If there is
+ * none, returns NULL and sets *next_ms as revoke_due() returns it.
+ */
+static Owner *
+next_owner(int64_t now_ms, int64_t *next_ms)
+{
+	Owner	   *owner;
+
+	*next_ms = INT64_MAX;
+	TAILQ_FOREACH(owner, &turns, link)
+	{
+		const DueHeap *heap = next_due(owner, now_ms);
+
+		if (heap == NULL || owner->nkeys_revoking >= OWNER_KEYS)
+			continue;
+		if (heap->items[0].deadline_ms <= now_ms)
+			return owner;
+		*next_ms = clock_earlier(*next_ms, heap->items[0].deadline_ms);
+	}
+	return NULL;
+}
+
+/*
+ * The heap whose first lease is to be revoked next; NULL if both are empty.  If
+ * no lease has expired, the heap with the earliest deadline.
+ */
+static DueHeap *
+next_due(Owner *owner, int64_t now_ms)
+{
+	if (owner->empty.n == 0)
+		return owner->with_keys.n > 0 ? &owner->with_keys : NULL;
+	if (owner->with_keys.n == 0)
+		return &owner->empty;
+	if (owner->with_keys.items[0].deadline_ms <= now_ms ||
+		owner->with_keys.items[0].deadline_ms <= owner->empty.items[0].deadline_ms)
+		return &owner->with_keys;
+	return &owner->empty;
+}
+
+/*
+ * Returns false if the proposal cannot be made now.  Then the lease stays in
+ * its heap.
+ */
+static bool
+revoke(Owner *owner, int64_t id)
+{
+	static uint32_t in_this_ms;
+	const LeaseEntry *lease = lease_find(store_pin(), id);
+	int64_t		now_ms = clock_monotonic_ms();
+	LogOp		op = {.kind = LOGOP_LEASE_REVOKE,.lease.id = id};
+	bool		is_over = lease != NULL &&
+		atomic_load(&lease->clock->deadline_ms) <= now_ms;
+	uint64_t	nkeys = is_over ? lease_nkeys(lease) : 0;
+	Revoke	   *sent;
+
+	Assert(nrevoking < OUTSTANDING);
+	store_unpin();
+	/* a client has revoked it, or renewed it: then the next walk finds it */
+	if (!is_over)
+		return true;
+	(void) INJECTION_POINT("lessor-before-revoke");
+	sent = xmalloc(sizeof(*sent));
+	*sent = (Revoke) {.owner = owner,.nkeys = nkeys};
+	if (!auxiliary_propose(&op, on_revoked, sent))
+	{
+		free(sent);
+		return false;
+	}
+	(void) INJECTION_POINT("lessor-proposed");
+	nrevoking++;
+	owner->nrevoking++;
+	owner->nkeys_revoking += nkeys;
+	/*
+	 * Allow RATE / 100 revokes every 10 ms.  With one at a time, a timer that
+	 * is only good to 10 ms would allow 100 per second.
+	 */
+	if (++in_this_ms == RATE / 100)
+	{
+		in_this_ms = 0;
+		next_revoke_ms = (next_revoke_ms > now_ms - 1000 / 100 ?
+						  next_revoke_ms : now_ms) + 1000 / 100;
+	}
+	return true;
+}
+
+/* A revoke that failed stops all revokes for BACK_OFF_MS. */
+static void
+on_revoked(void *arg, const Completion *done)
+{
+	Revoke	   *sent = arg;
+
+	Assert(nrevoking > 0 && sent->owner->nrevoking > 0);
+	nrevoking--;
+	sent->owner->nrevoking--;
+	sent->owner->nkeys_revoking -= sent->nkeys;
+	free(sent);
+	/* a client has renewed or revoked the lease */
+	if (done->error == ERR_NONE || done->error == ERR_LEASE_EXIST ||
+		done->error == ERR_LEASE_NOT_FOUND)
+		return;
+	elog_debug("a lease could not be revoked: %s", err_info(done->error)->text);
+	paused_until_ms = clock_monotonic_ms() + BACK_OFF_MS;
+}
+
+/* ---- checkpoints ---- */
+
+/*
+ * Add the lease to the next checkpoint if the remaining time differs enough
+ * from what a restart would assume; with is_exact one
+ * second is enough.  Rounds up, so that no lease expires early.
+ */
+static void
+note_rest(const LeaseEntry *lease, int64_t now_ms, bool is_exact)
+{
+	int64_t		rest_ms = lease_remaining_ms(lease, now_ms);
+	int64_t		rest_sec = rest_ms > 0 ? (rest_ms + 999) / 1000 : 1;
+	int64_t		known_sec = lease->remaining_sec > 0 ? lease->remaining_sec :
+		lease->granted_sec;
+	int64_t		worth_sec = is_exact ? 1 : guc_lease_checkpoint_interval / 1000;
+
+	Assert(ncheckpoints < CHECKPOINT_LEASES);
+	if (lease->granted_sec < CHECKPOINT_MIN_SEC ||
+		known_sec - rest_sec < worth_sec)
+		return;
+	checkpoints[ncheckpoints++] = (LeaseCheckpoint) {
+		.id = lease->id,
+		.remaining_sec = rest_sec,
+	};
+	if (ncheckpoints == CHECKPOINT_LEASES)
+		propose_checkpoint();
+}
+
+/*
+ * A checkpoint that cannot be proposed now is dropped; the next one replaces
+ * it.
+ */
+static void
+propose_checkpoint(void)
+{
+	LogOp		op = {
+		.kind = LOGOP_LEASE_CHECKPOINT,
+		.checkpoint = {.n = ncheckpoints,.leases = checkpoints},
+	};
+
+	if (ncheckpoints > 0 && auxiliary_propose(&op, NULL, NULL))
+		(void) INJECTION_POINT("lessor-checkpointed");
+	ncheckpoints = 0;
+}
+
+/* Has another member connected and caught up since the last call? */
+static bool
+take_newcomers(void)
+{
+	const RaftStatus *status = store_raft_status();
+	bool		has_newcomer = false;
+
+	for (size_t i = 0; i < lengthof(status->members); i++)
+	{
+		const MemberStatus *member = &status->members[i];
+		uint64_t	id = atomic_load(&member->id);
+		int64_t		since_ms = atomic_load(&member->connected_since_ms);
+
+		if (id == 0 || id == atomic_load(&status->member_id) ||
+			since_ms <= noted_since_ms[i] || !atomic_load(&member->is_caught_up))
+			continue;
+		noted_since_ms[i] = since_ms;
+		has_newcomer = true;
+	}
+	return has_newcomer;
+}
+
+static void
+note_all_rests(void)
+{
+	int64_t		now_ms = clock_monotonic_ms();
+	const StoreVersion *v = store_pin();
+
+	COWTREE_FOREACH(item, &v->leases)
+		note_rest(lease_from_item(item), now_ms, true);
+	store_unpin();
+	propose_checkpoint();
+}
+
+/* Write the remaining time of all leases to the log before the server stops. */
+static void
+last_word(void)
+{
+	if (!auxiliary_is_leader())
+		return;
+	note_all_rests();
+	if (!auxiliary_wait_outstanding(LAST_WORD_MS))
+		elog_warning("stops without having noted how much is left of leases");
+}
+
+/* ---- the heap ---- */
+
+static void
+heap_push(DueHeap *heap, Due d)
+{
+	size_t		at = heap->n;
+	Due		   *items;
+
+	array_reserve(NULL, heap->items, heap->cap, heap->n + 1);
+	items = heap->items;
+	heap->n++;
+	for (; at > 0 && items[(at - 1) / 2].deadline_ms > d.deadline_ms;
+		 at = (at - 1) / 2)
+		items[at] = items[(at - 1) / 2];
+	items[at] = d;
+}
+
+/* Remove the first element. */
+static void
+heap_pop(DueHeap *heap)
+{
+	Due		   *items = heap->items;
+	Due			last;
+	size_t		at = 0;
+
+	Assert(heap->n > 0);
+	last = items[--heap->n];
+	for (;;)
+	{
+		size_t		child = 2 * at + 1;
+
+		if (child >= heap->n)
+			break;
+		if (child + 1 < heap->n &&
+			items[child + 1].deadline_ms < items[child].deadline_ms)
+			child++;
+		if (items[child].deadline_ms >= last.deadline_ms)
+			break;
+		items[at] = items[child];
+		at = child;
+	}
+	items[at] = last;
+}

@@ -1,0 +1,84 @@
+/*
+ * readpinned.c
+ *	  Answers requests that only read, from one pinned version of the store.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "readpinned.h"
+#include "request/handler.h"
+
+/* most answers fit, and then their buffer never moves */
+#define USUAL_ANSWER_BYTES 1024
+
+ReqResult
+answer_pinned(Request *req, const AccessList *access, AnswerFn answer)
+{
+	const StoreVersion *v = store_pin();
+	ErrCode		error = request_authorize(req, v, access);
+
+	Assert(access->n > 0 && answer != NULL);
+	Assert(req->response.body.len == 0);
+	if (error == ERR_NONE)
+	{
+		req->response.header_revision = v->kv_revision;
+		(void) buf_reserve(&req->response.body, USUAL_ANSWER_BYTES);
+		error = answer(req, v);
+	}
+	store_unpin();
+	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);
+}
+
+ReqResult
+answer_pinned_need(Request *req, AccessNeed need, Bytes name, AnswerFn answer)
+{
+	AccessList	access;
+
+	access_init(&access, req->mcx);
+	if (need == NEED_SELF_OR_ADMIN || need == NEED_ROLE_OR_ADMIN)
+		access_add_name(&access, need, name);
+	else
+		access_add(&access, need);
+	return answer_pinned(req, &access, answer);
+}
+
+ErrCode
+answer_check_need(Request *req, AccessNeed need, Bytes name)
+{
+	const StoreVersion *v = store_pin();
+	AccessList	access;
+	ErrCode		error;
+
+	access_init(&access, req->mcx);
+	access_add_name(&access, need, name);
+	error = request_authorize(req, v, &access);
+	store_unpin();
+	return error;
+}
+
+int64_t
+answer_deadline_ms(const Request *req)
+{
+	int64_t		deadline = clock_coarse_ms() + guc_snapshot_max_age;
+
+	if (req->protocol.deadline_ms > 0 && req->protocol.deadline_ms < deadline)
+		return req->protocol.deadline_ms;
+	return deadline;
+}
+
+bool
+answer_is_too_slow(const Request *req, int64_t began_ms, uint64_t sent_bytes,
+				   uint64_t *taken)
+{
+	int64_t		due_ms = clock_monotonic_ms() - began_ms - guc_snapshot_max_age;
+	uint64_t	backlog = req->protocol.ops->backlog(req);
+
+	Assert(began_ms > 0);
+	*taken = sent_bytes > backlog ? sent_bytes - backlog : 0;
+	return due_ms > 0 &&
+		(double) *taken < (double) due_ms / 1000 * (double) guc_snapshot_min_rate;
+}

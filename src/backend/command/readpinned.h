@@ -1,0 +1,50 @@
+/*
+ * readpinned.h
+ *	  Answers requests that only read, from one pinned version of the store.
+ */
+#ifndef COMMAND_READPINNED_H
+#define COMMAND_READPINNED_H
+
+#include "request/request.h"
+#include "storage/cow/store.h"
+
+/* Writes the fields of the response to req->response.body, from the pinned version v. */
+typedef ErrCode (*AnswerFn) (Request *req, const StoreVersion *v);
+
+/*
+ * Check the client's rights and call `answer`, both on the same pinned version.
+ * The header of the response gets the revision of that version.
+ */
+extern ReqResult answer_pinned(Request *req, const AccessList *access,
+							   AnswerFn answer);
+
+/*
+ * The same for a single need.  `name` is the user or role for
+ * NEED_SELF_OR_ADMIN and NEED_ROLE_OR_ADMIN, otherwise it is not used.
+ */
+extern ReqResult answer_pinned_need(Request *req, AccessNeed need, Bytes name,
+									AnswerFn answer);
+
+/*
+ * Check one right on the current version, for handlers that do not answer from
+ * the store.  name: see answer_pinned_need().
+ */
+extern ErrCode answer_check_need(Request *req, AccessNeed need, Bytes name);
+
+/*
+ * When a read must end (CLOCK_MONOTONIC): at the client's deadline, or after
+ * snapshot_max_age, because a pinned version keeps old data in memory.
+ */
+extern int64_t answer_deadline_ms(const Request *req);
+
+/*
+ * Does the client of a stream read too slowly?  The stream holds an old
+ * version, which must not stay in memory without limit.  So from
+ * snapshot_max_age after began_ms (CLOCK_MONOTONIC) the client must read
+ * snapshot_min_rate bytes per second.  *taken is set to the part of sent_bytes
+ * that has left this process.
+ */
+extern bool answer_is_too_slow(const Request *req, int64_t began_ms,
+							   uint64_t sent_bytes, uint64_t *taken);
+
+#endif							/* COMMAND_READPINNED_H */

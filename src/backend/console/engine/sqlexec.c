@@ -1,0 +1,625 @@
+/*
+ * sqlexec.c
+ *	  Runs a SELECT with SQLite over virtual tables on one version of the store.
+ *
+ *	engine_prepare()    sqlite3_prepare_v3()   the authorizer permits to read, and nothing else
+ *	engine_begin()      binds parameters, holds the version
+ *	engine_next()       sqlite3_step() on the stack of fiber.c, so that it can pause
+ *	engine_end()        sqlite3_reset(), releases the version
+ *
+ * SQLite opens no file: the database is in memory, and so are its temporary
+ * tables.  What it reads from the system at its first use, it reads in
+ * engine_prepare_process().
+ *
+ * A process serves one connection, and the kernel limits its memory to
+ * engine_memory_bytes() (session/consolelimit.c).  A failed allocation of our
+ * own ends the process.  So SQLite's memory and a row have lower limits, at which
+ * only the query fails.
+ */
+#include "server.h"
+
+/* libraries */
+#include <sqlite3.h>
+
+/* lib and utils */
+#include "lib/buf.h"
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "columntypes.h"
+#include "common/keytext.h"
+#include "console/sqlexec.h"
+#include "fiber.h"
+#include "rowsource.h"
+#include "sqlexec_internal.h"
+#include "tables.h"
+
+/* of one value, and of one row; more if a request can be larger */
+#define VALUE_BYTES ((int64_t) 16 * 1024 * 1024)
+/* the memory of the process, in such values */
+#define PROCESS_VALUES 8
+/* SQLite's part of it, for sorting and grouping too: about a million short rows */
+#define SQLITE_VALUES 6
+/*
+ * engine_next() returns about then.
+ *
+ * XXX SQLite does not look at the time while it sorts in memory.  With a
+ * million rows, that takes up to half a second, in which the connection answers
+ * nothing; other connections have their own processes.
+ */
+#define SLICE_US 10000
+/* about 20 us */
+#define INSTRUCTIONS_BETWEEN_RESTS 1000
+
+struct Engine
+{
+	sqlite3    *db;
+	const RowView *view;		/* of the query that runs SQLite at this moment; else NULL */
+	const EngineQuery *paused;	/* the one that fiber.c holds; NULL: none */
+	RowNeeds	needs;			/* of the query that is being prepared */
+	LIST_HEAD(, EngineQuery) holders;	/* queries that hold a version */
+};
+
+struct EngineQuery
+{
+	Engine	   *engine;
+	sqlite3_stmt *stmt;
+	const ConsoleColumn *columns;
+	uint32_t	ncolumns;
+	ConsoleValue *values;
+	size_t	   *offsets;		/* of values in text; see put_value() */
+	Buf			text;			/* of the row, as far as SQLite does not have it */
+
+	RowNeeds	needs;
+	bool		is_running;
+	bool		is_expired;		/* the query runs, but has lost its version */
+	bool		is_recalled;	/* to the raft worker, and not by its age */
+	LIST_ENTRY(EngineQuery) link;	/* in holders, unless it is expired */
+	int64_t		end_ms;			/* of its time to hold the version */
+	StoreHold	hold;
+	RowView		view;
+	int			rc;				/* of the last sqlite3_step() */
+};
+
+static int64_t value_bytes(void);
+static bool set_up(Engine *engine);
+static void set_limits(sqlite3 *db);
+static int	authorize_action(void *unused, int action, const char *a, const char *b,
+							 const char *database, const char *trigger);
+static int	on_progress(void *unused);
+static void complete_columns(EngineQuery *query, Statement *statement, MemContext *mcx);
+static PgType type_of_column(sqlite3_stmt *stmt, int i);
+static bool bind(EngineQuery *query, const ConsoleValue *parameters, uint32_t n,
+				 ConsoleError *error);
+static void let_go(EngineQuery *query);
+static void step(void *arg);
+static bool read_row(EngineQuery *query);
+static bool put_value(Buf *out, sqlite3_stmt *stmt, int i, PgType type);
+static void put_number(Buf *out, int64_t number);
+static void put_real(Buf *out, double real);
+
+/* Set up the fiber and SQLite, while the process may still open files. */
+void
+engine_prepare_process(void)
+{
+	uint8_t		byte;
+
+	if (!fiber_prepare())
+		elog_fatal("no memory for the console: %s", strerror(errno));
+	sqlite3_initialize();
+	/* opens /dev/urandom */
+	sqlite3_randomness(sizeof(byte), &byte);
+	sqlite3_hard_heap_limit64(SQLITE_VALUES * value_bytes());
+	columntypes_prepare();
+}
+
+int64_t
+engine_memory_bytes(void)
+{
+	return PROCESS_VALUES * value_bytes();
+}
+
+/* Open an SQLite database in memory with all tables.  Returns NULL on error. */
+Engine *
+engine_open(ConsoleError *error)
+{
+	Engine	   *engine = xcalloc(1, sizeof(*engine));
+	int			rc = sqlite3_open_v2(":memory:", &engine->db,
+									 SQLITE_OPEN_READWRITE | SQLITE_OPEN_MEMORY |
+									 SQLITE_OPEN_NOMUTEX, NULL);
+
+	if (rc == SQLITE_OK && set_up(engine))
+		return engine;
+	(void) engine_fail(engine->db, sqlite3_errcode(engine->db), error);
+	engine_close(engine);
+	return NULL;
+}
+
+void
+engine_close(Engine *engine)
+{
+	int			rc = sqlite3_close(engine->db);
+
+	/* a query that was not forgotten */
+	Assert(rc == SQLITE_OK);
+	(void) rc;
+	free(engine);
+}
+
+/*
+ * Compile a query, and complete the statement's list of columns.  Returns NULL
+ * on error.
+ */
+EngineQuery *
+engine_prepare(Engine *engine, Statement *statement, MemContext *mcx, ConsoleError *error)
+{
+	EngineQuery *query;
+	sqlite3_stmt *stmt = NULL;
+	int			rc;
+
+	Assert(statement->sqlite != NULL);
+	Assert(!fiber_is_paused());
+	engine->needs = (RowNeeds) {0};
+	rc = sqlite3_prepare_v3(engine->db, statement->sqlite, -1, SQLITE_PREPARE_PERSISTENT,
+							&stmt, NULL);
+	if (rc != SQLITE_OK)
+	{
+		(void) engine_fail(engine->db, rc, error);
+		return NULL;
+	}
+	query = mcx_alloc0(mcx, sizeof(*query));
+	query->engine = engine;
+	query->needs = engine->needs;
+	query->stmt = stmt;
+	buf_init(&query->text, NULL);
+	complete_columns(query, statement, mcx);
+	return query;
+}
+
+bool
+engine_reads_tokens(const EngineQuery *query)
+{
+	return query->needs.tokens;
+}
+
+bool
+engine_reads_keys(const EngineQuery *query)
+{
+	return query->needs.stored_keys;
+}
+
+/*
+ * Bind the parameters, and hold the current version of the store for at most
+ * snapshot_max_age.
+ */
+bool
+engine_begin(EngineQuery *query, const EngineReader *reader, const ConsoleValue *parameters,
+			 uint32_t n, ConsoleError *error)
+{
+	Engine	   *engine = query->engine;
+
+	Assert(n == 0 || parameters != NULL);
+	Assert(!query->is_running);
+	if (!bind(query, parameters, n, error))
+		return false;
+	query->view = (RowView) {
+		.version = store_hold(&query->hold),
+		.identity = reader->identity,
+		.user = reader->user,
+		.tokens = reader->tokens,
+		.on_scan = reader->on_scan,
+		.arg = reader->arg,
+		.now_ms = clock_realtime_ms()};
+	query->end_ms = clock_coarse_ms() + guc_snapshot_max_age;
+	LIST_INSERT_HEAD(&engine->holders, query, link);
+	query->is_running = true;
+	query->is_expired = false;
+	return true;
+}
+
+/*
+ * Compute the next row, which is valid until the next call.  ENGINE_PAUSE means
+ * that the time slice is used up: call again.
+ */
+EngineStep
+engine_next(EngineQuery *query, const ConsoleValue **values, ConsoleError *error)
+{
+	Engine	   *engine = query->engine;
+	bool		is_complete;
+
+	Assert(query->is_running && (engine->paused == NULL || engine->paused == query));
+	if (query->is_expired && query->is_recalled)
+	{
+		(void) console_fail(error, "72000", "the query was ended because its snapshot holds memory "
+							"that the server needs");
+		snprintf(error->hint, sizeof(error->hint), "See the setting snapshot_max_bytes.");
+		return ENGINE_FAILED;
+	}
+	if (query->is_expired)
+	{
+		(void) console_fail(error, "72000", "the query has read one version of the store for too long");
+		snprintf(error->hint, sizeof(error->hint),
+				 "The limit is the setting snapshot_max_age, %" PRId64 " ms.", guc_snapshot_max_age);
+		return ENGINE_FAILED;
+	}
+	engine->view = &query->view;
+	is_complete = fiber_run(step, query, SLICE_US);
+	engine->view = NULL;
+	engine->paused = is_complete ? NULL : query;
+	if (!is_complete)
+		return ENGINE_PAUSE;
+	if (query->rc == SQLITE_DONE)
+		return ENGINE_DONE;
+	if (query->rc != SQLITE_ROW)
+	{
+		(void) engine_fail(engine->db, query->rc, error);
+		return ENGINE_FAILED;
+	}
+	if (!read_row(query))
+	{
+		(void) console_fail(error, "54000", "a row is longer than %" PRId64 " bytes", value_bytes());
+		return ENGINE_FAILED;
+	}
+	*values = query->values;
+	return ENGINE_ROW;
+}
+
+void
+engine_end(EngineQuery *query)
+{
+	if (!query->is_running)
+		return;
+	if (!query->is_expired)
+		let_go(query);
+	query->is_running = false;
+}
+
+/*
+ * Release the versions that queries have held for too long.  These queries fail
+ * at their next step.
+ */
+void
+engine_expire(Engine *engine, int64_t now_ms)
+{
+	EngineQuery *query = LIST_FIRST(&engine->holders);
+
+	while (query != NULL)
+	{
+		EngineQuery *next = LIST_NEXT(query, link);
+
+		query->is_recalled = store_hold_is_recalled(&query->hold);
+		if (now_ms >= query->end_ms || query->is_recalled)
+		{
+			let_go(query);
+			query->is_expired = true;
+		}
+		query = next;
+	}
+}
+
+/* The time for the next engine_expire(), or -1 if no query holds a version. */
+int64_t
+engine_next_expiry_ms(const Engine *engine)
+{
+	const EngineQuery *query;
+	int64_t		next_ms = -1;
+
+	LIST_FOREACH(query, &engine->holders, link)
+	{
+		if (next_ms < 0 || query->end_ms < next_ms)
+			next_ms = query->end_ms;
+	}
+	return next_ms;
+}
+
+bool
+engine_is_expired(const EngineQuery *query)
+{
+	return query->is_expired;
+}
+
+void
+engine_forget(EngineQuery *query)
+{
+	engine_end(query);
+	(void) sqlite3_finalize(query->stmt);
+	query->stmt = NULL;
+}
+
+/* ---- setting up ---- */
+
+static int64_t
+value_bytes(void)
+{
+	/* a value in hexadecimal, with \x */
+	int64_t		largest = 2 * guc_max_request_bytes + 2;
+
+	return largest > VALUE_BYTES ? largest : VALUE_BYTES;
+}
+
+/* Give a new SQLite connection its limits, functions, tables and authorizer. */
+static bool
+set_up(Engine *engine)
+{
+	static const char *kept[] = {"json_each", NULL};
+	sqlite3    *db = engine->db;
+	const RowSource *source;
+	int			rc;
+
+	set_limits(db);
+	rc = sqlite3_exec(db, "PRAGMA temp_store = MEMORY; PRAGMA trusted_schema = OFF", NULL,
+					  NULL, NULL);
+	if (rc == SQLITE_OK)
+		rc = sqlite3_drop_modules(db, kept);
+	if (rc == SQLITE_OK)
+		rc = keytext_register(db);
+	if (rc == SQLITE_OK)
+		rc = functions_register(db, &engine->view);
+	for (uint32_t i = 0; rc == SQLITE_OK && (source = tables_get(i)) != NULL; i++)
+		rc = rowsource_register(db, source, &engine->view, &engine->needs);
+	/*
+	 * this table declares itself at its first use, which the authorizer
+	 * would refuse
+	 */
+	if (rc == SQLITE_OK)
+		rc = sqlite3_exec(db, "SELECT 1 FROM json_each('[]')", NULL, NULL, NULL);
+	if (rc == SQLITE_OK)
+		rc = sqlite3_set_authorizer(db, authorize_action, NULL);
+	sqlite3_progress_handler(db, INSTRUCTIONS_BETWEEN_RESTS, on_progress, NULL);
+	return rc == SQLITE_OK;
+}
+
+/*
+ * Turn off the features of SQLite that a client must not use, and limit sizes.
+ */
+static void
+set_limits(sqlite3 *db)
+{
+	/* a misspelt "column" is an error, and not a string */
+	sqlite3_db_config(db, SQLITE_DBCONFIG_DQS_DML, 0, NULL);
+	sqlite3_db_config(db, SQLITE_DBCONFIG_DQS_DDL, 0, NULL);
+	sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 0, NULL);
+	sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, 1, NULL);
+	sqlite3_limit(db, SQLITE_LIMIT_ATTACHED, 0);
+	sqlite3_limit(db, SQLITE_LIMIT_SQL_LENGTH, SQL_MAX_WORK_BYTES);
+	sqlite3_limit(db, SQLITE_LIMIT_LENGTH, (int) value_bytes());
+	sqlite3_limit(db, SQLITE_LIMIT_WORKER_THREADS, 0);
+}
+
+/*
+ * The grammar lets only queries through.  This is the second lock: whatever
+ * SQLite has understood, it may only read our tables and call the functions
+ * of sqlfunctionlist.h.
+ */
+static int
+authorize_action(void *unused, int action, const char *a, const char *b, const char *database,
+				 const char *trigger)
+{
+	if (rowsource_is_declaring())
+		return SQLITE_OK;
+	switch (action)
+	{
+		case SQLITE_SELECT:
+		case SQLITE_RECURSIVE:
+			return SQLITE_OK;
+		case SQLITE_READ:
+			/*
+			 * of many tables it is an address in shared memory, which would
+			 * help an attacker
+			 */
+			return strcmp(b, "ROWID") == 0 || sqlite3_strnicmp(a, "sqlite_", 7) == 0 ||
+				sqlite3_strnicmp(a, "pragma_", 7) == 0 ? SQLITE_DENY : SQLITE_OK;
+		case SQLITE_FUNCTION:
+			return functions_is_listed(b) ? SQLITE_OK : SQLITE_DENY;
+		default:
+			return SQLITE_DENY;
+	}
+}
+
+/* SQLite ends the statement if the result is not 0. */
+static int
+on_progress(void *unused)
+{
+	return !fiber_rest();
+}
+
+/* ---- columns and parameters ---- */
+
+/* The grammar knows the types of expressions, SQLite those of columns. */
+static void
+complete_columns(EngineQuery *query, Statement *statement, MemContext *mcx)
+{
+	uint32_t	n = (uint32_t) sqlite3_column_count(query->stmt);
+	ConsoleColumn *columns = mcx_alloc0(mcx, (n + 1) * sizeof(*columns));
+
+	for (uint32_t i = 0; i < n; i++)
+	{
+		columns[i].name = mcx_strdup(mcx, sqlite3_column_name(query->stmt, (int) i));
+		if (statement->ncolumns == n)
+			columns[i].type = statement->columns[i].type;
+		if (columns[i].type == PG_UNKNOWN)
+			columns[i].type = type_of_column(query->stmt, (int) i);
+	}
+	statement->columns = columns;
+	statement->ncolumns = n;
+	query->columns = columns;
+	query->ncolumns = n;
+	query->values = mcx_alloc0(mcx, (n + 1) * sizeof(*query->values));
+	query->offsets = mcx_alloc0(mcx, (n + 1) * sizeof(*query->offsets));
+}
+
+/*
+ * The type that clients are told for a result column; text if SQLite knows
+ * none.
+ */
+static PgType
+type_of_column(sqlite3_stmt *stmt, int i)
+{
+	PgType		type = rowsource_type(sqlite3_column_decltype(stmt, i));
+
+	switch (type)
+	{
+		case PG_UNKNOWN:
+			return PG_TEXT;
+		case PG_REGPROC:
+		case PG_REGTYPE:
+			/* clients know a number by this type */
+			return PG_OID;
+		default:
+			return type;
+	}
+}
+
+/* Parameters are texts.  SQLite makes a number of them beside a column of numbers. */
+static bool
+bind(EngineQuery *query, const ConsoleValue *parameters, uint32_t n, ConsoleError *error)
+{
+	int			rc = SQLITE_OK;
+
+	for (uint32_t i = 0; i < n && rc == SQLITE_OK; i++)
+	{
+		const ConsoleValue *p = &parameters[i];
+
+		/* the statement may not use the last ones */
+		if (i >= (uint32_t) sqlite3_bind_parameter_count(query->stmt))
+			break;
+		if (p->is_null)
+			rc = sqlite3_bind_null(query->stmt, (int) i + 1);
+		else
+			rc = sqlite3_bind_text64(query->stmt, (int) i + 1,
+									 p->text.len == 0 ? "" : (const char *) p->text.data,
+									 p->text.len, SQLITE_TRANSIENT, SQLITE_UTF8);
+	}
+	return rc == SQLITE_OK || engine_fail(query->engine->db, rc, error);
+}
+
+/* ---- rows ---- */
+
+/* Stop a query, even a paused one, and release its version of the store. */
+static void
+let_go(EngineQuery *query)
+{
+	Assert(!query->is_expired);
+	query->engine->view = &query->view;
+	if (query->engine->paused == query)
+	{
+		fiber_cancel();
+		query->engine->paused = NULL;
+	}
+	/* SQLite may have pointers into the store until then */
+	(void) sqlite3_reset(query->stmt);
+	(void) sqlite3_clear_bindings(query->stmt);
+	query->engine->view = NULL;
+	store_release(&query->hold);
+	buf_free(&query->text);
+	LIST_REMOVE(query, link);
+}
+
+/* Runs in the fiber. */
+static void
+step(void *arg)
+{
+	EngineQuery *query = arg;
+
+	query->rc = sqlite3_step(query->stmt);
+}
+
+/*
+ * Texts are SQLite's own memory, which is good until the next step.  Converted
+ * values go to query->text, which may move while it grows.  So its pointers are
+ * set last.
+ *
+ * Returns false if the row is too long.  SQLite's limit does not ensure that,
+ * because many columns can share the memory of one value.
+ */
+static bool
+read_row(EngineQuery *query)
+{
+	int64_t		row_bytes = 0;
+
+	query->text.len = 0;
+	for (uint32_t i = 0; i < query->ncolumns; i++)
+	{
+		ConsoleValue *value = &query->values[i];
+
+		query->offsets[i] = query->text.len;
+		value->is_null = sqlite3_column_type(query->stmt, (int) i) == SQLITE_NULL;
+		value->text = BYTES_EMPTY;
+		if (value->is_null || put_value(&query->text, query->stmt, (int) i,
+										query->columns[i].type))
+			continue;
+		value->text.data = sqlite3_column_blob(query->stmt, (int) i);
+		value->text.len = (size_t) sqlite3_column_bytes(query->stmt, (int) i);
+	}
+	for (uint32_t i = 0; i < query->ncolumns; i++)
+	{
+		ConsoleValue *value = &query->values[i];
+		size_t		end = i + 1 < query->ncolumns ? query->offsets[i + 1] : query->text.len;
+
+		if (end > query->offsets[i])
+			value->text = bytes_make(query->text.data + query->offsets[i],
+									 end - query->offsets[i]);
+		row_bytes += (int64_t) value->text.len;
+	}
+	return row_bytes <= value_bytes();
+}
+
+/*
+ * Write a value in PostgreSQL's form.  False: it is a text, and nothing was
+ * written.
+ */
+static bool
+put_value(Buf *out, sqlite3_stmt *stmt, int i, PgType type)
+{
+	int			kind = sqlite3_column_type(stmt, i);
+
+	if (kind == SQLITE_BLOB)
+	{
+		/* the call of sqlite3_column_bytes() must be the second one */
+		const void *data = sqlite3_column_blob(stmt, i);
+
+		keytext_put_hex(out, bytes_make(data, (size_t) sqlite3_column_bytes(stmt, i)));
+	}
+	else if (kind == SQLITE_INTEGER && type == PG_BOOL)
+		buf_put_u8(out, sqlite3_column_int(stmt, i) != 0 ? 't' : 'f');
+	else if (kind == SQLITE_INTEGER)
+		put_number(out, sqlite3_column_int64(stmt, i));
+	else if (kind == SQLITE_FLOAT)
+		put_real(out, sqlite3_column_double(stmt, i));
+	else
+		return false;
+	return true;
+}
+
+/* Rows have many numbers, and printf() would take half of the time. */
+static void
+put_number(Buf *out, int64_t number)
+{
+	uint64_t	rest = number < 0 ? -(uint64_t) number : (uint64_t) number;
+	char		text[24];
+	char	   *at = text + sizeof(text);
+
+	do
+		*--at = (char) ('0' + rest % 10);
+	while ((rest /= 10) > 0);
+	if (number < 0)
+		*--at = '-';
+	buf_append(out, at, (size_t) (text + sizeof(text) - at));
+}
+
+/* The shortest form that is read as the same number. */
+static void
+put_real(Buf *out, double real)
+{
+	char		text[64];
+
+	for (int digits = 15; digits <= 17; digits++)
+	{
+		snprintf(text, sizeof(text), "%.*g", digits, real);
+		if (strtod(text, NULL) == real)
+			break;
+	}
+	buf_append(out, text, strlen(text));
+}

@@ -1,0 +1,98 @@
+/*
+ * tables_corrupt.c
+ *	  The table comparisons: the hashes of the members' tables, and which differ.
+ */
+#include "server.h"
+
+/* this layer and below */
+#include "raftworker/corrupt/corrupt_status.h"
+#include "rowaccess.h"
+#include "state/membership/member.h"
+#include "tables.h"
+
+typedef struct ComparisonScan
+{
+	uint32_t	i;				/* rows given */
+	Findings	findings;
+} ComparisonScan;
+
+static const char *const results[] = {
+	[STANDING_MISSING] = "missing",
+	[STANDING_OTHER_RELEASE] = "other release",
+	[STANDING_UNDECIDED] = "no majority",
+	[STANDING_EQUAL] = "equal",
+	[STANDING_DIFFERS] = "differs",
+};
+
+/* A round has a row for each member and table; this is row i. */
+static void
+put_comparison(RowScan *scan, RowValue *row, const Round *round, uint32_t i)
+{
+	const ComparisonScan *s = scan->state;
+	const RoundMember *member = &round->members[i / DIGEST_TABLES];
+	const MemberEntry *entry = member_find(scan->view->version, member->id);
+	DigestTable table = i % DIGEST_TABLES;
+
+	row[0] = row_time(round->at_ms);
+	row[1] = row_number((int64_t) round->index);
+	row[2] = row_number(round == &s->findings.latest);
+	row[3] = row_text(bytes_from_cstr(mcx_printf(row_memory(scan), "%" PRIx64, member->id)));
+	if (entry != NULL)
+		row[4] = row_stored(member_info(entry).name);
+	row[5] = row_literal(digest_table_name(table));
+	/* a hash lets its reader test guesses of the data */
+	if (round_has_digest(member) && row_access_role(scan->view, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT)))
+		row[6] = row_text(bytes_from_cstr(mcx_printf(row_memory(scan), "%016" PRIx64,
+													 member->digest.hashes[table])));
+	row[7] = row_literal(results[round_table_standing(round, member, table)]);
+}
+
+/*
+ * The next row of comparisons: the latest round first, then the last round that
+ * found a difference.
+ */
+static RowStep
+comparisons_next(RowScan *scan, RowValue *row)
+{
+	ComparisonScan *s = scan->state;
+	const Round *latest = &s->findings.latest;
+	const Round *difference = &s->findings.difference;
+	uint32_t	i = s->i++;
+
+	if (!row_access_server(scan->view))
+		return ROW_END;
+	if (i == 0)
+		findings_read(&s->findings);
+	if (i < latest->nmembers * DIGEST_TABLES)
+	{
+		put_comparison(scan, row, latest, i);
+		return ROW_FOUND;
+	}
+	i -= latest->nmembers * DIGEST_TABLES;
+	if (difference->index == latest->index || i >= difference->nmembers * DIGEST_TABLES)
+		return ROW_END;
+	put_comparison(scan, row, difference, i);
+	return ROW_FOUND;
+}
+
+static const RowColumn comparisons_columns[] = {
+	ROW_COLUMN("at", PG_TIMESTAMPTZ, "When this member had hashed its tables."),
+	ROW_COLUMN("log_index", PG_INT8, "The entry of the log at which the members were compared."),
+	ROW_COLUMN("is_latest", PG_BOOL, "Whether it is the latest comparison."),
+	ROW_COLUMN("member", PG_TEXT, "Id of a member."),
+	ROW_COLUMN_OR_NULL("name", PG_TEXT, "Its name, unless it was removed."),
+	ROW_COLUMN("table_name", PG_TEXT, "The part of its state that was hashed."),
+	ROW_COLUMN_OR_NULL("hash", PG_TEXT, "The hash, if the member has reported one and the reader may take snapshots."),
+	ROW_COLUMN("result", PG_TEXT, "equal, differs (from the majority), no majority, missing, or other release."),
+};
+
+const RowSource table_comparisons = {
+	.schema = "public",
+	.name = "comparisons",
+	.oid = 20040,
+	.comment = "The latest comparison of the members, and the latest that found a difference.",
+	ROW_COLUMNS(comparisons_columns),
+	.usual_rows = 3 * DIGEST_TABLES,
+	.state_bytes = sizeof(ComparisonScan),
+	.next = comparisons_next,
+};

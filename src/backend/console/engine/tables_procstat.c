@@ -1,0 +1,124 @@
+/*
+ * tables_procstat.c
+ *	  What processes show of themselves on their boards (storage/ipc/procstat.h):
+ *	  watches, log.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "lib/buf.h"
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "common/keytext.h"
+#include "rowaccess.h"
+#include "storage/ipc/procstat_log.h"
+#include "storage/ipc/procstat_watch.h"
+#include "tables.h"
+
+/* ---- watches ---- */
+
+typedef struct WatchesScan
+{
+	uint32_t	position;
+	WatchboardEntry entry;
+} WatchesScan;
+
+/*
+ * The next row of watches.  Only a reader who may see the user sees the keys.
+ */
+static RowStep
+watches_next(RowScan *scan, RowValue *row)
+{
+	WatchesScan *s = scan->state;
+	const WatchboardEntry *entry = &s->entry;
+	KeyRange	range;
+	int32_t		pid;
+	bool		is_own;
+	Buf			keys;
+
+	if (!watchboard_next(&s->position, &s->entry, &pid))
+		return ROW_END;
+	is_own = row_access_slot_user(scan->view, entry->user);
+	if (!is_own && !row_access_server(scan->view))
+		return ROW_HIDDEN;
+	range = (KeyRange) {
+		.kind = (KeyRangeKind) entry->range_kind,
+		.begin = bytes_make(entry->begin, entry->begin_len),
+		.end = bytes_make(entry->end, entry->end_len),
+	};
+	buf_init(&keys, row_memory(scan));
+	keytext_put_range(&keys, &range);
+	scan->rowid = s->position;
+	row[0] = row_number(pid);
+	row[1] = row_text(bytes_from_cstr(entry->user));
+	if (is_own)
+		row[2] = row_text(buf_bytes(&keys));
+	row[3] = row_time(entry->began_ms);
+	return ROW_FOUND;
+}
+
+static const RowColumn watches_columns[] = {
+	ROW_COLUMN("pid", PG_INT4, "Process of the connection, as in sessions."),
+	ROW_COLUMN("username", PG_TEXT, "Who watches; empty: nobody was logged in."),
+	ROW_COLUMN_OR_NULL("keys", PG_TEXT, "What is watched, as GRANT takes it; long keys are cut.  Of others, administrators see it."),
+	ROW_COLUMN("since", PG_TIMESTAMPTZ, "When the watch began."),
+};
+
+const RowSource table_watches = {
+	.schema = "public",
+	.name = "watches",
+	.oid = 20023,
+	.comment = "Watches of clients, at most 500 of each connection.",
+	ROW_COLUMNS(watches_columns),
+	.usual_rows = 100,
+	.state_bytes = sizeof(WatchesScan),
+	.next = watches_next,
+};
+
+/* ---- log ---- */
+
+typedef struct LogScan
+{
+	uint32_t	position;
+	LogboardLine line;
+} LogScan;
+
+/* The next row of log, for readers who may observe the server. */
+static RowStep
+log_next(RowScan *scan, RowValue *row)
+{
+	static const char *const levels[] = {"debug", "info", "warning", "error", "fatal", "panic"};
+	LogScan    *s = scan->state;
+	const LogboardLine *line = &s->line;
+
+	if (!row_access_server(scan->view) || !logboard_next(&s->position, &s->line))
+		return ROW_END;
+	scan->rowid = s->position;
+	row[0] = row_time(line->at_ms);
+	row[1] = row_literal(line->level >= 0 && line->level < (int32_t) lengthof(levels) ?
+						 levels[line->level] : NULL);
+	row[2] = row_text(bytes_from_cstr(line->process));
+	row[3] = row_number(line->pid);
+	row[4] = row_text(bytes_from_cstr(line->message));
+	return ROW_FOUND;
+}
+
+static const RowColumn log_columns[] = {
+	ROW_COLUMN("at", PG_TIMESTAMPTZ, "When it was written."),
+	ROW_COLUMN("level", PG_TEXT, "info, warning, error, fatal or panic."),
+	ROW_COLUMN("process", PG_TEXT, "The process that wrote it."),
+	ROW_COLUMN("pid", PG_INT4, "Its number."),
+	ROW_COLUMN("message", PG_TEXT, "What it wrote; long ones are cut."),
+};
+
+const RowSource table_log = {
+	.schema = "public",
+	.name = "log",
+	.oid = 20024,
+	.comment = "The last 50 log lines of each process.",
+	ROW_COLUMNS(log_columns),
+	.usual_rows = 500,
+	.state_bytes = sizeof(LogScan),
+	.next = log_next,
+};

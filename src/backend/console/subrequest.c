@@ -1,0 +1,358 @@
+/*
+ * subrequest.c
+ *	  Requests that the console makes for its user.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "lib/jsontext.h"
+#include "utils/guc.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authstore/authstore.h"
+#include "request/dispatch/dispatch.h"
+#include "request/handler.h"
+#include "request/identify.h"
+#include "request/lifecycle.h"
+#include "request/request_internal.h"
+#include "request/status.h"
+#include "subrequest.h"
+
+struct Ask
+{
+	MemContext *mcx;
+	const Credentials *credentials;
+	Request    *req;			/* NULL: none is running */
+	AskDoneFn	done;
+	void	   *arg;
+	uint64_t	revocations;	/* counted when req began */
+	MemContext *identity_mcx;
+	Identity	identity;
+	uint64_t	identity_revocations;	/* the same for the request that found it */
+	Inquiry		inquiry;		/* of ask_service(); its texts are in the request's memory */
+	const LogOp *op;			/* of ask_propose() */
+	const KeyRange *keys;		/* of ask_reader() and ask_scan() */
+	Buf			audit_members;	/* of ask_set_statement() */
+};
+
+/* an event has a limited size, and no valid target is longer */
+#define MAX_TARGET_BYTES 128
+
+static void on_finished(Request *req);
+static Request *make_request(Ask *ask, const RpcInfo *rpc, AskDoneFn done, void *arg);
+static ReqResult wait_for_version(Request *req);
+static ReqResult note_reader(Request *req);
+static ReqResult note_scan(Request *req);
+static ReqResult permit_anybody(Request *req);
+static ReqResult consult_service(Request *req);
+static ReqResult propose(Request *req);
+static ReqResult on_service(Request *req, const Verdict *verdict);
+static ErrCode authorize_for(Request *req, AccessOp need, const KeyRange *keys);
+static AccessOp console_need(void);
+
+static const RequestOps request_ops = {.finished = on_finished};
+
+/* not in rpclist.h, because no client can call it */
+static const RpcInfo select_rpc = {
+	.id = RPC_NONE,
+	.service = "claviger.Console",
+	.method = "Select",
+	.kind = RPC_UNARY,
+	.flags = RPC_FLAG_NO_HEADER,
+};
+static const RpcInfo connect_rpc = {
+	.id = RPC_NONE,
+	.service = "claviger.Console",
+	.method = "Connect",
+	.kind = RPC_UNARY,
+	.flags = RPC_FLAG_NO_HEADER | RPC_FLAG_OPEN,
+};
+static const RpcInfo service_rpc = {
+	.id = RPC_NONE,
+	.service = "claviger.Console",
+	.method = "Administer",
+	.kind = RPC_UNARY,
+	.flags = RPC_FLAG_NO_HEADER,
+};
+
+Ask *
+ask_create(MemContext *mcx, const Credentials *credentials)
+{
+	Ask		   *ask = mcx_alloc0(mcx, sizeof(*ask));
+
+	ask->mcx = mcx;
+	ask->credentials = credentials;
+	buf_init(&ask->audit_members, mcx);
+	return ask;
+}
+
+void
+ask_free(Ask *ask)
+{
+	ask_cancel(ask);
+	mcx_destroy(ask->identity_mcx);
+	ask->identity_mcx = NULL;
+}
+
+void
+ask_set_statement(Ask *ask, const char *tag, Bytes target)
+{
+	ask->audit_members.len = 0;
+	if (tag == NULL)
+		return;
+	buf_printf(&ask->audit_members, ",\"statement\":");
+	json_put_string(&ask->audit_members, bytes_from_cstr(tag));
+	if (target.len == 0 || target.len > MAX_TARGET_BYTES)
+		return;
+	buf_printf(&ask->audit_members, ",\"target\":");
+	json_put_string(&ask->audit_members, target);
+}
+
+void
+ask_set_value(Ask *ask, Bytes value)
+{
+	buf_printf(&ask->audit_members, ",\"value\":");
+	if (value.data == NULL)
+		buf_printf(&ask->audit_members, "null");
+	else
+		json_put_string(&ask->audit_members, bytes_make(value.data, size_min(value.len, GUC_ALTER_MAX_BYTES)));
+}
+
+void
+ask_rpc(Ask *ask, RpcId rpc, ProtobufCMessage *message, AskDoneFn done, void *arg)
+{
+	dispatch_unpacked(make_request(ask, rpc_info(rpc), done, arg), message);
+}
+
+void
+ask_reader(Ask *ask, const KeyRange *keys, AskDoneFn done, void *arg)
+{
+	Request    *req = make_request(ask, &select_rpc, done, arg);
+
+	ask->keys = keys;
+	request_begin(req);
+	request_settle(req, request_run(req, wait_for_version));
+}
+
+void
+ask_observer(Ask *ask, AskDoneFn done, void *arg)
+{
+	Request    *req = make_request(ask, &select_rpc, done, arg);
+
+	ask->keys = NULL;
+	request_begin(req);
+	request_settle(req, request_run_confirmed(req, note_reader));
+}
+
+bool
+ask_is_still_admitted(const Ask *ask)
+{
+	AccessOp	need = console_need();
+	ErrCode		error = authorize(store_pin(), &ask->identity, &(AccessList) {.ops = &need,.n = 1});
+
+	store_unpin();
+	return error == ERR_NONE && ask->identity_revocations == requests_count_revocations();
+}
+
+void
+ask_scan(Ask *ask, const KeyRange *range, AskDoneFn done, void *arg)
+{
+	Request    *req = make_request(ask, &select_rpc, done, arg);
+
+	ask->keys = range;
+	request_begin(req);
+	request_settle(req, request_identify(req, note_scan));
+}
+
+void
+ask_catch_up(Ask *ask, AskDoneFn done, void *arg)
+{
+	Request    *req = make_request(ask, &connect_rpc, done, arg);
+
+	request_begin(req);
+	request_settle(req, request_run_confirmed(req, permit_anybody));
+}
+
+void
+ask_service(Ask *ask, const Inquiry *inquiry, AskDoneFn done, void *arg)
+{
+	Request    *req = make_request(ask, &service_rpc, done, arg);
+
+	ask->inquiry = *inquiry;
+	ask->inquiry.user = mcx_bytes_dup(req->mcx, inquiry->user);
+	ask->inquiry.secret = mcx_bytes_dup(req->mcx, inquiry->secret);
+	request_begin(req);
+	request_settle(req, request_identify(req, consult_service));
+}
+
+void
+ask_propose(Ask *ask, const LogOp *op, AskDoneFn done, void *arg)
+{
+	Request    *req = make_request(ask, &service_rpc, done, arg);
+
+	ask->op = op;
+	request_begin(req);
+	request_settle(req, request_identify(req, propose));
+}
+
+bool
+ask_is_running(const Ask *ask)
+{
+	return ask->req != NULL;
+}
+
+void
+ask_cancel(Ask *ask)
+{
+	Request    *req = ask->req;
+
+	ask->req = NULL;
+	if (req != NULL)
+		request_cancel(req);
+}
+
+/*
+ * Create a request with the session's credentials.  An Ask has one request at a
+ * time.
+ */
+static Request *
+make_request(Ask *ask, const RpcInfo *rpc, AskDoneFn done, void *arg)
+{
+	Request    *req = request_create(ask->mcx, rpc, &request_ops, ask);
+	const Credentials *credentials = ask->credentials;
+
+	Assert(done != NULL);
+	Assert(ask->req == NULL);
+	req->protocol.credentials = (Credentials) {
+		.has_token = credentials->has_token,
+		.token = mcx_bytes_dup(req->mcx, credentials->token),
+		.common_name = mcx_bytes_dup(req->mcx, credentials->common_name),
+	};
+	req->audit.members = mcx_bytes_dup(req->mcx, buf_bytes(&ask->audit_members));
+	ask->req = req;
+	ask->revocations = requests_count_revocations();
+	ask->done = done;
+	ask->arg = arg;
+	return req;
+}
+
+/*
+ * Pass the result to the callback.  The answer is valid only during that call.
+ */
+static void
+on_finished(Request *req)
+{
+	Ask		   *ask = req->protocol.state;
+	GrpcStatus	status = {.text = ""};
+	AskResult	result = {
+		.error = req->response.error,
+		.answer = buf_bytes(&req->response.encoded),
+		.identity = &ask->identity,
+		.revocations = ask->revocations,
+	};
+
+	Assert(ask->req == req);
+	if (req->response.error != ERR_NONE)
+		status = status_of_request(req);
+	result.text = status.text;
+	/* `done` may ask again */
+	ask->req = NULL;
+	ask->done(ask->arg, &result);
+	request_destroy(req);
+}
+
+static ReqResult
+wait_for_version(Request *req)
+{
+	return request_read_barrier(req, note_reader);
+}
+
+/* Without rights to any key, users still see their own name and roles. */
+static ReqResult
+note_reader(Request *req)
+{
+	Ask		   *ask = req->protocol.state;
+	ErrCode		error = authorize_for(req, console_need(), ask->keys);
+
+	if (error != ERR_NONE)
+		return request_fail(req, error);
+	mcx_destroy(ask->identity_mcx);
+	ask->identity_mcx = mcx_create(ask->mcx, "reader");
+	ask->identity = identity_copy(ask->identity_mcx, &req->auth.identity);
+	ask->identity_revocations = ask->revocations;
+	return REQ_DONE;
+}
+
+static ReqResult
+note_scan(Request *req)
+{
+	const Ask  *ask = req->protocol.state;
+	AccessOp	need = console_need();
+	const AccessList access = {.ops = &need,.n = 1,.scan = ask->keys,.mcx = req->mcx};
+	ErrCode		error = request_authorize(req, store_pin(), &access);
+
+	store_unpin();
+	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);
+}
+
+static ReqResult
+permit_anybody(Request *req)
+{
+	ErrCode		error = authorize_for(req, (AccessOp) {.need = NEED_NOBODY}, NULL);
+
+	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);
+}
+
+static ReqResult
+consult_service(Request *req)
+{
+	const Ask  *ask = req->protocol.state;
+	ErrCode		error = authorize_for(req, (AccessOp) {.need = NEED_ADMIN}, NULL);
+
+	return error == ERR_NONE ? request_consult(req, &ask->inquiry, on_service) :
+		request_fail(req, error);
+}
+
+static ReqResult
+propose(Request *req)
+{
+	const Ask  *ask = req->protocol.state;
+	LogOp		op = *ask->op;
+
+	return request_propose(req, &op, NULL);
+}
+
+static ReqResult
+on_service(Request *req, const Verdict *verdict)
+{
+	if (verdict->error != ERR_NONE)
+		return request_fail(req, verdict->error);
+	buf_append(&req->response.body, verdict->text.data, verdict->text.len);
+	return REQ_DONE;
+}
+
+/*
+ * Check one need on the current version, and READ on keys unless that is NULL.
+ */
+static ErrCode
+authorize_for(Request *req, AccessOp need, const KeyRange *keys)
+{
+	const StoreVersion *v = store_pin();
+	AccessList	access;
+	ErrCode		error;
+
+	access_init(&access, req->mcx);
+	access_add_name(&access, need.need, need.name);
+	if (keys != NULL)
+		access_add_range(&access, NEED_READ, keys);
+	error = request_authorize(req, v, &access);
+	store_unpin();
+	return error;
+}
+
+static AccessOp
+console_need(void)
+{
+	return (AccessOp) {.need = NEED_ROLE_OR_ADMIN,.name = BYTES_LITERAL(AUTH_ROLE_CONSOLE)};
+}

@@ -1,0 +1,704 @@
+/*
+ * conn.c
+ *	  One connection as a stream of bytes, plain or TLS.
+ *
+ * OpenSSL reads and writes through a BIO that is defined here.  OpenSSL's own
+ * socket BIO uses write(), which raises SIGPIPE when the client has closed the
+ * connection.
+ */
+#include "server.h"
+
+/* system */
+#include <arpa/inet.h>
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <pthread.h>
+#include <stdarg.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+/* libraries */
+#include <openssl/bio.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+
+/* lib and utils */
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "net/conn.h"
+#include "net/tls/tls.h"
+
+/* how many unread bytes are discarded before close(); see drain() */
+#define DRAIN_BYTES 65536
+/* RFC 8446, 5.1: the type of the record that a TLS client begins with */
+#define TLS_HANDSHAKE_RECORD 0x16
+#define STARTUP_BYTES 8
+
+/*
+ * PostgreSQL's protocol, "Message Formats": a client that wants encryption asks
+ * for it before anything else, in clear.  The answer is one byte.
+ */
+static const uint8_t ssl_request[STARTUP_BYTES] = {0, 0, 0, 8, 4, 210, 22, 47};
+static const uint8_t gssenc_request[STARTUP_BYTES] = {0, 0, 0, 8, 4, 210, 22, 48};
+
+struct Conn
+{
+	int			fd;
+	SSL		   *ssl;			/* NULL: plain */
+	bool		is_tls;
+	bool		may_be_plain;	/* the first byte is not known yet */
+	bool		may_request_tls;	/* as PostgreSQL's clients do */
+	bool		has_requested_gss;
+	uint8_t		startup[STARTUP_BYTES]; /* read to see what the client wants */
+	size_t		startup_len;
+	bool		is_established; /* handshake done */
+	bool		is_broken;		/* no close_notify may follow */
+	bool		has_pending;	/* the last read left decryptable bytes */
+	bool		has_certificate;	/* the client has shown a valid one */
+	uint8_t    *common_name;
+	size_t		common_name_len;
+	char		alpn[16];
+	char		peer[INET6_ADDRSTRLEN + 10];
+	char		error[256];
+};
+
+/* made once; lives as long as the process */
+static BIO_METHOD *socket_bio_method;
+
+static bool attach_tls(Conn *conn, TlsContext *tls);
+static ConnResult find_out_tls(Conn *conn);
+static ConnResult answer_tls_request(Conn *conn);
+static void go_on_plain(Conn *conn);
+static ConnResult receive(Conn *conn, void *data, size_t size, int flags, size_t *got);
+static void remember_handshake(Conn *conn);
+static ConnResult read_plain(Conn *conn, void *data, size_t size, size_t *got);
+static ConnResult write_plain(Conn *conn, const void *data, size_t size,
+							  size_t *sent);
+static ConnResult refuse_certificate(Conn *conn);
+static ConnResult tls_result(Conn *conn, int rc);
+static ConnResult failed(Conn *conn, const char *fmt,...)
+			__attribute__((format(printf, 2, 3)));
+static void name_peer(Conn *conn);
+static void drain(int fd);
+
+static void make_socket_bio_method(void);
+static int	socket_bio_read(BIO *bio, char *data, int size);
+static int	socket_bio_write(BIO *bio, const char *data, int size);
+static long socket_bio_ctrl(BIO *bio, int cmd, long num, void *ptr);
+
+/* If OpenSSL fails here, the connection is returned as broken. */
+Conn *
+conn_create(int fd, TlsContext *tls)
+{
+	Conn	   *conn = xcalloc(1, sizeof(*conn));
+	const int	on = 1;
+
+	Assert(fd >= 0);
+	conn->fd = fd;
+	fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) | O_NONBLOCK);
+	name_peer(conn);
+	/* both fail on a Unix socket, which does not need them */
+	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+	setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
+	conn->is_tls = tls != NULL;
+	if (tls == NULL)
+		conn->is_established = true;
+	else if (!attach_tls(conn, tls))
+		failed(conn, "OpenSSL could not make a session");
+	return conn;
+}
+
+/* Bytes on their way do not count, so a long line stays full. */
+void
+conn_limit_unsent(Conn *conn, int bytes)
+{
+	(void) setsockopt(conn->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes,
+					  sizeof(bytes));
+}
+
+void
+conn_allow_plain(Conn *conn)
+{
+	Assert(conn->is_tls && !conn->is_established);
+	conn->may_be_plain = true;
+}
+
+void
+conn_allow_tls_request(Conn *conn)
+{
+	conn_allow_plain(conn);
+	conn->may_request_tls = true;
+}
+
+void
+conn_expect_host(Conn *conn, const char *host)
+{
+	X509_VERIFY_PARAM *wanted;
+
+	Assert(conn->is_tls && !conn->is_established && host[0] != '\0');
+	if (conn->is_broken)
+		return;
+	wanted = SSL_get0_param(conn->ssl);
+	X509_VERIFY_PARAM_set_hostflags(wanted, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT |
+									X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+	if (X509_VERIFY_PARAM_set1_ip_asc(wanted, host) != 1 &&
+		(X509_VERIFY_PARAM_set1_host(wanted, host, 0) != 1 ||
+		 SSL_set_tlsext_host_name(conn->ssl, host) != 1))
+		failed(conn, "OpenSSL refuses the host name");
+}
+
+/* End TLS if it is intact, and close the socket.  Harmless for NULL. */
+void
+conn_destroy(Conn *conn)
+{
+	if (conn == NULL)
+		return;
+	if (conn->ssl != NULL)
+	{
+		if (conn->is_established && !conn->is_broken)
+			SSL_shutdown(conn->ssl);
+		SSL_free(conn->ssl);
+		ERR_clear_error();
+	}
+	drain(conn->fd);
+	close(conn->fd);
+	free(conn->common_name);
+	free(conn);
+}
+
+int
+conn_fd(const Conn *conn)
+{
+	return conn->fd;
+}
+
+/* Does nothing once the handshake is done. */
+ConnResult
+conn_handshake(Conn *conn)
+{
+	ConnResult	result;
+	int			rc;
+
+	if (conn->is_established)
+		return CONN_OK;
+	if (conn->is_broken)
+		return CONN_FAILED;
+	if (conn->may_be_plain)
+	{
+		result = find_out_tls(conn);
+		if (result != CONN_OK || !conn->is_tls)
+			return result;
+	}
+	ERR_clear_error();
+	rc = SSL_do_handshake(conn->ssl);
+	if (rc == 1)
+	{
+		remember_handshake(conn);
+		return CONN_OK;
+	}
+	result = tls_result(conn, rc);
+	if (result == CONN_FAILED && SSL_get_verify_mode(conn->ssl) != SSL_VERIFY_NONE &&
+		SSL_get_verify_result(conn->ssl) != X509_V_OK)
+		return refuse_certificate(conn);
+	return result;
+}
+
+/* Read up to size bytes without blocking.  Finishes the TLS handshake first. */
+ConnResult
+conn_read(Conn *conn, void *data, size_t size, size_t *got)
+{
+	ConnResult	result;
+	int			rc;
+
+	*got = 0;
+	conn->has_pending = false;
+	if (conn->is_broken)
+		return CONN_FAILED;
+	if (!conn->is_tls)
+		return read_plain(conn, data, size, got);
+	result = conn_handshake(conn);
+	if (result != CONN_OK)
+		return result;
+	ERR_clear_error();
+	rc = SSL_read_ex(conn->ssl, data, size, got);
+	if (rc != 1)
+		return tls_result(conn, rc);
+	/*
+	 * SSL_has_pending() is also true for half a record, so it is asked only
+	 * after a read that returned bytes.
+	 */
+	conn->has_pending = SSL_has_pending(conn->ssl) != 0;
+	return CONN_OK;
+}
+
+/* May send less than size; *sent tells how much. */
+ConnResult
+conn_write(Conn *conn, const void *data, size_t size, size_t *sent)
+{
+	ConnResult	result;
+	int			rc;
+
+	*sent = 0;
+	if (conn->is_broken)
+		return CONN_FAILED;
+	if (size == 0)
+		return CONN_OK;
+	if (!conn->is_tls)
+		return write_plain(conn, data, size, sent);
+	result = conn_handshake(conn);
+	if (result != CONN_OK)
+		return result;
+	ERR_clear_error();
+	rc = SSL_write_ex(conn->ssl, data, size, sent);
+	return rc == 1 ? CONN_OK : tls_result(conn, rc);
+}
+
+bool
+conn_has_pending(const Conn *conn)
+{
+	return conn->has_pending;
+}
+
+const char *
+conn_error(const Conn *conn)
+{
+	return conn->error;
+}
+
+bool
+conn_is_tls(const Conn *conn)
+{
+	return conn->is_tls;
+}
+
+const char *
+conn_alpn(const Conn *conn)
+{
+	return conn->alpn;
+}
+
+Bytes
+conn_common_name(const Conn *conn)
+{
+	return bytes_make(conn->common_name, conn->common_name_len);
+}
+
+void
+conn_certificate_names(const Conn *conn, Buf *names)
+{
+	if (conn->ssl != NULL && conn->is_established)
+		tls_session_names(conn->ssl, names);
+}
+
+bool
+conn_has_certificate(const Conn *conn)
+{
+	return conn->has_certificate;
+}
+
+X509 *
+conn_verified_certificate(const Conn *conn)
+{
+	if (!conn->has_certificate || SSL_get_verify_mode(conn->ssl) == SSL_VERIFY_NONE ||
+		SSL_get_verify_result(conn->ssl) != X509_V_OK)
+		return NULL;
+	return SSL_get0_peer_certificate(conn->ssl);
+}
+
+int64_t
+conn_valid_until_s(const Conn *conn)
+{
+	return conn_verified_certificate(conn) == NULL ? INT64_MAX :
+		tls_session_valid_until_s(conn->ssl);
+}
+
+bool
+conn_is_still_good(const Conn *conn, TlsContext *now)
+{
+	return !conn->is_tls || !conn->is_established ||
+		tls_session_is_still_good(now, conn->ssl);
+}
+
+const char *
+conn_peer_name(const Conn *conn)
+{
+	return conn->peer;
+}
+
+/*
+ * Create the TLS session, which reads and writes through our own BIO.
+ */
+static bool
+attach_tls(Conn *conn, TlsContext *tls)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+	BIO		   *bio;
+
+	pthread_once(&once, make_socket_bio_method);
+	conn->ssl = tls_session_create(tls);
+	if (conn->ssl == NULL || socket_bio_method == NULL)
+		return false;
+	bio = BIO_new(socket_bio_method);
+	if (bio == NULL)
+		return false;
+	BIO_set_data(bio, conn);
+	BIO_set_init(bio, 1);
+	SSL_set_bio(conn->ssl, bio, bio);
+	return true;
+}
+
+/*
+ * Read the first byte, but leave it in the socket.  A client of HTTP without TLS
+ * begins with a letter (of a method, or of HTTP/2's "PRI").
+ */
+static ConnResult
+find_out_tls(Conn *conn)
+{
+	uint8_t		first = 0;
+	size_t		got;
+	ConnResult	result = CONN_OK;
+
+	Assert(conn->ssl != NULL);
+	if (conn->startup_len == 0)
+		result = receive(conn, &first, sizeof(first), MSG_PEEK, &got);
+	if (result != CONN_OK)
+		return result;
+	if (first == TLS_HANDSHAKE_RECORD)
+		conn->may_be_plain = false;
+	else if (conn->may_request_tls)
+		return answer_tls_request(conn);
+	else
+		go_on_plain(conn);
+	return CONN_OK;
+}
+
+/*
+ * Nothing that the client sent in clear together with its request is taken for
+ * a part of the encrypted stream: it is still in the socket, where the TLS
+ * handshake fails on it.
+ */
+static ConnResult
+answer_tls_request(Conn *conn)
+{
+	for (;;)
+	{
+		size_t		got;
+		ConnResult	result = receive(conn, conn->startup + conn->startup_len,
+									 STARTUP_BYTES - conn->startup_len, 0, &got);
+
+		if (result != CONN_OK)
+			return result;
+		conn->startup_len += got;
+		if (conn->startup_len < STARTUP_BYTES)
+			continue;
+		if (memcmp(conn->startup, ssl_request, STARTUP_BYTES) == 0)
+		{
+			conn->may_be_plain = false;
+			return send(conn->fd, "S", 1, MSG_NOSIGNAL) == 1 ? CONN_OK :
+				failed(conn, "could not send: %s", strerror(errno));
+		}
+		if (memcmp(conn->startup, gssenc_request, STARTUP_BYTES) != 0 ||
+			conn->has_requested_gss)
+		{
+			go_on_plain(conn);
+			return CONN_OK;
+		}
+		conn->has_requested_gss = true;
+		conn->startup_len = 0;
+		if (send(conn->fd, "N", 1, MSG_NOSIGNAL) != 1)
+			return failed(conn, "could not send: %s", strerror(errno));
+	}
+}
+
+static void
+go_on_plain(Conn *conn)
+{
+	SSL_free(conn->ssl);
+	conn->ssl = NULL;
+	conn->is_tls = false;
+	conn->may_be_plain = false;
+	conn->is_established = true;
+}
+
+/* Copy what the handshake has found out: ALPN and the certificate's name. */
+static void
+remember_handshake(Conn *conn)
+{
+	const unsigned char *alpn;
+	unsigned	len;
+
+	Assert(!conn->is_established);
+	conn->is_established = true;
+	SSL_get0_alpn_selected(conn->ssl, &alpn, &len);
+	if (len > 0 && len < sizeof(conn->alpn))
+		memcpy(conn->alpn, alpn, len);
+	conn->has_certificate = SSL_get0_peer_certificate(conn->ssl) != NULL;
+	if (!tls_session_common_name(conn->ssl, &conn->common_name,
+								 &conn->common_name_len))
+	{
+		conn->common_name = NULL;
+		conn->common_name_len = 0;
+	}
+	/* the client may have sent bytes together with the end of the handshake */
+	conn->has_pending = SSL_has_pending(conn->ssl) != 0;
+}
+
+/* Bytes that were read ahead at the start of the connection come first. */
+static ConnResult
+read_plain(Conn *conn, void *data, size_t size, size_t *got)
+{
+	Assert(!conn->is_tls);
+	if (conn->startup_len == 0 || size == 0)
+		return receive(conn, data, size, 0, got);
+	*got = size_min(size, conn->startup_len);
+	memcpy(data, conn->startup, *got);
+	conn->startup_len -= *got;
+	memmove(conn->startup, conn->startup + *got, conn->startup_len);
+	conn->has_pending = conn->startup_len > 0;
+	return CONN_OK;
+}
+
+/* flags: of recv() */
+static ConnResult
+receive(Conn *conn, void *data, size_t size, int flags, size_t *got)
+{
+	ssize_t		n;
+
+	do
+		n = recv(conn->fd, data, size, flags);
+	while (n < 0 && errno == EINTR);
+	*got = n > 0 ? (size_t) n : 0;
+	if (n > 0)
+		return CONN_OK;
+	if (n == 0)
+		return size == 0 ? CONN_OK : CONN_CLOSED;
+	if (errno == EAGAIN || errno == EWOULDBLOCK)
+		return CONN_WANT_READ;
+	if (errno == ECONNRESET && !conn->is_established)
+		return CONN_CLOSED;
+	return failed(conn, "could not receive: %s", strerror(errno));
+}
+
+static ConnResult
+write_plain(Conn *conn, const void *data, size_t size, size_t *sent)
+{
+	ssize_t		n;
+
+	Assert(!conn->is_tls && size > 0);
+	do
+		n = send(conn->fd, data, size, MSG_NOSIGNAL);
+	while (n < 0 && errno == EINTR);
+	if (n >= 0)
+	{
+		*sent = (size_t) n;
+		return CONN_OK;
+	}
+	if (errno == EAGAIN || errno == EWOULDBLOCK)
+		return CONN_WANT_WRITE;
+	return failed(conn, "could not send: %s", strerror(errno));
+}
+
+static ConnResult
+refuse_certificate(Conn *conn)
+{
+	long		reason = SSL_get_verify_result(conn->ssl);
+
+	return failed(conn, "%s certificate refused: %s",
+				  SSL_is_server(conn->ssl) ? "client" : "server",
+				  reason == X509_V_ERR_APPLICATION_VERIFICATION ?
+				  "its common name is not allowed" :
+				  X509_verify_cert_error_string(reason));
+}
+
+/* Translate the failure of an OpenSSL call. */
+static ConnResult
+tls_result(Conn *conn, int rc)
+{
+	int			saved_errno = errno;
+	char		text[200];
+
+	Assert(rc != 1);
+	switch (SSL_get_error(conn->ssl, rc))
+	{
+		case SSL_ERROR_WANT_READ:
+			return CONN_WANT_READ;
+		case SSL_ERROR_WANT_WRITE:
+			return CONN_WANT_WRITE;
+		case SSL_ERROR_ZERO_RETURN:
+			return CONN_CLOSED;
+		case SSL_ERROR_SYSCALL:
+			if (!conn->is_established &&
+				(saved_errno == ECONNRESET || saved_errno == EPIPE))
+			{
+				conn->is_broken = true;
+				return CONN_CLOSED;
+			}
+			return failed(conn, "TLS connection broke: %s", saved_errno != 0 ?
+						  strerror(saved_errno) : "the peer has gone");
+		default:
+			break;
+	}
+	/*
+	 * A client that exits does not always send close_notify, and the health
+	 * check of a load balancer ends before the handshake.  Treat both as a
+	 * normal end: HTTP frames have their own lengths, so truncation is
+	 * noticed.
+	 */
+	if (ERR_GET_REASON(ERR_peek_error()) == SSL_R_UNEXPECTED_EOF_WHILE_READING)
+	{
+		ERR_clear_error();
+		conn->is_broken = true;
+		return CONN_CLOSED;
+	}
+	tls_error_text(text, sizeof(text));
+	return failed(conn, conn->is_established ? "TLS error: %s" :
+				  "TLS handshake failed: %s", text);
+}
+
+/* Set the error text.  The connection cannot be used any more. */
+static ConnResult
+failed(Conn *conn, const char *fmt,...)
+{
+	va_list		args;
+
+	va_start(args, fmt);
+	vsnprintf(conn->error, sizeof(conn->error), fmt, args);
+	va_end(args);
+	conn->is_broken = true;
+	return CONN_FAILED;
+}
+
+/* Write the client's address to conn->peer, for messages. */
+static void
+name_peer(Conn *conn)
+{
+	struct sockaddr_storage addr;
+	socklen_t	len = sizeof(addr);
+	char		host[INET6_ADDRSTRLEN];
+	const struct sockaddr_in *v4 = (const struct sockaddr_in *) &addr;
+	const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *) &addr;
+
+	if (getpeername(conn->fd, (struct sockaddr *) &addr, &len) < 0)
+	{
+		snprintf(conn->peer, sizeof(conn->peer), "unknown");
+		return;
+	}
+	switch (addr.ss_family)
+	{
+		case AF_INET:
+			inet_ntop(AF_INET, &v4->sin_addr, host, sizeof(host));
+			snprintf(conn->peer, sizeof(conn->peer), "%s:%u", host,
+					 ntohs(v4->sin_port));
+			break;
+		case AF_INET6:
+			/*
+			 * an IPv4 client on a [::] listener has an IPv4 address in IPv6
+			 * form
+			 */
+			if (IN6_IS_ADDR_V4MAPPED(&v6->sin6_addr))
+			{
+				inet_ntop(AF_INET, &v6->sin6_addr.s6_addr[12], host,
+						  sizeof(host));
+				snprintf(conn->peer, sizeof(conn->peer), "%s:%u", host,
+						 ntohs(v6->sin6_port));
+				break;
+			}
+			inet_ntop(AF_INET6, &v6->sin6_addr, host, sizeof(host));
+			snprintf(conn->peer, sizeof(conn->peer), "[%s]:%u", host,
+					 ntohs(v6->sin6_port));
+			break;
+		case AF_UNIX:
+			snprintf(conn->peer, sizeof(conn->peer), "unix");
+			break;
+		default:
+			snprintf(conn->peer, sizeof(conn->peer), "unknown");
+			break;
+	}
+}
+
+/*
+ * If there are unread bytes at close(), the kernel sends a reset, which can
+ * reach the client before the last answer or alert.  So read the bytes that
+ * have arrived, without blocking.
+ */
+static void
+drain(int fd)
+{
+	char		waste[4096];
+
+	shutdown(fd, SHUT_WR);
+	for (int i = 0; i < DRAIN_BYTES / (int) sizeof(waste); i++)
+		if (recv(fd, waste, sizeof(waste), MSG_DONTWAIT) <= 0)
+			break;
+}
+
+/* ---- BIO over the connection's socket ---- */
+
+static void
+make_socket_bio_method(void)
+{
+	BIO_METHOD *fresh;
+
+	fresh = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK,
+						 "claviger socket");
+	if (fresh == NULL)
+		return;
+	if (BIO_meth_set_read(fresh, socket_bio_read) != 1 ||
+		BIO_meth_set_write(fresh, socket_bio_write) != 1 ||
+		BIO_meth_set_ctrl(fresh, socket_bio_ctrl) != 1)
+	{
+		BIO_meth_free(fresh);
+		return;
+	}
+	socket_bio_method = fresh;
+}
+
+static int
+socket_bio_read(BIO *bio, char *data, int size)
+{
+	Conn	   *conn = BIO_get_data(bio);
+	ssize_t		n;
+
+	BIO_clear_retry_flags(bio);
+	do
+		n = recv(conn->fd, data, (size_t) size, 0);
+	while (n < 0 && errno == EINTR);
+	if (n == 0)
+		BIO_set_flags(bio, BIO_FLAGS_IN_EOF);
+	else if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK))
+		BIO_set_retry_read(bio);
+	return (int) n;
+}
+
+static int
+socket_bio_write(BIO *bio, const char *data, int size)
+{
+	Conn	   *conn = BIO_get_data(bio);
+	ssize_t		n;
+
+	BIO_clear_retry_flags(bio);
+	do
+		n = send(conn->fd, data, (size_t) size, MSG_NOSIGNAL);
+	while (n < 0 && errno == EINTR);
+	if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK))
+		BIO_set_retry_write(bio);
+	return (int) n;
+}
+
+static long
+socket_bio_ctrl(BIO *bio, int cmd, long num, void *ptr)
+{
+	switch (cmd)
+	{
+		case BIO_CTRL_EOF:
+			return BIO_test_flags(bio, BIO_FLAGS_IN_EOF) != 0;
+		case BIO_CTRL_FLUSH:
+		case BIO_CTRL_DUP:
+			return 1;
+		default:
+			return 0;
+	}
+}

@@ -1,0 +1,181 @@
+/*
+ * expiry.c
+ *	  Until when the certificates and revocation lists in force are valid.
+ *
+ * An expired certificate is served, as by etcd, because a server that does not
+ * start would be worse.  So the log warns before the end, even if the server
+ * has been running for months.
+ *
+ * The shared copy has one writer, the postmaster, which takes no lock.  The
+ * version is odd while the postmaster writes.  If a reader finds the version
+ * odd, or changed after copying, it copies again.
+ */
+#include "server.h"
+
+/* system */
+#include <time.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "net/tls/expiry.h"
+#include "storage/ipc/control.h"
+
+#define DAY_S (24 * 3600)
+#define READ_TRIES 1000
+
+/* warn this long before the end */
+static const int64_t limits_s[] = {30 * DAY_S, 7 * DAY_S, DAY_S, 0};
+
+typedef struct SharedValidity
+{
+	_Atomic uint64_t version;
+	Validity	validity;
+} SharedValidity;
+
+static SharedValidity *shared;
+
+static void warn_of_begin(const ValidityDate *date);
+static void warn_of_end(const ValidityDate *date, int64_t left_s);
+static void validity_format_time(char *out, size_t size, int64_t time_s);
+
+void
+validity_add(Validity *validity, const ValidityDate *date)
+{
+	Assert(validity->n <= VALIDITY_MAX);
+	for (uint32_t i = 0; i < validity->n; i++)
+	{
+		ValidityDate *other = &validity->dates[i];
+
+		if (strcmp(other->setting, date->setting) != 0 ||
+			strcmp(other->subject, date->subject) != 0 ||
+			strcmp(other->serial, date->serial) != 0)
+			continue;
+		if (date->until_s < other->until_s)
+			*other = *date;
+		return;
+	}
+	if (validity->n < VALIDITY_MAX)
+		validity->dates[validity->n++] = *date;
+}
+
+void
+validity_warn(Validity *validity, int64_t now_s)
+{
+	for (uint32_t i = 0; i < validity->n; i++)
+	{
+		ValidityDate *date = &validity->dates[i];
+		int64_t		left_s = date->until_s - now_s;
+		uint8_t		passed = 0;
+
+		while (passed < lengthof(limits_s) && left_s <= limits_s[passed])
+			passed++;
+		/*
+		 * a revocation list is valid for a few days only, so warn only when it
+		 * has ended
+		 */
+		if (date->is_list && passed < lengthof(limits_s))
+			passed = 0;
+		if (passed > date->warned)
+			warn_of_end(date, left_s);
+		date->warned = passed;
+		if (date->from_s > now_s && !date->is_early)
+			warn_of_begin(date);
+		date->is_early = date->from_s > now_s;
+	}
+}
+
+void
+validity_publish(const Validity *validity)
+{
+	uint64_t	version = atomic_load(&shared->version);
+
+	Assert(version % 2 == 0);
+	atomic_store(&shared->version, version + 1);
+	atomic_thread_fence(memory_order_seq_cst);
+	shared->validity = *validity;
+	atomic_thread_fence(memory_order_seq_cst);
+	atomic_store(&shared->version, version + 2);
+}
+
+void
+validity_read(Validity *validity)
+{
+	Assert(shared != NULL);
+	for (int i = 0; i < READ_TRIES; i++)
+	{
+		uint64_t	version = atomic_load(&shared->version);
+
+		atomic_thread_fence(memory_order_seq_cst);
+		*validity = shared->validity;
+		atomic_thread_fence(memory_order_seq_cst);
+		if (version % 2 == 0 && atomic_load(&shared->version) == version)
+			return;
+	}
+	validity->n = 0;
+}
+
+/* ---- subsystemlist.h ---- */
+
+size_t
+validity_shmem_size(const ControlSizes *sizes)
+{
+	return sizeof(SharedValidity);
+}
+
+void
+validity_shmem_init(void *memory, const ControlSizes *sizes)
+{
+	shared = memory;
+}
+
+/* ---- static ---- */
+
+static void
+warn_of_begin(const ValidityDate *date)
+{
+	char		from[64];
+
+	validity_format_time(from, sizeof(from), date->from_s);
+	elog_write(LOG_LEVEL_WARNING, NULL, "Check the clock of this machine.",
+			   "%s: \"%s\" is not valid before %s", date->setting,
+			   date->subject, from);
+}
+
+/* Log that a certificate or a revocation list ends soon or has ended. */
+static void
+warn_of_end(const ValidityDate *date, int64_t left_s)
+{
+	static const char renew[] =
+		"Replace the file; the next connection uses what is in it then.";
+	char		until[64];
+
+	validity_format_time(until, sizeof(until), date->until_s);
+	if (date->is_list)
+		elog_write(LOG_LEVEL_WARNING, NULL, renew,
+				   "%s: the revocation list of \"%s\" was to be replaced by %s; it stays in force",
+				   date->setting, date->subject, until);
+	else if (left_s <= 0)
+		elog_write(LOG_LEVEL_ERROR, NULL, renew,
+				   "%s: the certificate \"%s\" (serial %s) has expired: it was valid until %s",
+				   date->setting, date->subject, date->serial, until);
+	else
+		elog_write(LOG_LEVEL_WARNING, NULL, renew,
+				   "%s: the certificate \"%s\" (serial %s) expires in less than %d day%s, at %s",
+				   date->setting, date->subject, date->serial,
+				   (int) (left_s / DAY_S) + 1, left_s < DAY_S ? "" : "s",
+				   until);
+}
+
+/* "2026-12-31 23:59:59 UTC" */
+static void
+validity_format_time(char *out, size_t size, int64_t time_s)
+{
+	time_t		time = (time_t) time_s;
+	struct tm	tm;
+
+	if (gmtime_r(&time, &tm) == NULL ||
+		strftime(out, size, "%Y-%m-%d %H:%M:%S UTC", &tm) == 0)
+		snprintf(out, size, "an unreadable date");
+}

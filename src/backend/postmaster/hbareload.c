@@ -1,0 +1,181 @@
+/*
+ * hbareload.c
+ *	  Reads the host rules and the setting `modules`, and puts them into force.
+ *
+ * A child parses the new text first, and starts each module once with its
+ * options.  So a mistake is found before anything changes, and the postmaster
+ * keeps nothing of modules in its memory.
+ */
+#include "server.h"
+
+/* system */
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/errtext.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/runchild.h"
+
+/* this layer and below */
+#include "authn/hba/hba_check.h"
+#include "authn/module/manager.h"
+#include "hbareload.h"
+#include "storage/ipc/published.h"
+
+#define FILE_MAX_BYTES (1024 * 1024)
+
+/* texts of rules_encode() */
+static Buf	in_force;
+static Buf	checked;
+
+static bool read_files(Buf *text, char *error, size_t error_size);
+static bool read_file(const char *setting, const char *path, const char *name, Buf *text,
+					  bool *exists, char *error, size_t error_size);
+static bool try_rules(const void *arg, char *error, size_t error_size);
+static uint64_t try_module(const char *module, Bytes settings, bool is_method, const char *place,
+						   char *error, size_t error_size);
+
+bool
+rulesfile_check(char *error, size_t error_size)
+{
+	checked.len = 0;
+	/* audit_required, which is not in the text, may be new */
+	return read_files(&checked, error, error_size) &&
+		((bytes_equal(buf_bytes(&checked), buf_bytes(&in_force)) && !guc_audit_required) ||
+		 errand_run(try_rules, &checked, error, error_size));
+}
+
+bool
+rulesfile_take(char *error, size_t error_size)
+{
+	if (bytes_equal(buf_bytes(&checked), buf_bytes(&in_force)))
+		return true;
+	if (!rules_take(buf_bytes(&checked), error, error_size))
+		return false;
+	in_force.len = 0;
+	buf_append(&in_force, checked.data, checked.len);
+	return true;
+}
+
+void
+rulesfile_publish(void)
+{
+	(void) published_set(PUBLISHED_RULES, buf_bytes(&in_force));
+	/* the authenticator finds out what they are for */
+	control_note_hooks(rules_hook(0) != NULL || !guc_rbac ? UINT64_MAX : 0);
+}
+
+/*
+ * Read the host rules and the maps, and encode them with the setting `modules`
+ * for rules_take().
+ */
+static bool
+read_files(Buf *text, char *error, size_t error_size)
+{
+	Buf			rules;
+	Buf			maps;
+	bool		has_rules = false;
+	bool		has_maps = false;
+	bool		is_good;
+
+	buf_init(&rules, NULL);
+	buf_init(&maps, NULL);
+	is_good = read_file("hba_file", guc_hba_file, HBA_FILE, &rules, &has_rules, error, error_size) &&
+		read_file("ident_file", guc_ident_file, IDENT_FILE, &maps, &has_maps, error, error_size);
+	if (is_good)
+		rules_encode(has_rules, buf_bytes(&rules), buf_bytes(&maps),
+					 bytes_from_cstr(guc_modules), text);
+	buf_free(&rules);
+	buf_free(&maps);
+	return is_good;
+}
+
+/* Only the file in the data directory may be missing. */
+static bool
+read_file(const char *setting, const char *path, const char *name, Buf *text,
+		  bool *exists, char *error, size_t error_size)
+{
+	char		own_path[PATH_MAX];
+	bool		is_given = path[0] != '\0';
+	int			fd;
+	struct stat st;
+	ssize_t		n = 0;
+
+	snprintf(own_path, sizeof(own_path), "%s/%s", guc_data_dir, name);
+	if (!is_given)
+		path = own_path;
+	fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+	*exists = fd >= 0;
+	if (fd < 0 && errno == ENOENT && !is_given)
+		return true;
+	if (fd >= 0 && fstat(fd, &st) == 0 && S_ISREG(st.st_mode) &&
+		st.st_size <= FILE_MAX_BYTES)
+	{
+		errno = 0;
+		while ((n = read(fd, buf_reserve(text, FILE_MAX_BYTES), FILE_MAX_BYTES)) > 0 &&
+			   text->len <= FILE_MAX_BYTES)
+			text->len += (size_t) n;
+		close(fd);
+		if (n == 0)
+			return true;
+	}
+	else if (fd >= 0)
+	{
+		close(fd);
+		errno = 0;
+	}
+	return errtext_fail(error, error_size, "%s \"%s\": %s", setting, path,
+						errno != 0 ? strerror(errno) : "this is no file of at most 1 MiB");
+}
+
+/* In a child. */
+static bool
+try_rules(const void *arg, char *error, size_t error_size)
+{
+	const Buf  *text = arg;
+	const HbaRule *rule = NULL;
+	const HbaModule *hook;
+	uint64_t	all = 0;
+
+	if (!rules_take(buf_bytes(text), error, error_size))
+		return false;
+	for (uint32_t i = 0; (hook = rules_hook(i)) != NULL; i++)
+	{
+		uint64_t	functions = try_module(hook->module, hook->settings, false,
+										   "setting \"modules\"", error, error_size);
+
+		if (functions == 0)
+			return false;
+		all |= functions;
+	}
+	if (guc_audit_required && (all & MODULE_HAS(MODULE_AUDIT)) == 0)
+		return errtext_fail(error, error_size, "audit_required is on, but the setting \"modules\" names no module "
+							"that keeps an audit");
+	while (rules_current() != NULL &&
+		   (rule = hba_next_module(rules_current(), rule)) != NULL)
+	{
+		char		place[64];
+
+		snprintf(place, sizeof(place), HBA_FILE " line %d column %d",
+				 rule->line, rule->method_column);
+		if (!try_module(rule->module, rule->settings, true, place, error, error_size))
+			return false;
+	}
+	return true;
+}
+
+/* See modules_try(). */
+static uint64_t
+try_module(const char *module, Bytes settings, bool is_method, const char *place,
+		   char *error, size_t error_size)
+{
+	char		why[1024];
+	uint64_t	functions = modules_try(module, settings, is_method, why, sizeof(why));
+
+	if (functions == 0)
+		snprintf(error, error_size, "%s: module %s: %s", place, module, why);
+	return functions;
+}

@@ -1,0 +1,26 @@
+/*
+ * hbareload.h
+ *	  Reads the host rules and the setting `modules`, and puts them into force.
+ */
+#ifndef POSTMASTER_HBARELOAD_H
+#define POSTMASTER_HBARELOAD_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+/*
+ * Read claviger_hba.conf and claviger_ident.conf, and let each module that is
+ * named check its options.  Returns false with a line in error after a mistake.
+ */
+extern bool rulesfile_check(char *error, size_t error_size);
+
+/*
+ * Put into force what rulesfile_check() has found good.  On a failure returns
+ * false with a line in error, and the old rules stay.
+ */
+extern bool rulesfile_take(char *error, size_t error_size);
+
+/* Publish the rules for processes that run already. */
+extern void rulesfile_publish(void);
+
+#endif							/* POSTMASTER_HBARELOAD_H */

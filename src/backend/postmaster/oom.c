@@ -1,0 +1,68 @@
+/*
+ * oom.c
+ *	  The postmaster's part in a shortage of memory.
+ *
+ * The raft worker decides what gives way (raftworker/memory.c).  The postmaster
+ * sizes the store and does the killing.  Only it knows the process of a slot for
+ * certain: a backend can write any process id into its slot.
+ */
+#include "server.h"
+
+/* system */
+#include <sys/resource.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "memlimit.h"
+#include "oom.h"
+#include "postmaster/pmchild.h"
+#include "storage/cow/store.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
+
+/*
+ * A committed entry must be applied even beyond the limit.  So the store gets
+ * addresses for all memory of the machine, unless addresses are limited too.
+ */
+bool
+memguard_create_store(void)
+{
+	size_t		wanted = (size_t) guc_effective_shared_memory();
+	size_t		machine = (size_t) memlimit_bytes("");
+	struct rlimit addresses;
+	bool		may_reserve = machine > wanted &&
+		getrlimit(RLIMIT_AS, &addresses) == 0 &&
+		addresses.rlim_cur == RLIM_INFINITY;
+
+	store_use_huge_pages(guc_huge_pages);
+	if (!(may_reserve && store_create(machine)) && !store_create(wanted))
+		return false;
+	store_set_limit(size_min(wanted, machine));
+	return true;
+}
+
+void
+memguard_evict(void)
+{
+	const Eviction *evictions = store_raft_status()->evictions;
+
+	for (int i = 0; i < STATUS_MAX_EVICTIONS; i++)
+	{
+		int			slot = (int) atomic_load(&evictions[i].slot);
+		uint64_t	generation = atomic_load(&evictions[i].generation);
+		pid_t		pid;
+
+		/* the worker may be writing the entry; the next look finds it whole */
+		if (generation == 0 || slot != (int) atomic_load(&evictions[i].slot) ||
+			generation != control_generation(slot))
+			continue;
+		pid = children_kill_once(slot);
+		if (pid != 0)
+			elog_warning("killing process %d: it does not give shared memory "
+						 "back", (int) pid);
+	}
+}

@@ -1,0 +1,16 @@
+/*
+ * oom.h
+ *	  The postmaster's part in a shortage of memory.
+ */
+#ifndef POSTMASTER_OOM_H
+#define POSTMASTER_OOM_H
+
+#include <stdbool.h>
+
+/* store_create() with a limit and a reserve; false with errno set */
+extern bool memguard_create_store(void);
+
+/* kill the children that the raft worker has named; at least once a second */
+extern void memguard_evict(void);
+
+#endif							/* POSTMASTER_OOM_H */

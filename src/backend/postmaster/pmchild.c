@@ -1,0 +1,213 @@
+/*
+ * pmchild.c
+ *	  Forks the postmaster's children and keeps the list of them.
+ *
+ * The list is a plain array.  Finding a process id when a connection ends means
+ * a scan of some thousand words, which costs less than the fork at its start.
+ *
+ * The kernel shares the processors equally among processes.  Beside hundreds of
+ * busy backends the postmaster would hardly get to fork, so it raises its
+ * priority if it may (doc/design/speed.md).  Children get the earlier one back.
+ */
+#include "server.h"
+
+/* system */
+#include <fcntl.h>
+#include <signal.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+#include "utils/injection.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "postmaster/pmchild.h"
+
+/* gives the share of about nine backends */
+#define NICE_STEP (-10)
+
+static Child *children;			/* by slot */
+static uint32_t nentries;
+static uint32_t counts[CHILD_REFUSER + 1];
+
+/* closes what only the postmaster uses */
+static void (*close_in_child) (void);
+
+/* only the postmaster holds the write end; nobody writes */
+static int	death_pipe[2] = {-1, -1};
+
+/* with which the server was started */
+static int	usual_nice;
+
+static bool is_client(const Child *child);
+
+void
+children_init(uint32_t nslots, void (*close_in_child_fn) (void))
+{
+	Assert(nslots > 0 && close_in_child_fn != NULL);
+	if (pipe2(death_pipe, O_CLOEXEC) != 0)
+		elog_fatal("could not create a pipe: %s", strerror(errno));
+	Assert(children == NULL);
+	close_in_child = close_in_child_fn;
+	nentries = nslots;
+	children = xcalloc(nentries, sizeof(*children));
+	memset(counts, 0, sizeof(counts));
+	usual_nice = getpriority(PRIO_PROCESS, 0);
+	(void) setpriority(PRIO_PROCESS, 0, usual_nice + NICE_STEP);
+}
+
+void
+children_fini(void)
+{
+	free(children);
+	children = NULL;
+	nentries = 0;
+}
+
+pid_t
+children_fork(void)
+{
+	sigset_t	at_once;
+	pid_t		pid = fork();
+
+	if (pid != 0)
+		return pid;
+	(void) setpriority(PRIO_PROCESS, 0, usual_nice);
+	(void) INJECTION_POINT("child-begins");
+	close_in_child();
+	close(death_pipe[1]);
+
+	/*
+	 * SIGTERM, SIGINT, SIGHUP and CONTROL_STOP_SIGNAL stay blocked, and one of
+	 * them may be pending already.  Their default would end the process, even
+	 * for a reload, so the child's main function first prepares to read or to
+	 * ignore them.
+	 */
+	sigemptyset(&at_once);
+	sigaddset(&at_once, SIGCHLD);
+	sigaddset(&at_once, SIGQUIT);
+	sigprocmask(SIG_UNBLOCK, &at_once, NULL);
+	return 0;
+}
+
+int
+children_death_fd(void)
+{
+	return death_pipe[0];
+}
+
+void
+children_close_death_pipe(void)
+{
+	close(death_pipe[1]);
+}
+
+void
+children_add(ChildKind kind, pid_t pid, int slot)
+{
+	Assert(pid > 0 && slot >= 0 && (uint32_t) slot < nentries);
+	Assert(children[slot].kind == CHILD_NONE);
+	children[slot] = (Child) {.kind = kind,.pid = pid,.slot = slot};
+	counts[kind]++;
+}
+
+/* Kind CHILD_NONE if this process is not in the list. */
+Child
+children_remove(pid_t pid)
+{
+	Assert(pid > 0);
+	for (uint32_t i = 0; i < nentries; i++)
+	{
+		if (children[i].kind != CHILD_NONE && children[i].pid == pid)
+		{
+			Child		child = children[i];
+
+			Assert(counts[child.kind] > 0);
+			children[i].kind = CHILD_NONE;
+			counts[child.kind]--;
+			return child;
+		}
+	}
+	return (Child) {.kind = CHILD_NONE,.slot = -1};
+}
+
+uint32_t
+children_count(ChildKind kind)
+{
+	return counts[kind];
+}
+
+ChildKind
+children_kind(int slot)
+{
+	Assert(slot >= 0 && (uint32_t) slot < nentries);
+	return children[slot].kind;
+}
+
+uint32_t
+children_count_clients(void)
+{
+	return counts[CHILD_BACKEND] + counts[CHILD_METRICS] + counts[CHILD_CONSOLE] +
+		counts[CHILD_LOCAL_CONSOLE] + counts[CHILD_RESERVED] + counts[CHILD_REFUSER];
+}
+
+void
+children_signal_clients(int signo)
+{
+	for (uint32_t i = 0; i < nentries; i++)
+	{
+		if (is_client(&children[i]))
+			children_signal_process(children[i].pid, signo);
+	}
+}
+
+void
+children_signal_worker(int signo)
+{
+	for (uint32_t i = 0; i < nentries; i++)
+	{
+		if (children[i].kind == CHILD_RAFT_WORKER)
+			children_signal_process(children[i].pid, signo);
+	}
+}
+
+void
+children_signal_process(pid_t pid, int signo)
+{
+	Assert(pid > 0);
+	kill(pid, signo);
+	if (signo != SIGHUP && children_is_stopped(pid))
+		kill(pid, SIGCONT);
+}
+
+pid_t
+children_kill_once(int slot)
+{
+	Child	   *child = &children[slot];
+
+	if (children_kind(slot) == CHILD_NONE || child->is_killed)
+		return 0;
+	child->is_killed = true;
+	kill(child->pid, SIGKILL);
+	return child->pid;
+}
+
+bool
+children_is_stopped(pid_t pid)
+{
+	siginfo_t	info = {.si_pid = 0};
+
+	return waitid(P_PID, (id_t) pid, &info,
+				  WSTOPPED | WNOHANG | WNOWAIT) == 0 && info.si_pid == pid;
+}
+
+static bool
+is_client(const Child *child)
+{
+	return child->kind == CHILD_BACKEND || child->kind == CHILD_METRICS ||
+		child->kind == CHILD_CONSOLE || child->kind == CHILD_LOCAL_CONSOLE ||
+		child->kind == CHILD_RESERVED || child->kind == CHILD_REFUSER;
+}

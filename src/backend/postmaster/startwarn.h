@@ -1,0 +1,16 @@
+/*
+ * startwarn.h
+ *	  Guards against ways of running the server that expose its data.
+ */
+#ifndef POSTMASTER_STARTWARN_H
+#define POSTMASTER_STARTWARN_H
+
+#include "net/listen.h"
+
+/* before the first fork */
+extern void exposure_limit_core_files(void);
+extern void exposure_check_user(void);
+/* after the store is loaded; cheap enough for each turn of the loop */
+extern void exposure_check_listeners(const Listener *listeners, int n);
+
+#endif							/* POSTMASTER_STARTWARN_H */

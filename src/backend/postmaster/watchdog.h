@@ -1,0 +1,55 @@
+/*
+ * watchdog.h
+ *	  Does the raft worker still make progress?
+ */
+#ifndef POSTMASTER_WATCHDOG_H
+#define POSTMASTER_WATCHDOG_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* the watch wants to look so often; looks in between cost nothing */
+#define STALL_LOOK_MS 1000
+/* a worker that shows no progress for so long is stalled */
+#define STALL_MS 10000
+
+/* A copy of what the worker's threads count in RaftStatus. */
+typedef struct WorkerPulse
+{
+	uint64_t	consensus_turns;	/* grows once a second at least */
+	uint64_t	log_writes;		/* odd while the log thread is at the disk */
+	uint64_t	table_waits;	/* odd while apply waits for the tables */
+} WorkerPulse;
+
+typedef enum StallEvent
+{
+	STALL_NONE,
+	STALL_STOPPED,				/* the whole process stands still */
+	STALL_DISK,					/* the disk does not answer */
+	STALL_OVER,					/* progress again */
+	STALL_END_WORKER,			/* stopped for too long: end the process */
+	STALL_WORKER_STAYS			/* the process was ended and is still there */
+} StallEvent;
+
+/* for one worker; begins as zeros */
+typedef struct StallWatch
+{
+	WorkerPulse last;
+	int64_t		looked_ms;		/* 0: never */
+	int64_t		stopped_ms;		/* time that the consensus thread has lost */
+	int64_t		disk_ms;		/* length of the running wait for the disk */
+	int64_t		ended_ms;		/* time since STALL_END_WORKER */
+	bool		is_stalled;
+	bool		is_ended;
+	bool		has_stayed;
+} StallWatch;
+
+/*
+ * Returns the event since the last look; each event comes once.  timeout_ms: how
+ * long a worker may be stopped before it is to be ended (STALL_MS at least), 0
+ * for any time.
+ */
+extern StallEvent stallwatch_look(StallWatch *watch, const WorkerPulse *pulse,
+								  int64_t now_ms, int64_t timeout_ms);
+
+#endif							/* POSTMASTER_WATCHDOG_H */

@@ -1,0 +1,229 @@
+/*
+ * grpcstream.h
+ *	  Sessions and streams as the files of rpc/ see them; private to rpc/.
+ *
+ *	HEADERS -> BODY -> READY -> RUNNING -> ANSWERED -> (closed)
+ *
+ * An error leads from each phase to ANSWERED, and a reset by the client closes
+ * the stream.  In READY the request waits until the outbox has room.  ANSWERED
+ * means that the status is known; messages may still wait for the client.
+ *
+ * A bidirectional call is RUNNING from its headers on.
+ */
+#ifndef PROTOCOL_GRPC_GRPCSTREAM_H
+#define PROTOCOL_GRPC_GRPCSTREAM_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/queue.h>
+
+#include <nghttp2/nghttp2.h>
+
+#include "floodlimit.h"
+#include "grpcframe.h"
+#include "headcheck.h"
+#include "lib/buf.h"
+#include "net/outqueue.h"
+#include "protocol/grpc/grpc.h"
+#include "request/dispatch/metadata.h"
+#include "request/request.h"
+#include "request/status.h"
+#include "utils/mmgr.h"
+
+/*
+ * The first window: what a client may send on a stream before the server knows
+ * how long the message is.  It becomes smaller when many streams are open.
+ */
+#define STREAM_WINDOW_BYTES 65535
+
+typedef enum StreamPhase
+{
+	STREAM_HEADERS,
+	STREAM_BODY,
+	STREAM_READY,
+	STREAM_RUNNING,
+	STREAM_ANSWERED,
+	STREAM_WEB					/* no gRPC call: webstream.c */
+} StreamPhase;
+
+typedef struct WebStream WebStream;
+
+typedef struct GrpcStream
+{
+	GrpcSession *session;
+	TAILQ_ENTRY(GrpcStream) link;	/* session->streams, or unused */
+	int32_t		id;
+	StreamPhase phase;
+	bool		is_half_closed; /* the client has sent END_STREAM */
+	bool		wants_window;	/* waits for a reservation */
+	MemContext *mcx;			/* of head */
+	GrpcHead	head;
+	HeadCheck	check;
+	Bytes		authority;		/* only if the session serves HTTP */
+	WebStream  *web;			/* NULL: certainly a gRPC call */
+	const RpcInfo *rpc;
+	int64_t		deadline_ms;	/* 0: none */
+	GrpcFrame	frame;
+	int64_t		begun_ms;		/* since when the message is awaited */
+	size_t		held_bytes;		/* part of session->held_bytes */
+	size_t		reserved_bytes; /* part of session->reserved_bytes */
+	Request    *req;			/* RUNNING */
+
+	/* the answer: messages with their prefixes, or the body of a web page */
+	OutQueue	out;
+	bool		is_long;		/* it gives way to others; see priority.c */
+
+	/*
+	 * Bidi streams: bytes that came while the request takes no message.  It has
+	 * taken the first in_taken of them.
+	 */
+	Buf			in;
+	size_t		in_taken;
+	bool		has_told_end;	/* the request knows of is_half_closed */
+	bool		has_begun;		/* the headers of the answer are submitted */
+	bool		is_deferred;	/* nghttp2 waits for stream_resume() */
+	bool		wants_room;		/* the handler waits until less is unsent */
+	bool		has_end;		/* end is known: trailers after out */
+	GrpcStatus	end;
+	bool		is_due;			/* in session->due */
+	LIST_ENTRY(GrpcStream) due_link;
+} GrpcStream;
+
+typedef TAILQ_HEAD(GrpcStreams, GrpcStream) GrpcStreams;
+
+struct GrpcSession
+{
+	MemContext *mcx;
+	/*
+	 * Requests are allocated here, not in mcx, because a cancelled request may
+	 * live longer than the session.
+	 */
+	MemContext *requests_mcx;
+	nghttp2_session *h2;
+	Bytes		common_name;
+	ErrCode		refuse_with;
+	const HttpHandlerOps *http; /* NULL: gRPC only */
+	bool		is_without_calls;	/* gRPC finds no service here */
+	HttpConn	conn;			/* for http */
+	uint32_t	nwebs;			/* streams that http answers */
+	bool		has_web_due;	/* one of them wants a turn */
+	Guard		guard;
+	Buf			out;
+
+	GrpcStreams streams;		/* open ones, oldest first */
+	uint32_t	nstreams;
+	GrpcStreams unused;			/* closed ones, for reuse */
+	uint32_t	nunused;
+	uint32_t	stream_window;	/* what a stream may send before it is granted
+								 * more, as the client has acknowledged */
+	bool		is_crowded;		/* it has been told to send less */
+	bool		is_narrowed;	/* to send almost nothing, as a stranger */
+	bool		(*is_stranger) (void);	/* NULL: not, or no longer */
+
+	/*
+	 * Memory.  held_bytes: headers and small messages of requests that do not
+	 * run yet.  reserved_bytes: for large messages, until their request is
+	 * answered.  outbox: what the client has not taken.  has_room: one of the
+	 * last two has become smaller, so waiting streams may go on.
+	 */
+	size_t		held_bytes;
+	size_t		reserved_bytes;
+	Outbox		outbox;
+	bool		has_room;
+	LIST_HEAD(, GrpcStream) due;	/* grpcmessages.c has work for them */
+	bool		has_succeeded;	/* a request was answered without error */
+
+	/* priority.c */
+	size_t		turn_bytes;		/* of unary answers, in this turn of the loop */
+	bool		wants_turn;		/* a stream waits for the next one */
+
+	/* time */
+	int64_t		now_ms;			/* when this call came in */
+	int64_t		earliest_deadline_ms;	/* or earlier; INT64_MAX: none */
+	int64_t		last_receive_ms;
+	int64_t		ping_sent_ms;	/* keepalive; 0: none outstanding */
+	int64_t		shutdown_ms;	/* 0: not shutting down */
+	bool		has_final_goaway;
+
+	/* the end */
+	bool		is_ending;		/* a last GOAWAY is on its way */
+	bool		is_goaway_sent;
+	bool		is_broken;		/* not even that */
+};
+
+extern GrpcStream *stream_open(GrpcSession *session, int32_t id);
+/* one field of the headers */
+extern void stream_header(GrpcStream *stream, Bytes name, Bytes value);
+/* all headers are there */
+extern void stream_begin(GrpcStream *stream);
+extern void stream_data(GrpcStream *stream, Bytes data);
+/* END_STREAM */
+extern void stream_end(GrpcStream *stream);
+/* nghttp2 has forgotten it: cancels what runs, frees */
+extern void stream_close(GrpcStream *stream);
+
+/* answer with an error in any phase before ANSWERED; cancels the request */
+extern void stream_refuse(GrpcStream *stream, GrpcStatus status);
+/* refuse calls whose deadline has passed or whose message is late */
+extern void stream_expire_all(GrpcSession *session);
+/* end the streams that would never end by themselves */
+extern void stream_end_endless(GrpcSession *session);
+/* the client has acknowledged SETTINGS, perhaps with a new first window */
+extern void stream_settings_acknowledged(GrpcSession *session);
+/* the first window when many streams are open and nstreams are allowed */
+extern uint32_t stream_crowded_window(uint32_t nstreams);
+/* the client has proved an identity: give it the usual first window */
+extern void stream_end_narrowing(GrpcSession *session);
+/* let streams go on that wait for room */
+extern void stream_run_waiting(GrpcSession *session);
+/* give the memory of closed streams back */
+extern void stream_free_unused(GrpcSession *session);
+
+/* ---- between grpcstream.c and grpcmessages.c ---- */
+
+/* is held_bytes over its limit? */
+extern bool stream_holds_too_much(const GrpcSession *session);
+extern void stream_note_held(GrpcStream *stream);
+/* when the message on its way must be complete; INT64_MAX: no limit */
+extern int64_t stream_arrive_by_ms(const GrpcStream *stream);
+extern void stream_refuse_frame(GrpcStream *stream, GrpcFrameResult result);
+/* check the result of an nghttp2 submission */
+extern void stream_submitted(GrpcStream *stream, int rc);
+/* the answer has more bytes, or has ended: let nghttp2 ask for them */
+extern void stream_resume(GrpcStream *stream);
+/* close the connection if its client has far too much to read */
+extern void stream_check_outbox(GrpcSession *session);
+
+/* RequestOps of calls with many messages */
+extern void messages_send(Request *req, Buf *message);
+extern size_t messages_backlog(const Request *req);
+extern void messages_ready(Request *req);
+/* DATA and END_STREAM of a bidi stream that runs */
+extern void messages_receive(GrpcStream *stream, Bytes data);
+extern void messages_end(GrpcStream *stream);
+/* add a message to the answer; empties its buffer */
+extern void messages_add(GrpcStream *stream, Buf *message);
+/* end the answer with this status; an error drops messages not yet begun */
+extern void messages_finish(GrpcStream *stream, GrpcStatus status);
+extern void messages_free(GrpcStream *stream);
+/*
+ * the connection has room again: a stream that waits for it may ask once more
+ */
+extern void messages_wake(GrpcStream *stream);
+/* run the handlers that can go on; may answer requests, closes no stream */
+extern void messages_run_due(GrpcSession *session);
+
+/* ---- priority.c ---- */
+
+extern void overtake_rank(GrpcStream *stream);
+extern bool overtake_may_start(const GrpcStream *stream);
+extern void overtake_next_turn(GrpcSession *session);
+
+#define NV_STATIC (NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE)
+/* nghttp2 takes pointers without const but does not write */
+#define NV_LITERAL(name, value) \
+	{(uint8_t *) (uintptr_t) (name), (uint8_t *) (uintptr_t) (value), \
+		sizeof(name) - 1, sizeof(value) - 1, NV_STATIC}
+
+#endif							/* PROTOCOL_GRPC_GRPCSTREAM_H */

@@ -1,0 +1,69 @@
+/*
+ * exchange.h
+ *	  One HTTP request and its answer, for the files of gateway/ that answer.
+ *
+ * An answer is given in one piece, with exchange_answer(); or in several, with
+ * exchange_begin(), exchange_write() as often as needed, and exchange_end().
+ */
+#ifndef PROTOCOL_HTTP_EXCHANGE_H
+#define PROTOCOL_HTTP_EXCHANGE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/buf.h"
+#include "protocol/httptransport.h"
+#include "request/request.h"
+
+#define EXCHANGE_MAX_FIELDS 12
+
+#define CONTENT_JSON "application/json"
+#define CONTENT_TEXT "text/plain; charset=utf-8"
+
+typedef struct GatewayCall GatewayCall;
+typedef struct HealthRun HealthRun;
+
+struct HttpExchange
+{
+	MemContext *mcx;			/* of the exchange; its Request may live longer */
+	HttpCarrier *carrier;
+	const HttpHead *head;
+	Bytes		path;			/* "/v3beta/" has become "/v3/" */
+	Bytes		query;			/* behind the '?' */
+	/* header fields of the answer */
+	HttpField	fields[EXCHANGE_MAX_FIELDS];
+	uint32_t	nfields;
+	bool		has_begun;		/* status and header fields are written */
+	bool		is_answered;
+	/* state of the file that answers: one of them is set, or none */
+	GatewayCall *call;
+	HealthRun  *health;
+};
+
+/* add a header field to the answer, before it begins; copies value, not name */
+extern void exchange_add_field(HttpExchange *x, const char *name, Bytes value);
+/* the whole answer; content_type NULL: no such field */
+extern void exchange_answer(HttpExchange *x, int status,
+							const char *content_type, Bytes body);
+
+/* begin an answer whose length is not known */
+extern void exchange_begin(HttpExchange *x, int status,
+						   const char *content_type);
+/* begin a WebSocket, if the request asked for one: each write is a message */
+extern void exchange_begin_websocket(HttpExchange *x);
+extern void exchange_write(HttpExchange *x, Bytes data);
+extern void exchange_end(HttpExchange *x);
+
+/* true for GET and HEAD; answers other methods with 405 */
+extern bool exchange_is_read(HttpExchange *x);
+
+/*
+ * Get the next value of a query parameter.  *at is 0 for the first one.  Returns
+ * false if there is none.  Percent encoding is not decoded.
+ */
+extern bool exchange_query_next(const HttpExchange *x, const char *name,
+								size_t *at, Bytes *value);
+extern bool exchange_query_has(const HttpExchange *x, const char *name);
+
+#endif							/* PROTOCOL_HTTP_EXCHANGE_H */

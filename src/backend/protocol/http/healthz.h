@@ -1,0 +1,16 @@
+/*
+ * healthz.h
+ *	  The pages /health, /livez and /readyz, and the pages below the last two.
+ */
+#ifndef PROTOCOL_HTTP_HEALTHZ_H
+#define PROTOCOL_HTTP_HEALTHZ_H
+
+#include "exchange.h"
+
+extern bool health_is_path(Bytes path);
+/* set x->health and answer, at once or when a linearizable read has succeeded */
+extern void health_start(HttpExchange *x);
+/* cancels a read that runs */
+extern void health_destroy(HealthRun *run);
+
+#endif							/* PROTOCOL_HTTP_HEALTHZ_H */

@@ -1,0 +1,471 @@
+/*
+ * metrics.c
+ *	  /metrics: counters and present values of the server, in the text format of
+ *	  Prometheus.
+ *
+ * Names are etcd's where they mean the same, claviger_... otherwise
+ * (doc/operations, Health and metrics).  Everything comes from shared memory,
+ * one pinned version for all that concerns the store; no user name, key or
+ * token is in it.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "metrics.h"
+#include "request/dispatch/dispatch.h"
+#include "request/rpcstats.h"
+#include "state/alarm/alarm.h"
+#include "state/membership/member.h"
+#include "state/mvcc/prefixusage.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/namedcounter.h"
+#include "storage/ipc/raftstatus.h"
+
+/* the state that the gauges are read from, at one moment */
+typedef struct Sight
+{
+	const StoreVersion *v;
+	const RaftStatus *status;
+	uint32_t	slots[SLOT_DEAD + 1];	/* backends by state */
+	uint64_t	connections;
+	uint64_t	streams;
+	uint64_t	watches;
+	uint64_t	reads;			/* processes that have a version pinned */
+} Sight;
+
+typedef struct Gauge
+{
+	const char *name;
+	const char *help;
+	uint64_t	(*get) (const Sight *s);
+} Gauge;
+
+/* a gauge with one value for each of the other members */
+typedef struct PeerGauge
+{
+	const char *name;
+	const char *help;
+	uint64_t	(*get) (const MemberStatus *peer);
+} PeerGauge;
+
+#define GAUGE_GET(name, expression) \
+	static uint64_t \
+	name(const Sight *s) \
+	{ \
+		return (uint64_t) (expression); \
+	}
+
+GAUGE_GET(get_has_leader, atomic_load(&s->status->leader_id) != 0)
+GAUGE_GET(get_is_leader, atomic_load(&s->status->leader_id) != 0 &&
+		  atomic_load(&s->status->leader_id) ==
+		  atomic_load(&s->status->member_id))
+GAUGE_GET(get_is_learner, atomic_load(&s->status->is_learner))
+GAUGE_GET(get_committed, atomic_load(&s->status->commit_index))
+GAUGE_GET(get_applied, s->v->applied_index)
+GAUGE_GET(get_quota, guc_effective_quota())
+GAUGE_GET(get_tables_bytes, atomic_load(&s->status->db_size_bytes))
+GAUGE_GET(get_bytes_in_use, store_bytes_in_use(s->v))
+GAUGE_GET(get_claimed, meter_store_claimed(s->v))
+GAUGE_GET(get_disk, atomic_load(&s->status->usage.disk_bytes))
+GAUGE_GET(get_disk_free, atomic_load(&s->status->usage.disk_free_bytes))
+GAUGE_GET(get_store_limit, atomic_load(&s->status->store_data_limit_bytes))
+GAUGE_GET(get_store_used, atomic_load(&store_status()->used_bytes))
+GAUGE_GET(get_store_retired, atomic_load(&store_status()->retired_bytes))
+GAUGE_GET(get_store_answers, atomic_load(&s->status->store_answer_bytes))
+GAUGE_GET(get_store_full, atomic_load(&s->status->store_is_full))
+GAUGE_GET(get_revision, s->v->kv_revision)
+GAUGE_GET(get_compacted, s->v->compacted_revision)
+GAUGE_GET(get_auth_revision, s->v->auth_revision)
+GAUGE_GET(get_keys, s->v->keys.nitems)
+GAUGE_GET(get_live_keys, cowtree_living(&s->v->keys))
+GAUGE_GET(get_auth_enabled, s->v->auth_enabled)
+GAUGE_GET(get_users, s->v->users.nitems)
+GAUGE_GET(get_roles, s->v->roles.nitems)
+GAUGE_GET(get_leases, s->v->leases.nitems)
+GAUGE_GET(get_members, s->v->members.nitems)
+GAUGE_GET(get_term, atomic_load(&s->status->term))
+GAUGE_GET(get_streams, s->streams)
+GAUGE_GET(get_watches, s->watches)
+GAUGE_GET(get_reads, s->reads)
+GAUGE_GET(get_watch_ranges, atomic_load(&s->status->watch_ranges))
+GAUGE_GET(get_connections, s->connections)
+GAUGE_GET(get_max_connections, control_sizes()->max_connections)
+
+/* Streams that have begun and not ended. */
+static uint64_t
+get_watch_streams(const Sight *s)
+{
+	RpcStats	stats;
+	uint64_t	ended = 0;
+
+	rpcstats_get(RPC_WATCH_WATCH, &stats);
+	for (int code = 0; code < RPCSTATS_CODES; code++)
+		ended += stats.handled[code];
+	return stats.started > ended ? stats.started - ended : 0;
+}
+
+/* Log entries that are not applied yet. */
+static uint64_t
+get_pending(const Sight *s)
+{
+	uint64_t	last = atomic_load(&s->status->last_index);
+
+	return last > s->v->applied_index ? last - s->v->applied_index : 0;
+}
+
+static const Gauge gauges[] = {
+	{"etcd_server_has_leader", "Whether a leader is known: 1 or 0.", get_has_leader},
+	{"etcd_server_is_leader", "Whether this member is the leader: 1 or 0.", get_is_leader},
+	{"etcd_server_is_learner", "Whether this member is a learner: 1 or 0.", get_is_learner},
+	{"etcd_server_proposals_committed_total", "Index of the last committed entry of the log.", get_committed},
+	{"etcd_server_proposals_applied_total", "Index of the last applied entry of the log.", get_applied},
+	{"etcd_server_proposals_pending", "Entries in the log that are not applied.", get_pending},
+	{"etcd_server_quota_backend_bytes", "Quota on stored bytes.", get_quota},
+	/*
+	 * Usual alerts compare the first value with the quota, and the second with
+	 * the first.  So both are the bytes that the quota counts; the size of the
+	 * table files does not matter for it.
+	 */
+	{"etcd_mvcc_db_total_size_in_bytes", "Bytes that the quota counts: keys, values, headers and leases.", get_bytes_in_use},
+	{"etcd_mvcc_db_total_size_in_use_in_bytes", "The same.", get_bytes_in_use},
+	{"etcd_debugging_mvcc_db_total_size_in_bytes", "The same, as etcd 3.3 called it.", get_bytes_in_use},
+	{"claviger_quota_claimed_bytes", "Bytes that the quota counts for users without the role root: each key with its later tombstone.", get_claimed},
+	{"claviger_disk_size_bytes", "Size of the file system of the data directory; 0 if it is not known.", get_disk},
+	{"claviger_disk_free_bytes", "Bytes of it that the server can still use.", get_disk_free},
+	{"claviger_tables_bytes", "Size of the tables on disk, log files of Berkeley DB included.", get_tables_bytes},
+	{"etcd_mvcc_db_open_read_transactions", "Processes that are reading a version of the store, this one included.", get_reads},
+	{"etcd_debugging_mvcc_current_revision", "Revision of the store.", get_revision},
+	{"etcd_debugging_mvcc_compact_revision", "Revision of the last compaction.", get_compacted},
+	{"etcd_debugging_auth_revision", "Revision of users and roles.", get_auth_revision},
+	{"etcd_debugging_mvcc_keys_total", "Keys, without those that were deleted.", get_live_keys},
+	{"claviger_store_used_bytes", "Bytes of shared memory that hold keys, trees, users and roles, and what waits for readers.", get_store_used},
+	{"claviger_store_retired_bytes", "Bytes of it that nobody can reach any more, but readers that began earlier.", get_store_retired},
+	{"claviger_store_answer_bytes", "Bytes of it in answers that their backends have not taken.", get_store_answers},
+	{"claviger_store_data_limit_bytes", "Used bytes, without retired ones and answers, at which this member refuses writes.", get_store_limit},
+	{"claviger_store_full", "1 while this member refuses writes for lack of memory.", get_store_full},
+	{"claviger_store_keys", "Keys in the index; deleted ones until they are compacted.", get_keys},
+	{"claviger_auth_enabled", "Whether authentication is on: 1 or 0.", get_auth_enabled},
+	{"claviger_users", "Users.", get_users},
+	{"claviger_roles", "Roles.", get_roles},
+	{"claviger_leases", "Leases.", get_leases},
+	{"claviger_members", "Members of the cluster, learners included.", get_members},
+	{"claviger_raft_term", "Term of the member.", get_term},
+	{"etcd_debugging_mvcc_watcher_total", "Watches.", get_watches},
+	{"etcd_debugging_mvcc_watch_stream_total", "Streams of watches.", get_watch_streams},
+	{"claviger_streams", "Requests and streams that are open.", get_streams},
+	{"claviger_watch_ranges", "Ranges of keys that connections watch.", get_watch_ranges},
+	{"claviger_open_connections", "Connections that are served, those for metrics and the console included.", get_connections},
+	{"claviger_max_connections", "Setting max_connections.", get_max_connections},
+};
+
+static void look(Sight *s);
+static void put_gauges(Buf *out, const Sight *s);
+static void put_names(Buf *out, const Sight *s);
+static void put_alarms(Buf *out, const Sight *s);
+static void put_peers(Buf *out, const Sight *s);
+static void put_peer_gauge(Buf *out, const Sight *s, const PeerGauge *gauge);
+static void put_connections(Buf *out, const Sight *s);
+static void put_counters(Buf *out);
+static void put_module_counters(Buf *out);
+static void put_versions(Buf *out);
+static void put_rpcs(Buf *out);
+static void put_rpc_counter(Buf *out, const char *name, const char *help,
+							uint64_t (*get) (const RpcStats *stats));
+static void put_rpc_handled(Buf *out);
+
+void
+metrics_write(Buf *out)
+{
+	Sight		s = {.v = store_pin(), .status = store_raft_status()};
+
+	look(&s);
+	put_gauges(out, &s);
+	put_names(out, &s);
+	put_alarms(out, &s);
+	put_peers(out, &s);
+	put_connections(out, &s);
+	store_unpin();
+	put_counters(out);
+	put_module_counters(out);
+	put_rpcs(out);
+	metrics_write_certificates(out);
+	metrics_write_peers(out);
+	metrics_write_archive(out);
+	put_versions(out);
+	metrics_write_times(out);
+	metrics_write_process(out);
+}
+
+/* Count the slots in each state, and their reads, watches and streams. */
+static void
+look(Sight *s)
+{
+	for (uint32_t i = 0; i < control_sizes()->nslots; i++)
+	{
+		const ProcSlot *slot = control_slot((int) i);
+		uint32_t	state = atomic_load_explicit(&slot->state,
+												 memory_order_relaxed);
+
+		if (state > SLOT_DEAD || state == SLOT_FREE)
+			continue;
+		s->slots[state]++;
+		s->connections += atomic_load_explicit(&slot->protocol,
+											   memory_order_relaxed) != SLOT_PROTOCOL_UNKNOWN;
+		s->reads += atomic_load_explicit(&slot->pin.epoch,
+										 memory_order_relaxed) != 0;
+		s->watches += atomic_load_explicit(&slot->nwatches,
+										   memory_order_relaxed);
+		s->streams += atomic_load_explicit(&slot->nstreams,
+										   memory_order_relaxed);
+	}
+}
+
+/* ---- gauges ---- */
+
+static void
+put_gauges(Buf *out, const Sight *s)
+{
+	for (size_t i = 0; i < lengthof(gauges); i++)
+	{
+		metrics_put_head(out, gauges[i].name, "gauge", gauges[i].help);
+		buf_printf(out, "%s %" PRIu64 "\n", gauges[i].name, gauges[i].get(s));
+	}
+}
+
+/*
+ * Write the metrics whose content is a label: the member's id and the versions.
+ */
+static void
+put_names(Buf *out, const Sight *s)
+{
+	metrics_put_head(out, "etcd_server_id", "gauge",
+					 "1 for the id of this member, in hexadecimal.");
+	buf_printf(out, "etcd_server_id{server_id=\"%" PRIx64 "\"} 1\n",
+			   atomic_load(&s->status->member_id));
+	metrics_put_head(out, "etcd_server_version", "gauge",
+					 "1 for the release of etcd whose API this is.");
+	buf_printf(out, "etcd_server_version{server_version=\"%s\"} 1\n",
+			   ETCD_API_VERSION);
+	metrics_put_head(out, "etcd_cluster_version", "gauge",
+					 "1 for the version of the cluster.");
+	/* etcd leaves out the last part here */
+	buf_printf(out, "etcd_cluster_version{cluster_version=\"%.*s\"} 1\n",
+			   (int) (strrchr(ETCD_CLUSTER_VERSION, '.') -
+					  (const char *) ETCD_CLUSTER_VERSION),
+			   ETCD_CLUSTER_VERSION);
+	metrics_put_head(out, "claviger_version", "gauge",
+					 "1 for the version of the server.");
+	buf_printf(out, "claviger_version{version=\"%s\"} 1\n", CLAVIGER_VERSION);
+}
+
+static void
+put_alarms(Buf *out, const Sight *s)
+{
+	static const AlarmType types[] = {ALARM_NO_SPACE, ALARM_CORRUPT};
+
+	metrics_put_head(out, "etcd_debugging_server_alarms", "gauge",
+					 "Whether an alarm is on, for any member: 1 or 0.");
+	for (size_t i = 0; i < lengthof(types); i++)
+		buf_printf(out, "etcd_debugging_server_alarms{server_id=\"%" PRIx64
+				   "\",alarm_type=\"%s\"} %d\n",
+				   atomic_load(&s->status->member_id), alarm_name(types[i]),
+				   alarm_is_on(s->v, types[i]));
+}
+
+static uint64_t
+get_is_connected(const MemberStatus *peer)
+{
+	return atomic_load(&peer->connected_since_ms) != 0;
+}
+
+static void
+put_peers(Buf *out, const Sight *s)
+{
+	static const PeerGauge peer_gauges[] = {
+		{"etcd_network_active_peers", "Whether this member reaches the other one: 1 or 0.", get_is_connected},
+		{"claviger_peer_lag_entries", "Log entries by which the other member is behind.", member_lag},
+	};
+
+	if (s->v->members.nitems <= 1)
+		return;
+	for (size_t i = 0; i < lengthof(peer_gauges); i++)
+		put_peer_gauge(out, s, &peer_gauges[i]);
+}
+
+static void
+put_peer_gauge(Buf *out, const Sight *s, const PeerGauge *gauge)
+{
+	uint64_t	own_id = atomic_load(&s->status->member_id);
+
+	metrics_put_head(out, gauge->name, "gauge", gauge->help);
+	for (size_t i = 0; i < lengthof(s->status->members); i++)
+	{
+		const MemberStatus *peer = &s->status->members[i];
+		uint64_t	id = atomic_load(&peer->id);
+
+		if (id != 0 && id != own_id)
+			buf_printf(out, "%s{Local=\"%" PRIx64 "\",Remote=\"%" PRIx64 "\"} %"
+					   PRIu64 "\n", gauge->name, own_id, id, gauge->get(peer));
+	}
+}
+
+static void
+put_connections(Buf *out, const Sight *s)
+{
+	static const char name[] = "claviger_processes";
+
+	metrics_put_head(out, name, "gauge",
+					 "Processes with a slot: one for each connection, and those of the server itself.");
+	buf_printf(out, "%s{state=\"starting\"} %u\n", name,
+			   s->slots[SLOT_STARTING]);
+	buf_printf(out, "%s{state=\"handshake\"} %u\n", name,
+			   s->slots[SLOT_HANDSHAKE]);
+	buf_printf(out, "%s{state=\"serving\"} %u\n", name,
+			   s->slots[SLOT_IDLE] + s->slots[SLOT_ACTIVE]);
+}
+
+/* ---- counters ---- */
+
+static void
+put_counters(Buf *out)
+{
+	static const struct
+	{
+		const char *name;
+		CounterId	id;
+	}			older[] = {
+		{"etcd_debugging_mvcc_put_total", COUNTER_PUTS},
+		{"etcd_debugging_mvcc_delete_total", COUNTER_DELETES},
+		{"etcd_debugging_mvcc_txn_total", COUNTER_TXNS},
+		{"etcd_debugging_mvcc_range_total", COUNTER_RANGES},
+	};
+
+	for (int i = 0; i < COUNTER_COUNT; i++)
+	{
+		metrics_put_head(out, counter_name(i), "counter", counter_help(i));
+		buf_printf(out, "%s %" PRIu64 "\n", counter_name(i), counter_get(i));
+	}
+	/* dashboards for etcd 3.3 use these names */
+	for (size_t i = 0; i < lengthof(older); i++)
+	{
+		metrics_put_head(out, older[i].name, "counter",
+						 counter_help(older[i].id));
+		buf_printf(out, "%s %" PRIu64 "\n", older[i].name,
+				   counter_get(older[i].id));
+	}
+}
+
+static void
+put_module_counters(Buf *out)
+{
+	const NamedCounter *counter;
+
+	for (uint32_t i = 0; (counter = namedcounter_get(i)) != NULL; i++)
+	{
+		char		name[160];
+
+		snprintf(name, sizeof(name), "claviger_module_%s_%s", counter->module, counter->name);
+		metrics_put_head(out, name, "counter", "Counted by the module.");
+		buf_printf(out, "%s %" PRIu64 "\n", name, atomic_load(&counter->value));
+	}
+}
+
+static uint64_t
+get_started(const RpcStats *stats)
+{
+	return stats->started;
+}
+
+static uint64_t
+get_received(const RpcStats *stats)
+{
+	return stats->received;
+}
+
+static uint64_t
+get_sent(const RpcStats *stats)
+{
+	return stats->sent;
+}
+
+static void
+put_rpcs(Buf *out)
+{
+	put_rpc_counter(out, "grpc_server_started_total",
+					"Calls begun, in JSON too.", get_started);
+	put_rpc_counter(out, "grpc_server_msg_received_total",
+					"Messages received.", get_received);
+	put_rpc_counter(out, "grpc_server_msg_sent_total",
+					"Messages sent.", get_sent);
+	put_rpc_handled(out);
+}
+
+/* One line for each client version that was seen. */
+static void
+put_versions(Buf *out)
+{
+	static const char name[] = "etcd_server_client_requests_total";
+
+	metrics_put_head(out, name, "counter",
+					 "Requests begun, by the version of the API that the client names.");
+	for (uint32_t i = 0; i < 2 * RPCSTATS_VERSIONS; i++)
+	{
+		bool		is_stream = i % 2 == 1;
+		uint64_t	n = rpcstats_get_version(i / 2, is_stream);
+
+		if (n > 0)
+			buf_printf(out, "%s{type=\"%s\",client_api_version=\"%s\"} %"
+					   PRIu64 "\n", name, is_stream ? "stream" : "unary",
+					   rpcstats_version_name(i / 2), n);
+	}
+}
+
+/* Write a metric with one line for each RPC; get() chooses the number. */
+static void
+put_rpc_counter(Buf *out, const char *name, const char *help,
+				uint64_t (*get) (const RpcStats *stats))
+{
+	metrics_put_head(out, name, "counter", help);
+	for (int id = RPC_NONE + 1; id < RPC_COUNT; id++)
+	{
+		const RpcInfo *rpc = rpc_info(id);
+		RpcStats	stats;
+
+		rpcstats_get(id, &stats);
+		buf_printf(out, "%s{grpc_method=\"%s\",grpc_service=\"%s\","
+				   "grpc_type=\"%s\"} %" PRIu64 "\n", name, rpc->method,
+				   rpc->service, metrics_kind_name(rpc->kind), get(&stats));
+	}
+}
+
+/* Write how many calls of each RPC have ended with each status code. */
+static void
+put_rpc_handled(Buf *out)
+{
+	metrics_put_head(out, "grpc_server_handled_total", "counter",
+					 "Calls ended, by their code.");
+	for (int id = RPC_NONE + 1; id < RPC_COUNT; id++)
+	{
+		const RpcInfo *rpc = rpc_info(id);
+		RpcStats	stats;
+
+		rpcstats_get(id, &stats);
+		for (int code = 0; code < RPCSTATS_CODES; code++)
+		{
+			/*
+			 * Leave out codes that never occurred, except OK: a dashboard that
+			 * subtracts ended calls from begun ones needs that line.
+			 */
+			if (stats.handled[code] == 0 && code != 0)
+				continue;
+			buf_printf(out, "grpc_server_handled_total{grpc_code=\"%s\","
+					   "grpc_method=\"%s\",grpc_service=\"%s\","
+					   "grpc_type=\"%s\"} %" PRIu64 "\n",
+					   rpcstats_code_name(code), rpc->method, rpc->service,
+					   metrics_kind_name(rpc->kind), stats.handled[code]);
+		}
+	}
+}

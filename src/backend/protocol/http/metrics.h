@@ -1,0 +1,42 @@
+/*
+ * metrics.h
+ *	  /metrics and /debug/vars: for the files that write them.
+ */
+#ifndef PROTOCOL_HTTP_METRICS_H
+#define PROTOCOL_HTTP_METRICS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lib/buf.h"
+#include "request/request.h"
+
+/* the whole page */
+extern void metrics_write(Buf *out);
+
+/* the lines HELP and TYPE */
+extern void metrics_put_head(Buf *out, const char *name, const char *type,
+							 const char *help);
+
+/* for the label grpc_type */
+extern const char *metrics_kind_name(RpcKind kind);
+
+/* histograms */
+extern void metrics_write_times(Buf *out);
+
+/* process_...: what the raft worker uses of the machine */
+extern void metrics_write_process(Buf *out);
+
+/* until when certificates and revocation lists are valid */
+extern void metrics_write_certificates(Buf *out);
+
+/* the connections between members */
+extern void metrics_write_peers(Buf *out);
+
+/* claviger_archive_..., if archiving is on */
+extern void metrics_write_archive(Buf *out);
+
+/* vars.c: the JSON object of /debug/vars */
+extern void vars_write(Buf *out);
+
+#endif							/* PROTOCOL_HTTP_METRICS_H */

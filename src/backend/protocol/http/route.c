@@ -1,0 +1,504 @@
+/*
+ * route.c
+ *	  What an HTTP request asks for, and which file answers it.
+ *
+ *	/v3/...              an RPC in JSON (gateway.c), if enable_grpc_gateway is on
+ *	/health /livez ...   healthz.c
+ *	/metrics             metrics.c
+ *	/debug/vars          vars.c
+ *	/version             here
+ *	everything else      404
+ *
+ * Two checks come first, as in etcd (doc/reference/etcd-api.md 12).  Without
+ * TLS the Host must be in host_whitelist: otherwise a web page could reach the
+ * server under a host name of its own (DNS rebinding).  Unlike in etcd, loopback
+ * listeners check the Host without that setting too.  And CORS fields tell the
+ * browser which origins may read the answer.
+ *
+ * The common name of a client certificate counts as it does for gRPC, because
+ * this gateway runs in the process that made the TLS handshake.  etcd's
+ * gateway is a gRPC client with a certificate of its own, so etcd refuses such
+ * requests.
+ */
+#include "server.h"
+
+/* system */
+#include <arpa/inet.h>
+#include <strings.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "exchange.h"
+#include "gateway.h"
+#include "healthz.h"
+#include "metrics.h"
+#include "protocol/http/route.h"
+#include "request/dispatch/dispatch.h"
+#include "request/status.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
+
+#define OLD_PREFIX "/v3beta/"
+#define METRICS_CONTENT "text/plain; version=0.0.4; charset=utf-8"
+#define VARS_CONTENT "application/json; charset=utf-8"
+
+static const struct
+{
+	const char *path;
+	RpcId		rpc;
+} routes[] = {
+#define ROUTE(path, rpc) {path, rpc},
+#include "routelist.h"
+#undef ROUTE
+};
+
+static HttpExchange *route_create(HttpCarrier *carrier,
+								  const HttpHead *head);
+static void route_start(HttpExchange *x);
+static void route_body(HttpExchange *x, Bytes data);
+static void route_end_of_body(HttpExchange *x);
+static bool route_wants_body(const HttpExchange *x);
+static void route_turn(HttpExchange *x);
+static void route_stop(HttpExchange *x);
+static int64_t route_next_timer_ms(const HttpExchange *x);
+static void route_on_timer(HttpExchange *x, int64_t now_ms);
+static size_t route_held_bytes(const HttpExchange *x);
+static void route_destroy(HttpExchange *x);
+
+const HttpHandlerOps gateway_handler = {
+	.create = route_create,
+	.start = route_start,
+	.body = route_body,
+	.end_of_body = route_end_of_body,
+	.wants_body = route_wants_body,
+	.turn = route_turn,
+	.stop = route_stop,
+	.next_timer_ms = route_next_timer_ms,
+	.on_timer = route_on_timer,
+	.held_bytes = route_held_bytes,
+	.destroy = route_destroy,
+};
+
+static void split_target(HttpExchange *x);
+static bool check_host(HttpExchange *x);
+static bool is_allowed_host(const HttpConn *conn, Bytes host);
+static bool is_own_host(Bytes host);
+static void add_cors_fields(HttpExchange *x);
+static bool is_of_foreign_page(const HttpExchange *x);
+static void route(HttpExchange *x);
+static void route_call(HttpExchange *x);
+static const RpcInfo *find_route(Bytes path);
+static void answer_metrics(HttpExchange *x);
+static void answer_version(HttpExchange *x);
+static void answer_written(HttpExchange *x, const char *content_type,
+						   void (*write) (Buf *out));
+static void answer_not_found(HttpExchange *x);
+static Bytes find_field(const HttpHead *head, const char *name);
+static bool list_has(const char *list, Bytes word);
+static bool urls_have_host(const char *urls, const char *host);
+static Bytes host_name(Bytes host);
+
+/* ---- what the carrier calls ---- */
+
+static HttpExchange *
+route_create(HttpCarrier *carrier, const HttpHead *head)
+{
+	MemContext *mcx = mcx_create(carrier->mcx, "http exchange");
+	HttpExchange *x = mcx_alloc0(mcx, sizeof(*x));
+
+	x->mcx = mcx;
+	x->carrier = carrier;
+	x->head = head;
+	return x;
+}
+
+/*
+ * Begin an HTTP request: check its host, answer OPTIONS and refused connections
+ * here, and route all others.
+ */
+static void
+route_start(HttpExchange *x)
+{
+	ErrCode		refuse_with = x->carrier->conn->refuse_with;
+
+	counter_add(COUNTER_HTTP_REQUESTS, 1);
+	split_target(x);
+	if (!check_host(x))
+		return;
+	add_cors_fields(x);
+	if (refuse_with != ERR_NONE)
+		call_answer_error(x, err_info(refuse_with)->http_status,
+						  err_info(refuse_with)->grpc_code,
+						  err_info(refuse_with)->text);
+	else if (bytes_equal_cstr(x->head->method, "OPTIONS"))
+		exchange_answer(x, 200, NULL, BYTES_EMPTY);
+	else
+		route(x);
+}
+
+static void
+route_body(HttpExchange *x, Bytes data)
+{
+	if (x->call != NULL && !x->is_answered)
+		call_body(x->call, data);
+}
+
+static void
+route_end_of_body(HttpExchange *x)
+{
+	if (x->call != NULL && !x->is_answered)
+		call_end_of_body(x->call);
+}
+
+static bool
+route_wants_body(const HttpExchange *x)
+{
+	return x->call == NULL || x->is_answered || call_wants_body(x->call);
+}
+
+static void
+route_turn(HttpExchange *x)
+{
+	if (x->call != NULL && !x->is_answered)
+		call_turn(x->call);
+}
+
+static void
+route_stop(HttpExchange *x)
+{
+	if (x->call != NULL && !x->is_answered)
+		call_stop(x->call);
+}
+
+static int64_t
+route_next_timer_ms(const HttpExchange *x)
+{
+	return x->call == NULL ? -1 : call_next_timer_ms(x->call);
+}
+
+static void
+route_on_timer(HttpExchange *x, int64_t now_ms)
+{
+	if (x->call != NULL && !x->is_answered)
+		call_on_timer(x->call, now_ms);
+}
+
+static size_t
+route_held_bytes(const HttpExchange *x)
+{
+	return x->call == NULL ? 0 : call_held_bytes(x->call);
+}
+
+static void
+route_destroy(HttpExchange *x)
+{
+	if (x->call != NULL)
+		call_destroy(x->call);
+	if (x->health != NULL)
+		health_destroy(x->health);
+	mcx_destroy(x->mcx);
+}
+
+/* ---- checks, and the choice of the file that answers ---- */
+
+/* Set path and query; the old prefix of the API is replaced. */
+static void
+split_target(HttpExchange *x)
+{
+	Bytes		target = x->head->target;
+	const uint8_t *mark = memchr(target.data, '?', target.len);
+
+	x->path = target;
+	if (mark != NULL)
+	{
+		x->path.len = (size_t) (mark - target.data);
+		x->query = bytes_make(mark + 1, target.len - x->path.len - 1);
+	}
+	if (bytes_has_prefix(x->path, OLD_PREFIX))
+	{
+		size_t		skip = strlen(OLD_PREFIX);
+		char	   *path = mcx_printf(x->mcx, "/v3/%.*s",
+									  (int) (x->path.len - skip),
+									  (const char *) x->path.data + skip);
+
+		x->path = bytes_from_cstr(path);
+	}
+}
+
+/* False: the request was refused. */
+static bool
+check_host(HttpExchange *x)
+{
+	static const char text[] =
+		"claviger: this Host is not in host_whitelist; a web page may be trying "
+		"to reach the server under a name of its own (DNS rebinding)\n";
+
+	if (is_allowed_host(x->carrier->conn, host_name(x->head->host)))
+		return true;
+	exchange_answer(x, 421, CONTENT_TEXT, BYTES_LITERAL(text));
+	return false;
+}
+
+/*
+ * With TLS the browser compares the host with the certificate.  Only the operator
+ * knows all names of an address other than loopback.
+ */
+static bool
+is_allowed_host(const HttpConn *conn, Bytes host)
+{
+	if (conn->is_tls || list_has(guc_host_whitelist, BYTES_LITERAL("*")))
+		return true;
+	if (guc_host_whitelist[0] != '\0')
+		return list_has(guc_host_whitelist, host);
+	return !conn->is_loopback || is_own_host(host);
+}
+
+/* True if no foreign DNS server decides on this host.  Browsers always send one. */
+static bool
+is_own_host(Bytes host)
+{
+	char		name[256] = "";
+	struct in6_addr address;
+
+	if (host.len == 0)
+		return true;
+	if (host.len >= sizeof(name))
+		return false;
+	memcpy(name, host.data, host.len);
+	return strcasecmp(name, "localhost") == 0 ||
+		inet_pton(AF_INET, name, &address) == 1 ||
+		inet_pton(AF_INET6, name, &address) == 1 ||
+		urls_have_host(guc_advertise_client_urls, name) ||
+		urls_have_host(guc_listen_client_urls, name) ||
+		urls_have_host(guc_listen_client_http_urls, name) ||
+		urls_have_host(guc_listen_metrics_urls, name);
+}
+
+/*
+ * Tell the browser that pages of this origin may read the answer, if cors says
+ * so.
+ */
+static void
+add_cors_fields(HttpExchange *x)
+{
+	Bytes		origin = find_field(x->head, "origin");
+
+	if (list_has(guc_cors, BYTES_LITERAL("*")))
+		origin = BYTES_LITERAL("*");
+	else if (origin.len == 0 || !list_has(guc_cors, origin))
+		return;
+	exchange_add_field(x, "access-control-allow-methods",
+					   BYTES_LITERAL("POST, GET, OPTIONS, PUT, DELETE"));
+	exchange_add_field(x, "access-control-allow-origin", origin);
+	exchange_add_field(x, "access-control-allow-headers",
+					   BYTES_LITERAL("accept, content-type, authorization"));
+	if (!bytes_equal_cstr(origin, "*"))
+		exchange_add_field(x, "vary", BYTES_LITERAL("Origin"));
+}
+
+/*
+ * Must the request be refused because a web page of another origin sent it?
+ *
+ * Certificates: a browser adds its user's certificate to the requests of every
+ * page, and does not ask the server before it POSTs text/plain (Fetch, 3.2.2:
+ * "CORS-safelisted").  So a connection with a certificate serves pages of the
+ * server's own origin, and of those that cors names; "*" names none of them.
+ * The certificate counts even without client_cert_auth, because it lets the
+ * client connect.  Tokens need no such rule: a page can send only a token that
+ * it knows.
+ *
+ * Without a certificate such a POST would still write where authentication is
+ * off, and every page can read what comes over a WebSocket.  So the server
+ * itself applies cors; here "*" allows every origin.
+ */
+static bool
+is_of_foreign_page(const HttpExchange *x)
+{
+	const HttpConn *conn = x->carrier->conn;
+	const char *scheme = conn->is_tls ? "https://" : "http://";
+	Bytes		origin = find_field(x->head, "origin");
+	size_t		n = strlen(scheme);
+
+	if (origin.len == 0 || list_has(guc_cors, origin))
+		return false;
+	if (bytes_has_prefix(origin, scheme) &&
+		bytes_equal(bytes_make(origin.data + n, origin.len - n),
+					x->head->host))
+		return false;
+	return conn->has_certificate || !list_has(guc_cors, BYTES_LITERAL("*"));
+}
+
+/* Listeners for metrics serve only the pages of healthz.c and metrics.c. */
+static void
+route(HttpExchange *x)
+{
+	if (health_is_path(x->path))
+		health_start(x);
+	else if (bytes_equal_cstr(x->path, "/metrics"))
+		answer_metrics(x);
+	else if (x->carrier->conn->is_for_metrics)
+		answer_not_found(x);
+	else if (bytes_equal_cstr(x->path, "/debug/vars"))
+		answer_written(x, VARS_CONTENT, vars_write);
+	else if (bytes_equal_cstr(x->path, "/version"))
+		answer_version(x);
+	else if (bytes_has_prefix(x->path, "/v3/") && guc_enable_grpc_gateway)
+		route_call(x);
+	else
+		answer_not_found(x);
+}
+
+/* Start the RPC that the path names, if method and origin allow it. */
+static void
+route_call(HttpExchange *x)
+{
+	const RpcInfo *rpc = find_route(x->path);
+
+	if (rpc == NULL)
+		call_answer_error(x, 404, 5, "Not Found");
+	else if (!bytes_equal_cstr(x->head->method, "POST") &&
+			 !x->head->is_websocket)
+	{
+		exchange_add_field(x, "allow", BYTES_LITERAL("POST"));
+		call_answer_error(x, 405, GRPC_UNIMPLEMENTED, "Method Not Allowed");
+	}
+	else if (is_of_foreign_page(x))
+		call_answer_error(x, 403, GRPC_PERMISSION_DENIED,
+						  x->carrier->conn->has_certificate ?
+						  "claviger: a page of another origin may not use the "
+						  "client certificate; if it shall, name its origin in "
+						  "cors" :
+						  "claviger: a page of an origin that cors does not "
+						  "name may not use the API");
+	else
+		call_start(x, rpc);
+}
+
+/* NULL: no RPC has this path */
+static const RpcInfo *
+find_route(Bytes path)
+{
+	for (size_t i = 0; i < lengthof(routes); i++)
+		if (bytes_equal_cstr(path, routes[i].path))
+			return rpc_info(routes[i].rpc);
+	return NULL;
+}
+
+/*
+ * A member that has not yet caught up must count as down in Prometheus.  Its
+ * values are old, and might say that authentication is off.
+ */
+static void
+answer_metrics(HttpExchange *x)
+{
+	if (x->carrier->conn->is_for_metrics &&
+		!atomic_load(&store_raft_status()->is_ready))
+		exchange_answer(x, 503, CONTENT_TEXT,
+						BYTES_LITERAL("the member waits for its cluster\n"));
+	else
+		answer_written(x, METRICS_CONTENT, metrics_write);
+}
+
+static void
+answer_version(HttpExchange *x)
+{
+	static const char text[] =
+		"{\"etcdserver\":\"" ETCD_API_VERSION "\",\"etcdcluster\":\""
+		ETCD_CLUSTER_VERSION "\",\"storage\":\"" ETCD_CLUSTER_VERSION "\"}";
+
+	if (exchange_is_read(x))
+		exchange_answer(x, 200, CONTENT_JSON, BYTES_LITERAL(text));
+}
+
+/* Answer with the text that write() appends to its buffer. */
+static void
+answer_written(HttpExchange *x, const char *content_type,
+			   void (*write) (Buf *out))
+{
+	Buf			out;
+
+	if (!exchange_is_read(x))
+		return;
+	buf_init(&out, NULL);
+	write(&out);
+	exchange_answer(x, 200, content_type, buf_bytes(&out));
+	buf_free(&out);
+}
+
+static void
+answer_not_found(HttpExchange *x)
+{
+	exchange_add_field(x, "x-content-type-options", BYTES_LITERAL("nosniff"));
+	exchange_answer(x, 404, CONTENT_TEXT, BYTES_LITERAL("404 page not found\n"));
+}
+
+/* ---- small things ---- */
+
+/* The value of the first field with this name; empty if there is none. */
+static Bytes
+find_field(const HttpHead *head, const char *name)
+{
+	for (uint32_t i = 0; i < head->nfields; i++)
+		if (bytes_equal_cstr(head->fields[i].name, name))
+			return head->fields[i].value;
+	return BYTES_EMPTY;
+}
+
+/*
+ * Is word in a list separated by commas?  Blanks around its words are ignored.
+ */
+static bool
+list_has(const char *list, Bytes word)
+{
+	while (*list != '\0')
+	{
+		size_t		n = strcspn(list, ",");
+		Bytes		one = bytes_make(list, n);
+
+		while (one.len > 0 && one.data[0] == ' ')
+			one = bytes_make(one.data + 1, one.len - 1);
+		while (one.len > 0 && one.data[one.len - 1] == ' ')
+			one.len--;
+		if (word.len > 0 && bytes_equal(one, word))
+			return true;
+		list += n + (list[n] == ',');
+	}
+	return false;
+}
+
+/* Does a list of URLs of the form SCHEME://HOST:PORT have this host name? */
+static bool
+urls_have_host(const char *urls, const char *host)
+{
+	size_t		len = strlen(host);
+
+	while ((urls = strstr(urls, "://")) != NULL)
+	{
+		urls += strlen("://");
+		if (strncasecmp(urls, host, len) == 0 && urls[len] == ':')
+			return true;
+	}
+	return false;
+}
+
+/*
+ * The host without its port; for "[::1]:2379" the address within the brackets.
+ */
+static Bytes
+host_name(Bytes host)
+{
+	const uint8_t *end;
+
+	if (host.len > 0 && host.data[0] == '[')
+	{
+		end = memchr(host.data, ']', host.len);
+		return end == NULL ? host :
+			bytes_make(host.data + 1, (size_t) (end - host.data) - 1);
+	}
+	end = host.len == 0 ? NULL : memrchr(host.data, ':', host.len);
+	return end == NULL ? host :
+		bytes_make(host.data, (size_t) (end - host.data));
+}

@@ -1,0 +1,223 @@
+/*
+ * archive_scan.c
+ *	  Reads the files of some timelines as one sequence of records.
+ *
+ * Files overlap: each member archives each entry, and after a crash a member
+ * archives some entries again.  All files that have the next index are read side
+ * by side.  Their records must agree, and the earliest time counts, because it is
+ * nearest to the commit.
+ *
+ * A damaged file counts up to the damage and causes a warning, since another
+ * file may have the rest.  The caller notices missing entries by their indexes.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "lib/array.h"
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "raftworker/archive/archive.h"
+
+typedef struct OpenFile
+{
+	const ArchiveFile *file;
+	Buf			contents;
+	ArchiveReader reader;
+	ArchiveRecord record;		/* the last one read; index 0: none yet */
+} OpenFile;
+
+struct ArchiveScan
+{
+	const ArchiveList *list;
+	ArchiveChoice choice;
+	uint32_t	next_file;		/* in the list */
+	uint64_t	next_index;
+	uint64_t	known_index;	/* see archive_scan_end() */
+	OpenFile   *open;
+	uint32_t	nopen;
+	uint32_t	cap;
+};
+
+static void advance_open_files(ArchiveScan *scan);
+static void open_due_files(ArchiveScan *scan);
+static void open_file(ArchiveScan *scan, const ArchiveFile *file);
+static bool advance(OpenFile *open, uint64_t index);
+static void note_index(ArchiveScan *scan, uint64_t index);
+
+/* False if there are too many timelines. */
+bool
+archive_choice_add(ArchiveChoice *choice, uint64_t timeline)
+{
+	if (archive_choice_has(choice, timeline))
+		return true;
+	if (choice->ntimelines == ARCHIVE_MAX_TIMELINES)
+		return false;
+	choice->timelines[choice->ntimelines++] = timeline;
+	return true;
+}
+
+bool
+archive_choice_has(const ArchiveChoice *choice, uint64_t timeline)
+{
+	for (uint32_t i = 0; i < choice->ntimelines; i++)
+	{
+		if (choice->timelines[i] == timeline)
+			return true;
+	}
+	return false;
+}
+
+/* The list must stay until the end of the scan. */
+ArchiveScan *
+archive_scan_begin(const ArchiveList *list, const ArchiveChoice *choice)
+{
+	ArchiveScan *scan = xcalloc(1, sizeof(*scan));
+
+	scan->list = list;
+	scan->choice = *choice;
+	scan->next_index = choice->first_index;
+	return scan;
+}
+
+/*
+ * The record with the next higher index, valid until the next call, and the
+ * header of a file that has it.  False at the end.  FATAL if a file cannot be read
+ * or if two files disagree.
+ */
+bool
+archive_scan_next(ArchiveScan *scan, ArchiveRecord *record, ArchiveHeader *source)
+{
+	advance_open_files(scan);
+	open_due_files(scan);
+	if (scan->nopen == 0)
+		return false;
+	*record = scan->open[0].record;
+	*source = scan->open[0].reader.header;
+	Assert(record->entry.index == scan->next_index);
+	for (uint32_t i = 1; i < scan->nopen; i++)
+	{
+		const OpenFile *other = &scan->open[i];
+
+		if (other->reader.header.cluster_id != source->cluster_id ||
+			!archive_records_agree(record, &other->record))
+			elog_fatal_hint(NULL, "Leave out the timeline or the files of the history that you "
+							"do not want.", "\"%s\" and \"%s\" belong to different histories: "
+							"they disagree about entry %" PRIu64, scan->open[0].file->path,
+							other->file->path, scan->next_index);
+		if (other->record.time_ms < record->time_ms)
+			record->time_ms = other->record.time_ms;
+	}
+	note_index(scan, scan->next_index++);
+	return true;
+}
+
+/*
+ * Returns the highest index that has existed according to the records and file
+ * names seen.  If that is above the last record, the end of the archive is damaged.
+ */
+uint64_t
+archive_scan_end(ArchiveScan *scan)
+{
+	uint64_t	known_index = scan->known_index;
+
+	for (uint32_t i = 0; i < scan->nopen; i++)
+		buf_free(&scan->open[i].contents);
+	free(scan->open);
+	free(scan);
+	return known_index;
+}
+
+/* Close the files that do not have the next index. */
+static void
+advance_open_files(ArchiveScan *scan)
+{
+	uint32_t	n = 0;
+
+	for (uint32_t i = 0; i < scan->nopen; i++)
+	{
+		if (advance(&scan->open[i], scan->next_index))
+			scan->open[n++] = scan->open[i];
+		else
+			buf_free(&scan->open[i].contents);
+	}
+	scan->nopen = n;
+}
+
+/* Open the files that have the next index.  If none has it, pass the gap. */
+static void
+open_due_files(ArchiveScan *scan)
+{
+	for (; scan->next_file < scan->list->n; scan->next_file++)
+	{
+		const ArchiveFile *file = &scan->list->files[scan->next_file];
+
+		if (!archive_choice_has(&scan->choice, file->name.timeline))
+			continue;
+		if (file->name.first_index > scan->next_index)
+		{
+			if (scan->nopen > 0)
+				return;
+			scan->next_index = file->name.first_index;
+		}
+		note_index(scan, file->name.first_index - 1);
+		note_index(scan, file->name.last_index);
+		if (file->name.last_index == 0 || file->name.last_index >= scan->next_index)
+			open_file(scan, file);
+	}
+}
+
+/* The file stays open only if it has the next index. */
+static void
+open_file(ArchiveScan *scan, const ArchiveFile *file)
+{
+	OpenFile	open = {.file = file};
+	int			rc = archive_read_file(file->path, &open.contents);
+	bool		is_open;
+
+	if (rc != 0)
+		elog_fatal("could not read \"%s\": %s", file->path, strerror(rc));
+	is_open = archive_reader_open(&open.reader, buf_bytes(&open.contents));
+	if (open.reader.format != 0 && open.reader.format != ARCHIVE_FORMAT)
+		elog_fatal_hint(NULL, "Use the release that wrote the archive.",
+						"\"%s\" has archive format %u, but this release reads "
+						"format %d", file->path, open.reader.format,
+						ARCHIVE_FORMAT);
+	if (!is_open ||
+		open.reader.header.timeline != file->name.timeline ||
+		open.reader.header.first_index != file->name.first_index)
+		elog_warning("\"%s\" is damaged or renamed", file->path);
+	else if (advance(&open, scan->next_index))
+	{
+		array_reserve(NULL, scan->open, scan->cap, scan->nopen + 1);
+		scan->open[scan->nopen++] = open;
+		return;
+	}
+	buf_free(&open.contents);
+}
+
+/* Read up to the record with this index.  False if the file ends before it. */
+static bool
+advance(OpenFile *open, uint64_t index)
+{
+	ArchiveReader *reader = &open->reader;
+
+	while (open->record.entry.index < index)
+	{
+		if (archive_reader_next(reader, &open->record))
+			continue;
+		if (cursor_left(&reader->rest) > 0 || reader->next_index <= open->file->name.last_index)
+			elog_warning("\"%s\" is damaged or cut at entry %" PRIu64 " (byte %zu of %zu)",
+						 open->file->path, reader->next_index,
+						 open->contents.len - cursor_left(&reader->rest), open->contents.len);
+		return false;
+	}
+	return true;
+}
+
+static void
+note_index(ArchiveScan *scan, uint64_t index)
+{
+	if (index > scan->known_index)
+		scan->known_index = index;
+}

@@ -1,0 +1,115 @@
+/*
+ * authfence.c
+ *	  Which user or role a change concerns, and the order of such changes within
+ *	  this member.
+ *
+ * raft/node_fence.c keeps a change from overtaking those of other members.  But
+ * within a member a backend may stand still just before it submits a change, while
+ * its client gives up and makes a later change through another backend.  All
+ * backends have one clock.  So each change says when its client still waited, and
+ * is dropped if a change with a later time has been taken for the same object.
+ *
+ * Thread: consensus.
+ */
+#include "server.h"
+
+/* libraries */
+#include <isa-l/crc.h>
+
+/* lib and utils */
+#include "utils/clock.h"
+
+/* this layer and below */
+#include "raftworker/worker_internal.h"
+
+#define NBUCKETS 4096
+
+typedef enum AuthObject
+{
+	OBJECT_AUTH_ENABLED,
+	OBJECT_USER,
+	OBJECT_ROLE
+} AuthObject;
+
+/* LogOp.base_us of the last change that was taken; objects share buckets */
+static uint64_t latest_us[NBUCKETS];
+
+static CommandFence fence_of(const LogOp *op);
+static void add_object(CommandFence *fence, AuthObject kind, Bytes name);
+
+/*
+ * May the operation join the batch?  Returns ERR_NONE and clears op->base_us, or
+ * ERR_PROPOSAL_DROPPED.
+ */
+ErrCode
+authfence_admit(LogOp *op)
+{
+	uint64_t	base_us = op->base_us;
+	CommandFence fence;
+
+	if (!logop_changes_auth(op->kind))
+		return ERR_NONE;
+	/* a time in the future would hold the object up */
+	if (base_us == 0 || base_us > (uint64_t) clock_monotonic_us())
+		base_us = (uint64_t) clock_monotonic_us();
+	fence = fence_of(op);
+	for (uint32_t i = 0; i < fence.nobjects; i++)
+	{
+		if (latest_us[fence.objects[i] % NBUCKETS] > base_us)
+			return ERR_PROPOSAL_DROPPED;
+	}
+	latest_us[fence.objects[0] % NBUCKETS] = base_us;
+	op->base_us = 0;
+	return ERR_NONE;
+}
+
+/* NodeOps.get_fence */
+bool
+authfence_get(Bytes command, CommandFence *fence)
+{
+	LogOp		op;
+
+	/* These kinds have no arrays, so decoding needs no memory. */
+	if (!logop_changes_auth(logop_peek_kind(command)) || !logop_decode(command, &op, NULL))
+		return false;
+	*fence = fence_of(&op);
+	return true;
+}
+
+static CommandFence
+fence_of(const LogOp *op)
+{
+	CommandFence fence = {.base_index = op->base_index};
+
+	switch (op->kind)
+	{
+		case LOGOP_AUTH_ENABLE:
+		case LOGOP_AUTH_DISABLE:
+			add_object(&fence, OBJECT_AUTH_ENABLED, BYTES_EMPTY);
+			break;
+		case LOGOP_USER_ADD:
+		case LOGOP_USER_DELETE:
+		case LOGOP_USER_CHANGE_PASSWORD:
+			add_object(&fence, OBJECT_USER, op->user.name);
+			break;
+		case LOGOP_USER_GRANT_ROLE:
+		case LOGOP_USER_REVOKE_ROLE:
+			add_object(&fence, OBJECT_USER, op->grant.user);
+			add_object(&fence, OBJECT_ROLE, op->grant.role);
+			break;
+		case LOGOP_ROLE_LIMIT:
+			add_object(&fence, OBJECT_ROLE, op->limit.role);
+			break;
+		default:
+			add_object(&fence, OBJECT_ROLE, op->role.name);
+			break;
+	}
+	return fence;
+}
+
+static void
+add_object(CommandFence *fence, AuthObject kind, Bytes name)
+{
+	fence->objects[fence->nobjects++] =
+		crc32_iscsi((uint8_t *) (uintptr_t) name.data, (int) name.len, kind);
+}

@@ -1,0 +1,404 @@
+/*
+ * datadir.c
+ *	  The data directory: its owner, its contents and its lock.
+ *
+ * A directory that an operator makes for the server has mode 0700 and belongs
+ * to the server's user.  The root of a volume often does not: it has a
+ * lost+found, belongs to root, and is open to a group.  Keys, password hashes
+ * and log lie in subdirectories, so these are closed to other users (tables/,
+ * log/, tls/: mode 0700).  Kubernetes opens them to the group again
+ * each time that it mounts the volume.
+ *
+ * In a directory into which every user may write, the server refuses files that
+ * another user has made (common/lib/foreign.c).
+ */
+#include "server.h"
+
+/* system */
+#include <dirent.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/foreign.h"
+#include "utils/clock.h"
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "raft/log.h"
+#include "raftworker/bootstrap/datadir.h"
+#include "raftworker/worker.h"
+
+#define OTHERS (S_IRWXG | S_IRWXO)
+#define LEFTOVERS_WAIT_MS 10000
+
+static int	lock_fd = -1;
+
+static int	sync_dir(const char *dir);
+static bool make_with_parents(char *path);
+static bool take_lock(const char *path, pid_t *holder);
+static void check_format(const char *data_dir);
+static void check_makers(const char *data_dir);
+static void close_to_others(const char *data_dir);
+static bool is_expected(const char *name);
+static void check_contents(const char *data_dir);
+
+/*
+ * Create the directory and its parents.  Returns false if it exists already; a
+ * failure is FATAL.
+ */
+bool
+raft_create_data_dir(const char *data_dir)
+{
+	char		path[PATH_MAX];
+
+	if (mkdir(data_dir, 0700) == 0)
+		return true;
+	if (errno == EEXIST)
+		return false;
+	if (snprintf(path, sizeof(path), "%s", data_dir) >= (int) sizeof(path))
+		errno = ENAMETOOLONG;
+	else if (make_with_parents(path))
+		return true;
+	elog_fatal_hint(NULL, elog_errno_hint(errno),
+					"could not create data directory \"%s\": %s", data_dir,
+					strerror(errno));
+}
+
+/*
+ * A server that runs as root can use any directory, but the files that it makes
+ * there would lock out the user to whom the data belongs.  For other users the
+ * system refuses access by itself.
+ */
+void
+raft_check_data_dir_owner(const char *data_dir)
+{
+	char		path[PATH_MAX];
+	struct stat st;
+
+	if (stat(data_dir, &st) != 0)
+		elog_fatal_hint(NULL, elog_errno_hint(errno),
+						"could not look at data directory \"%s\": %s",
+						data_dir, strerror(errno));
+	if (!S_ISDIR(st.st_mode))
+		elog_fatal("data directory \"%s\" is not a directory", data_dir);
+	if ((st.st_mode & OTHERS) != 0)
+		elog_write(LOG_LEVEL_WARNING, (st.st_mode & S_IWOTH) != 0 ?
+				   "Other users can put files of theirs in the place of the "
+				   "data." : "The data is in subdirectories with mode 0700.",
+				   "If no other user needs the directory, close it "
+				   "with chmod 700.", "data directory \"%s\" is open to other "
+				   "users (mode %04o)", data_dir,
+				   (unsigned) st.st_mode & 07777);
+
+	datadir_path(path, data_dir, MARKER_FILE);
+	if (geteuid() == 0 && stat(path, &st) == 0 && st.st_uid != 0)
+		elog_fatal_hint(NULL, "Run the server as that user, or give the "
+						"directory to root with chown -R.",
+						"the data in \"%s\" belongs to another user (uid %u)",
+						data_dir, (unsigned) st.st_uid);
+}
+
+/*
+ * Lock the directory, and write this process's id to the lock file.  FATAL if
+ * another server has the lock.
+ */
+void
+raft_lock_data_dir(const char *data_dir)
+{
+	char		path[PATH_MAX];
+	char		text[32] = "";
+	pid_t		holder;
+	int			n;
+
+	raft_check_data_dir_owner(data_dir);
+	datadir_path(path, data_dir, LOCK_FILE);
+	lock_fd = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (lock_fd < 0)
+		elog_fatal_hint(NULL, elog_errno_hint(errno),
+						"could not open lock file \"%s\": %s", path,
+						strerror(errno));
+	if (!take_lock(path, &holder))
+		elog_fatal_hint(NULL, "Stop that server first, or name another "
+						"directory with --data-dir.",
+						"data directory \"%s\" is in use by process %d",
+						data_dir, (int) holder);
+	n = snprintf(text, sizeof(text), "%d\n", (int) getpid());
+	if (ftruncate(lock_fd, 0) != 0 ||
+		pwrite(lock_fd, text, (size_t) n, 0) != n)
+		elog_fatal_hint(NULL, elog_errno_hint(errno),
+						"could not write lock file \"%s\": %s", path,
+						strerror(errno));
+	close_to_others(data_dir);
+}
+
+/*
+ * Returns false if the directory can be initialised.  FATAL if it can be
+ * neither used nor initialised.
+ */
+bool
+raft_data_dir_is_initialised(const char *data_dir)
+{
+	check_makers(data_dir);
+	if (datadir_has(data_dir, MARKER_FILE))
+	{
+		check_format(data_dir);
+		return true;
+	}
+	if (datadir_has(data_dir, RESTORE_FILE))
+		elog_fatal_hint(NULL, "Remove it and run clav_restore again.",
+						"data directory \"%s\" was left half restored",
+						data_dir);
+	/* after a crash during initialisation the next one begins again */
+	if (!datadir_has(data_dir, PROGRESS_FILE))
+		check_contents(data_dir);
+	return false;
+}
+
+bool
+raft_data_dir_ignores(const char *name)
+{
+	return name[0] == '.' || strcmp(name, "lost+found") == 0;
+}
+
+void
+datadir_path(char *path, const char *dir, const char *name)
+{
+	if (snprintf(path, PATH_MAX, "%s/%s", dir, name) >= PATH_MAX)
+		elog_fatal("the path of data directory \"%s\" is too long", dir);
+}
+
+bool
+datadir_has(const char *dir, const char *name)
+{
+	char		path[PATH_MAX];
+	struct stat st;
+
+	datadir_path(path, dir, name);
+	return lstat(path, &st) == 0;
+}
+
+/* Create a file durably.  Returns 0 or an errno. */
+int
+datadir_touch(const char *dir, const char *name)
+{
+	char		path[PATH_MAX];
+	int			fd;
+	int			rc;
+
+	datadir_path(path, dir, name);
+	fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return errno;
+	rc = fsync(fd) == 0 ? sync_dir(dir) : errno;
+	close(fd);
+	return rc;
+}
+
+int
+datadir_rename(const char *dir, const char *from, const char *to)
+{
+	char		from_path[PATH_MAX];
+	char		to_path[PATH_MAX];
+
+	datadir_path(from_path, dir, from);
+	datadir_path(to_path, dir, to);
+	return rename(from_path, to_path) == 0 ? sync_dir(dir) : errno;
+}
+
+int
+datadir_remove(const char *dir, const char *name)
+{
+	char		path[PATH_MAX];
+
+	datadir_path(path, dir, name);
+	return remove(path) == 0 ? sync_dir(dir) : errno;
+}
+
+/* The directory may be the root of a volume, with its lost+found. */
+int
+datadir_clear(const char *path, const char *kept)
+{
+	DIR		   *dir = opendir(path);
+	struct dirent *e;
+	int			rc = 0;
+
+	if (dir == NULL)
+		return errno;
+	while (rc == 0 && (e = readdir(dir)) != NULL)
+	{
+		if ((kept == NULL || strcmp(e->d_name, kept) != 0) &&
+			unlinkat(dirfd(dir), e->d_name, 0) != 0 &&
+			!raft_data_dir_ignores(e->d_name))
+			rc = errno;
+	}
+	closedir(dir);
+	return rc != 0 ? rc : sync_dir(path);
+}
+
+static int
+sync_dir(const char *dir)
+{
+	return log_io_system.fsync_dir(dir) == 0 ? 0 : errno;
+}
+
+/*
+ * Take the lock.  If a postmaster was killed, its other processes hold the lock
+ * until they notice; this function waits for them, but not for a running
+ * server.  False, with the process that took the lock in *holder, if it is
+ * still held.
+ */
+static bool
+take_lock(const char *path, pid_t *holder)
+{
+	int64_t		deadline = clock_monotonic_ms() + LEFTOVERS_WAIT_MS;
+
+	Assert(lock_fd >= 0);
+	while (flock(lock_fd, LOCK_EX | LOCK_NB) != 0)
+	{
+		char		text[32] = "";
+
+		if (errno != EWOULDBLOCK)
+			elog_fatal("could not lock \"%s\": %s", path, strerror(errno));
+		*holder = pread(lock_fd, text, sizeof(text) - 1, 0) > 0 ? atoi(text) : 0;
+		if (*holder <= 0 || kill(*holder, 0) == 0 || errno != ESRCH ||
+			clock_monotonic_ms() >= deadline)
+			return false;
+		nanosleep(&(struct timespec) {.tv_nsec = 10000000}, NULL);
+	}
+	return true;
+}
+
+/* Like mkdir -p; false with errno set. */
+static bool
+make_with_parents(char *path)
+{
+	char	   *slash;
+	bool		is_made;
+
+	if (mkdir(path, 0700) == 0 || errno == EEXIST)
+		return true;
+	slash = strrchr(path, '/');
+	if (errno != ENOENT || slash == NULL || slash == path)
+		return false;
+	*slash = '\0';
+	is_made = make_with_parents(path);
+	*slash = '/';
+	return is_made && (mkdir(path, 0700) == 0 || errno == EEXIST);
+}
+
+/* FATAL if an untrusted user may have made an entry of the directory. */
+static void
+check_makers(const char *data_dir)
+{
+	DIR		   *dir = opendir(data_dir);
+	struct dirent *e;
+	uid_t		owner;
+
+	/* the callers report a directory that is missing or cannot be read */
+	if (dir == NULL)
+		return;
+	while ((e = readdir(dir)) != NULL)
+	{
+		if (!raft_data_dir_ignores(e->d_name) &&
+			foreign_entry(data_dir, e->d_name, &owner))
+			elog_fatal_hint("Other users can write into the directory, and may "
+							"have prepared it.", "If the data is the server's, "
+							"give it to the server's user with chown -R; else "
+							"name another directory with --data-dir.",
+							"\"%s/%s\" belongs to another user (uid %u)",
+							data_dir, e->d_name, (unsigned) owner);
+	}
+	closedir(dir);
+}
+
+/* Give the subdirectories mode 0700 again, or warn. */
+static void
+close_to_others(const char *data_dir)
+{
+	static const char *const subdirs[] = {"tables", "tables.new", "log", "tls", "archive"};
+	char		path[PATH_MAX];
+	struct stat st;
+
+	for (size_t i = 0; i < lengthof(subdirs); i++)
+	{
+		datadir_path(path, data_dir, subdirs[i]);
+		if (stat(path, &st) == 0 && (st.st_mode & OTHERS) != 0 &&
+			chmod(path, 0700) != 0)
+			elog_write(LOG_LEVEL_WARNING, NULL, elog_errno_hint(errno),
+					   "other users can read \"%s\" (mode %04o), which could "
+					   "not be changed: %s", path,
+					   (unsigned) st.st_mode & 07777, strerror(errno));
+	}
+}
+
+/* May a directory without data hold this entry? */
+static bool
+is_expected(const char *name)
+{
+	return raft_data_dir_ignores(name) ||
+		strncmp(name, "claviger.", strlen("claviger.")) == 0 ||
+		strncmp(name, "claviger_", strlen("claviger_")) == 0 ||
+		strcmp(name, "tls") == 0;
+}
+
+/* FATAL if the directory holds anything that an initialisation could harm. */
+static void
+check_contents(const char *data_dir)
+{
+	DIR		   *dir = opendir(data_dir);
+	struct dirent *e;
+
+	if (dir == NULL && errno == ENOENT)
+		return;
+	if (dir == NULL)
+		elog_fatal_hint(NULL, elog_errno_hint(errno),
+						"could not open data directory \"%s\": %s", data_dir,
+						strerror(errno));
+	if (datadir_has(data_dir, "member"))
+		elog_fatal_hint("Claviger cannot read it and has changed nothing.",
+						"Name another directory with --data-dir.  clav_restore "
+						"can fill it with the data of this one.",
+						"directory \"%s\" holds the data of an etcd",
+						data_dir);
+	while ((e = readdir(dir)) != NULL)
+	{
+		if (!is_expected(e->d_name))
+			elog_fatal_hint(NULL, "Name an empty directory with --data-dir.",
+							"directory \"%s\" is not empty (it holds \"%s\") "
+							"and was not made by claviger", data_dir,
+							e->d_name);
+	}
+	closedir(dir);
+}
+
+/* FATAL unless this version can read the directory's format. */
+static void
+check_format(const char *data_dir)
+{
+	char		path[PATH_MAX];
+	char		text[256] = "";
+	int			format = 0;
+	int			fd;
+
+	datadir_path(path, data_dir, MARKER_FILE);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0 || read(fd, text, sizeof(text) - 1) < 0)
+		elog_fatal_hint(NULL, elog_errno_hint(errno),
+						"could not read \"%s\": %s", path, strerror(errno));
+	close(fd);
+	if (sscanf(text, "format %d\n", &format) != 1)
+		elog_fatal_hint(NULL, DAMAGE_HINT,
+						"\"%s\" is damaged: it does not tell the format of the "
+						"data directory", path);
+	if (format != DATA_FORMAT)
+		elog_fatal_hint(NULL, "Start the release that last used the directory.  "
+						"See doc/upgrade.md for the way to another release.",
+						"data directory \"%s\" has format %d, which is %s than "
+						"this release reads (%d)", data_dir, format,
+						format > DATA_FORMAT ? "newer" : "older", DATA_FORMAT);
+}

@@ -1,0 +1,287 @@
+/*
+ * init.c
+ *	  Fills a data directory: ids, first configuration, empty tables and log.
+ *
+ * If an initialisation is interrupted, it leaves claviger.init and no marker,
+ * and the next one removes what was made and begins again.  So a directory is
+ * either complete or counts as empty.  An interrupted restore leaves
+ * claviger.restore, and such a directory does not count as empty: a server that
+ * began anew there would show an empty store to clients that expect the
+ * restored keys.
+ *
+ * The first state of a cluster is the same on every member.  Index 1 is the
+ * first configuration and is in the tables from the beginning; the log begins
+ * at index 2.  initial_cluster.c computes the ids.
+ *
+ * A member that joins gets the same empty log, and fetches a state (join.c).  Its
+ * raft worker puts that state in place like any later one (snapshot_install.c).
+ */
+#include "server.h"
+
+/* system */
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/buf.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/injection.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "initial_cluster.h"
+#include "join.h"
+#include "raft/engine.h"
+#include "raft/log.h"
+#include "raftworker/bootstrap/datadir.h"
+#include "raftworker/bootstrap/snapshot_install.h"
+#include "raftworker/worker.h"
+#include "state/membership/member.h"
+#include "storage/bdb/persist.h"
+
+#define MARKER_NEW_FILE "claviger.version.new"
+#define FIRST_INDEX 1
+#define FIRST_TERM 1
+
+typedef struct NewCluster
+{
+	const FirstMembers *members;
+	const RaftFirstState *state;
+} NewCluster;
+
+static void write_marker(const char *data_dir);
+static void write_file(const char *dir, const char *name, const char *text);
+static void sync_dir(const char *dir);
+static void make_empty_dir(const char *data_dir, const char *name);
+static void begin_data_dir(const char *data_dir, const char *progress_file);
+static void end_data_dir(const char *data_dir, const char *progress_file);
+static void make_first_state(const char *data_dir, NewCluster *cluster);
+static int	fill_tables(void *arg, const TableOps *ops, TableEnv *env);
+static int	put_member(const FirstMember *member, const TableOps *ops,
+					   TableEnv *env);
+static void make_log(const char *data_dir, uint64_t cluster_id);
+
+/*
+ * Fill an empty directory: with the first state of a new cluster, or by joining
+ * an existing one.
+ */
+void
+raft_initialise_data_dir(const char *data_dir)
+{
+	MemContext *mcx = mcx_create(NULL, "first members");
+	RaftFirstState empty = {.kv_revision = 1};
+	NewCluster	cluster = {firstmembers_read(mcx), &empty};
+	bool		is_new = strcmp(guc_initial_cluster_state, "new") == 0;
+
+	if (is_new)
+		join_check_new(cluster.members, mcx);
+	begin_data_dir(data_dir, PROGRESS_FILE);
+	if (is_new)
+		make_first_state(data_dir, &cluster);
+	else
+		make_log(data_dir, join_existing(data_dir, cluster.members, mcx));
+	end_data_dir(data_dir, PROGRESS_FILE);
+	mcx_destroy(mcx);
+}
+
+void
+raft_restore_data_dir(const char *data_dir, const RaftFirstState *first)
+{
+	MemContext *mcx = mcx_create(NULL, "first members");
+	NewCluster	cluster = {firstmembers_read(mcx), first};
+
+	begin_data_dir(data_dir, RESTORE_FILE);
+	make_first_state(data_dir, &cluster);
+	end_data_dir(data_dir, RESTORE_FILE);
+	mcx_destroy(mcx);
+}
+
+/* ---- making ---- */
+
+/* Announce the work with progress_file, and make the subdirectories. */
+static void
+begin_data_dir(const char *data_dir, const char *progress_file)
+{
+	(void) INJECTION_POINT("init-begin");
+	write_file(data_dir, progress_file, "this directory is being made\n");
+	sync_dir(data_dir);
+	(void) INJECTION_POINT("init-announced");
+	/* a state that an interrupted join has left goes with the tables */
+	swap_tables(data_dir);
+	make_empty_dir(data_dir, "tables");
+	make_empty_dir(data_dir, "log");
+	(void) INJECTION_POINT("init-dirs-made");
+}
+
+/* Write the marker, with which the directory counts as initialised. */
+static void
+end_data_dir(const char *data_dir, const char *progress_file)
+{
+	sync_dir(data_dir);
+	(void) INJECTION_POINT("init-before-marker");
+	write_marker(data_dir);
+	(void) INJECTION_POINT("init-after-marker");
+	if ((errno = datadir_remove(data_dir, progress_file)) != 0)
+		elog_fatal("could not remove \"%s/%s\": %s", data_dir, progress_file,
+				   strerror(errno));
+}
+
+static void
+write_marker(const char *data_dir)
+{
+	char		text[128];
+
+	snprintf(text, sizeof(text), "format %d\nmade by claviger %s\n",
+			 DATA_FORMAT, CLAVIGER_VERSION);
+	/* renamed when it is whole, because half a marker would count as damage */
+	write_file(data_dir, MARKER_NEW_FILE, text);
+	(void) INJECTION_POINT("init-before-rename");
+	if ((errno = datadir_rename(data_dir, MARKER_NEW_FILE, MARKER_FILE)) != 0)
+		elog_fatal("could not create \"%s/%s\": %s", data_dir, MARKER_FILE,
+				   strerror(errno));
+}
+
+/*
+ * Write and sync a file; the caller syncs the directory.  A failure is FATAL.
+ */
+static void
+write_file(const char *dir, const char *name, const char *text)
+{
+	char		path[PATH_MAX];
+	size_t		len = strlen(text);
+	int			fd;
+
+	datadir_path(path, dir, name);
+	fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (fd < 0)
+		elog_fatal("could not create \"%s\": %s", path, strerror(errno));
+	(void) INJECTION_POINT("init-file-opened");
+	if (write(fd, text, len) != (ssize_t) len || fsync(fd) != 0)
+		elog_fatal("could not write \"%s\": %s", path, strerror(errno));
+	close(fd);
+}
+
+static void
+sync_dir(const char *dir)
+{
+	if (log_io_system.fsync_dir(dir) != 0)
+		elog_fatal("could not sync directory \"%s\": %s", dir,
+				   strerror(errno));
+}
+
+static void
+make_empty_dir(const char *data_dir, const char *name)
+{
+	char		path[PATH_MAX];
+
+	datadir_path(path, data_dir, name);
+	if (mkdir(path, 0700) == 0)
+		return;
+	if (errno != EEXIST)
+		elog_fatal("could not create directory \"%s\": %s", path,
+				   strerror(errno));
+	/* an interrupted initialisation made it */
+	if ((errno = datadir_clear(path, NULL)) != 0)
+		elog_fatal("could not clear directory \"%s\": %s", path,
+				   strerror(errno));
+}
+
+/* Tables, log and vote of a new cluster. */
+static void
+make_first_state(const char *data_dir, NewCluster *cluster)
+{
+	const FirstMembers *first = cluster->members;
+	EngineMember voters[ENGINE_MAX_MEMBERS] = {0};
+	PersistMeta meta = {
+		/* a single member cannot disagree with others, and keeps etcd's id */
+		.cluster_id = firstmembers_cluster_id(first, first->n == 1 ? BYTES_EMPTY :
+											  cluster->state->origin),
+		.member_id = first->own->id,
+		.applied_index = FIRST_INDEX,
+		.applied_term = FIRST_TERM,
+		.kv_revision = cluster->state->kv_revision,
+		.compacted_revision = cluster->state->compacted_revision,
+		.configuration_index = FIRST_INDEX,
+	};
+	char		path[PATH_MAX];
+
+	for (uint32_t i = 0; i < first->n; i++)
+	{
+		voters[i].id = first->members[i].id;
+		voters[i].role = MEMBER_VOTER;
+		snprintf(voters[i].address, sizeof(voters[i].address), "%" PRIx64,
+				 voters[i].id);
+	}
+	buf_init(&meta.configuration, NULL);
+	engine_configuration_encode(voters, first->n, &meta.configuration);
+
+	datadir_path(path, data_dir, "tables");
+	persist_initialise(&bdb_table_ops, path, &meta, fill_tables, cluster);
+	buf_free(&meta.configuration);
+	sync_dir(path);
+	(void) INJECTION_POINT("init-tables-made");
+	make_log(data_dir, meta.cluster_id);
+}
+
+/* A PersistFillFn: the members, then the records of a snapshot. */
+static int
+fill_tables(void *arg, const TableOps *ops, TableEnv *env)
+{
+	const NewCluster *cluster = arg;
+	int			rc = ops->txn_begin(env);
+
+	for (uint32_t i = 0; rc == 0 && i < cluster->members->n; i++)
+		rc = put_member(&cluster->members->members[i], ops, env);
+	if (rc == 0)
+		rc = ops->commit(env);
+	if (rc == 0 && cluster->state->fill != NULL)
+		rc = cluster->state->fill(cluster->state->arg, ops, env);
+	return rc;
+}
+
+/* The member publishes its client URLs itself, when it has started. */
+static int
+put_member(const FirstMember *member, const TableOps *ops, TableEnv *env)
+{
+	MemberInfo	info = {
+		.id = member->id,
+		.name = bytes_from_cstr(member->name),
+		.peer_urls = bytes_from_cstr(member->peer_urls),
+	};
+	uint8_t		key[MEMBER_KEY_BYTES];
+	Buf			record;
+	int			rc;
+
+	member_key(member->id, key);
+	buf_init(&record, NULL);
+	member_encode(&info, &record);
+	rc = ops->put(env, TABLE_MEMBER, bytes_make(key, sizeof(key)),
+				  buf_bytes(&record));
+	buf_free(&record);
+	return rc;
+}
+
+/* An empty log that begins behind the first state, and the vote file. */
+static void
+make_log(const char *data_dir, uint64_t cluster_id)
+{
+	char		path[PATH_MAX];
+	char		error[1024];
+	LogOptions	options = {
+		.dir = path,
+		.segment_bytes = (uint64_t) guc_raft_log_segment_bytes,
+		.cluster_id = cluster_id,
+	};
+	int			rc;
+
+	datadir_path(path, data_dir, "log");
+	if (!log_create(&options, FIRST_INDEX + 1, error, sizeof(error)))
+		elog_fatal("%s", error);
+	(void) INJECTION_POINT("init-log-made");
+	rc = vote_create(path, FIRST_TERM, 0);
+	if (rc != 0)
+		elog_fatal("could not make the vote file in \"%s\": %s", path,
+				   strerror(rc));
+}

@@ -1,0 +1,254 @@
+/*
+ * initial_cluster.c
+ *	  Reads the setting initial_cluster, and computes the ids of a new cluster.
+ *
+ * The ids are those that etcd computes.  A member's id follows from its peer
+ * URLs and the token, and the cluster's id from the ids of all members.  So
+ * members with different lists or tokens have different cluster ids, and refuse
+ * each other's connections.
+ *
+ * URLs are compared as text.  etcd resolves host names first, which makes the
+ * result depend on the name service.
+ */
+#include "server.h"
+
+/* libraries */
+#include <openssl/evp.h>
+
+/* lib and utils */
+#include "lib/buf.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "initial_cluster.h"
+#include "raftworker/worker.h"
+#include "state/membership/urls.h"
+
+#define SHA1_BYTES 20
+
+typedef struct List
+{
+	char	  **items;
+	uint32_t	n;
+} List;
+
+static void read_pairs(MemContext *mcx, FirstMembers *first);
+static void add_url(MemContext *mcx, FirstMembers *first, const char *name,
+					const char *url);
+static FirstMember *find_by_name(FirstMembers *first, const char *name);
+static void check_url(const char *setting, const char *url);
+static uint64_t sha1_prefix(const Buf *input);
+static List split_sorted(MemContext *mcx, Bytes text, const char *separators);
+static int	compare_strings(const void *a, const void *b);
+static int	compare_ids(const void *a, const void *b);
+static int	compare_members(const void *a, const void *b);
+
+/* An empty initial_cluster lists this member alone.  The result is in mcx. */
+const FirstMembers *
+firstmembers_read(MemContext *mcx)
+{
+	FirstMembers *first = mcx_alloc0(mcx, sizeof(*first));
+	Bytes		advertised = bytes_from_cstr(guc_initial_advertise_peer_urls);
+	List		own = split_sorted(mcx, advertised, ", ");
+	Buf			normal = {.mcx = mcx};
+
+	for (uint32_t i = 0; i < own.n; i++)
+	{
+		check_url("initial-advertise-peer-urls", own.items[i]);
+		if (guc_initial_cluster[0] == '\0')
+			add_url(mcx, first, guc_name, own.items[i]);
+	}
+	read_pairs(mcx, first);
+	for (uint32_t i = 0; i < first->n; i++)
+		first->members[i].id = raft_member_id(first->members[i].peer_urls,
+											  guc_initial_cluster_token);
+	qsort(first->members, first->n, sizeof(FirstMember), compare_members);
+
+	first->own = find_by_name(first, guc_name);
+	if (first->own == NULL)
+		elog_fatal_hint(NULL, "Give this member one of the names in "
+						"initial-cluster.", "couldn't find local name \"%s\" "
+						"in the initial cluster configuration", guc_name);
+	if (!urls_normalize(advertised, &normal) ||
+		!bytes_equal_cstr(buf_bytes(&normal), first->own->peer_urls))
+		elog_fatal_hint(NULL, "Write the same URLs in both settings.",
+						"--initial-cluster has %s=%s but missing from "
+						"--initial-advertise-peer-urls=%s", guc_name,
+						first->own->peer_urls, guc_initial_advertise_peer_urls);
+	return first;
+}
+
+/* Derive one id from the ids of the members, in any order, and from origin. */
+uint64_t
+firstmembers_cluster_id(const FirstMembers *first, Bytes origin)
+{
+	uint64_t	sorted[ENGINE_MAX_MEMBERS];
+	uint32_t	n = first->n;
+	Buf			input;
+	uint64_t	id;
+
+	Assert(n > 0 && n <= ENGINE_MAX_MEMBERS);
+	for (uint32_t i = 0; i < n; i++)
+		sorted[i] = first->members[i].id;
+	qsort(sorted, n, sizeof(*sorted), compare_ids);
+	buf_init(&input, NULL);
+	for (uint32_t i = 0; i < n; i++)
+		buf_put_u64be(&input, sorted[i]);
+	buf_append(&input, origin.data, origin.len);
+	id = sha1_prefix(&input);
+	buf_free(&input);
+	return id;
+}
+
+/* Derive a member's id from its sorted peer URLs and the cluster token. */
+uint64_t
+raft_member_id(const char *peer_urls, const char *token)
+{
+	MemContext *mcx = mcx_create(NULL, "member id");
+	List		urls = split_sorted(mcx, bytes_from_cstr(peer_urls), ", ");
+	Buf			input;
+	uint64_t	id;
+
+	buf_init(&input, mcx);
+	for (uint32_t i = 0; i < urls.n; i++)
+		buf_append(&input, urls.items[i], strlen(urls.items[i]));
+	buf_append(&input, token, strlen(token));
+	id = sha1_prefix(&input);
+	mcx_destroy(mcx);
+	return id;
+}
+
+bool
+raft_names_other_members(void)
+{
+	for (const char *pair = guc_initial_cluster; *pair != '\0'; pair += *pair == ',')
+	{
+		if (!bytes_equal_cstr(bytes_make(pair, strcspn(pair, "=")), guc_name))
+			return true;
+		pair = strchrnul(pair, ',');
+	}
+	return false;
+}
+
+/* The pairs are sorted, so the URLs of each member come in order. */
+static void
+read_pairs(MemContext *mcx, FirstMembers *first)
+{
+	List		pairs = split_sorted(mcx, bytes_from_cstr(guc_initial_cluster),
+									 ",");
+	const char **urls = mcx_alloc(mcx, (pairs.n + 1) * sizeof(*urls));
+
+	for (uint32_t i = 0; i < pairs.n; i++)
+	{
+		char	   *equals = strchr(pairs.items[i], '=');
+
+		/* the setting was checked when it was read */
+		Assert(equals != NULL);
+		*equals = '\0';
+		urls[i] = equals + 1;
+		check_url("initial-cluster", urls[i]);
+		for (uint32_t j = 0; j < i; j++)
+		{
+			if (strcmp(urls[j], urls[i]) == 0)
+				elog_fatal("initial cluster %s has duplicate url",
+						   guc_initial_cluster);
+		}
+		add_url(mcx, first, pairs.items[i], urls[i]);
+	}
+}
+
+/* Add a URL to the member of this name, which is created if it is new. */
+static void
+add_url(MemContext *mcx, FirstMembers *first, const char *name, const char *url)
+{
+	FirstMember *member = find_by_name(first, name);
+
+	if (member != NULL)
+		member->peer_urls = mcx_printf(mcx, "%s,%s", member->peer_urls, url);
+	else if (first->n < ENGINE_MAX_MEMBERS)
+		first->members[first->n++] = (FirstMember) {
+			.name = name,
+			.peer_urls = url,
+		};
+	else
+		elog_fatal("initial-cluster lists more than %d members",
+				   ENGINE_MAX_MEMBERS);
+}
+
+static FirstMember *
+find_by_name(FirstMembers *first, const char *name)
+{
+	for (uint32_t i = 0; i < first->n; i++)
+	{
+		if (strcmp(first->members[i].name, name) == 0)
+			return &first->members[i];
+	}
+	return NULL;
+}
+
+/* The settings take paths of Unix sockets too, but a peer URL has a port. */
+static void
+check_url(const char *setting, const char *url)
+{
+	PeerUrl		parsed;
+
+	if (!urls_parse_peer(bytes_from_cstr(url), &parsed))
+		elog_fatal_hint(NULL, "Write it as http://host:port or "
+						"https://host:port, without a path.",
+						"%s: \"%s\" is not a peer URL", setting, url);
+}
+
+/* The first eight bytes of the hash, as a number. */
+static uint64_t
+sha1_prefix(const Buf *input)
+{
+	uint8_t		digest[EVP_MAX_MD_SIZE];
+	unsigned	len = 0;
+	uint64_t	prefix = 0;
+
+	/* SHA-1 because etcd uses it; the result is an id and protects nothing */
+	if (EVP_Digest(input->data, input->len, digest, &len, EVP_sha1(),
+				   NULL) != 1 || len != SHA1_BYTES)
+		elog_fatal("SHA-1 is not available from OpenSSL");
+	for (int i = 0; i < 8; i++)
+		prefix = prefix << 8 | digest[i];
+	return prefix;
+}
+
+/* Empty items are left out. */
+static List
+split_sorted(MemContext *mcx, Bytes text, const char *separators)
+{
+	char	   *copy = mcx_strndup(mcx, text.data, text.len);
+	List		list = {mcx_alloc(mcx, (text.len / 2 + 1) * sizeof(char *)), 0};
+	char	   *rest = NULL;
+
+	for (char *item = strtok_r(copy, separators, &rest); item != NULL;
+		 item = strtok_r(NULL, separators, &rest))
+		list.items[list.n++] = item;
+	qsort(list.items, list.n, sizeof(char *), compare_strings);
+	return list;
+}
+
+static int
+compare_strings(const void *a, const void *b)
+{
+	return strcmp(*(char *const *) a, *(char *const *) b);
+}
+
+static int
+compare_ids(const void *a, const void *b)
+{
+	uint64_t	x = *(const uint64_t *) a;
+	uint64_t	y = *(const uint64_t *) b;
+
+	return (x > y) - (x < y);
+}
+
+static int
+compare_members(const void *a, const void *b)
+{
+	return compare_ids(&((const FirstMember *) a)->id,
+					   &((const FirstMember *) b)->id);
+}

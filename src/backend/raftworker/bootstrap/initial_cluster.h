@@ -1,0 +1,35 @@
+/*
+ * initial_cluster.h
+ *	  The members that the setting initial_cluster lists.
+ */
+#ifndef RAFTWORKER_BOOTSTRAP_INITIAL_CLUSTER_H
+#define RAFTWORKER_BOOTSTRAP_INITIAL_CLUSTER_H
+
+#include <stdint.h>
+
+#include "lib/bytes.h"
+#include "raft/engine.h"
+#include "utils/mmgr.h"
+
+typedef struct FirstMember
+{
+	uint64_t	id;				/* in a new cluster */
+	const char *name;
+	const char *peer_urls;		/* sorted, separated by commas */
+} FirstMember;
+
+typedef struct FirstMembers
+{
+	FirstMember members[ENGINE_MAX_MEMBERS];	/* sorted by id */
+	uint32_t	n;
+	const FirstMember *own;
+} FirstMembers;
+
+/* FATAL with etcd's texts if the settings do not agree. */
+extern const FirstMembers *firstmembers_read(MemContext *mcx);
+
+/* etcd's id if origin is empty; see RaftFirstState */
+extern uint64_t firstmembers_cluster_id(const FirstMembers *first,
+										Bytes origin);
+
+#endif							/* RAFTWORKER_BOOTSTRAP_INITIAL_CLUSTER_H */

@@ -1,0 +1,24 @@
+/*
+ * join.h
+ *	  What a member with an empty data directory asks the other members.
+ *
+ * All functions end with FATAL if the member must not start.
+ */
+#ifndef RAFTWORKER_BOOTSTRAP_JOIN_H
+#define RAFTWORKER_BOOTSTRAP_JOIN_H
+
+#include <stdint.h>
+
+#include "initial_cluster.h"
+
+/* For a new cluster: do the others know that this member has run before? */
+extern void join_check_new(const FirstMembers *first, MemContext *mcx);
+
+/*
+ * For an existing cluster: find this member's id, and fetch its first state, for
+ * swap_tables().  Returns the id of the cluster.
+ */
+extern uint64_t join_existing(const char *data_dir, const FirstMembers *first,
+							  MemContext *mcx);
+
+#endif							/* RAFTWORKER_BOOTSTRAP_JOIN_H */

@@ -1,0 +1,305 @@
+/*
+ * consensus.c
+ *	  Gives an event to the node (raft/node.h), and carries out the update.
+ *
+ * The files above this one make the events (consensus_loop.c).  The files below
+ * it do what the update demands: write, send, apply and respond.  None of those
+ * makes an event, so an update is complete before the next step begins.
+ *
+ * A sole member has no heartbeats to send.  Its consensus thread stands in for the
+ * log thread, and for small batches also for the apply thread.  That saves three
+ * wake-ups for each batch (doc/design/speed.md).
+ *
+ * A member of a cluster begins to serve clients after a linearizable read of its
+ * own.  So it never serves with the rights of the time when it was stopped.
+ */
+#include "server.h"
+
+/* system */
+#include <poll.h>
+#include <pthread.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/thread.h"
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/injection.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "raftworker/snapshot_transfer.h"
+#include "raftworker/worker_internal.h"
+#include "storage/cow/store.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
+#include "storage/ipc/ring.h"
+
+/* RaftWaiter.slot of the member's own first read */
+#define OWN_READ UINT32_MAX
+
+/* the steps of a start */
+typedef enum Arrival
+{
+	ARRIVAL_MUST_READ,
+	ARRIVAL_READING,
+	ARRIVAL_PUBLISHING,			/* its name and client URLs */
+	ARRIVAL_SERVING
+} Arrival;
+
+static struct
+{
+	const char *log_dir;
+	int			death_fd;
+
+	bool		has_written;	/* to the log, and the node does not know yet */
+	Arrival		arrival;
+	uint64_t	publish_again_ms;
+} me;
+
+/* atomic: written by this thread */
+static _Atomic bool is_standing_in;
+
+static void *watchdog_main(void *arg);
+static bool publish(void);
+static void follow(const NodeUpdate *update);
+static void pass_to_log(const NodeUpdate *update);
+static void pass_to_apply(const NodeUpdate *update);
+static bool may_stand_in(void);
+static void store_vote(const NodeUpdate *update);
+static void answer(const NodeAnswer *a);
+static uint64_t now_ms(void);
+
+/* Carry out the node's first update. */
+void
+consensus_begin(const ConsensusStart *start, const NodeUpdate *first)
+{
+	me.log_dir = start->log_dir;
+	me.death_fd = start->death_fd;
+	follow(first);
+	pthread_detach(thread_start(watchdog_main, "the watchdog thread"));
+}
+
+bool
+consensus_step(const NodeEvent *event)
+{
+	NodeUpdate	update;
+	bool		is_taken = node_step(consensus->node, now_ms(), event, &update);
+
+	if (event->kind == NODE_SUBMIT)
+		(void) INJECTION_POINT("consensus-proposed");
+	follow(&update);
+	return is_taken;
+}
+
+bool
+consensus_has_written(void)
+{
+	return me.has_written;
+}
+
+void
+consensus_take_persisted(void)
+{
+	uint64_t	serial;
+
+	me.has_written = false;
+	if (logthread_take_persisted(&serial))
+		consensus_step(&(NodeEvent) {.kind = NODE_PERSISTED,.persisted = serial});
+}
+
+/* Take the next step towards serving clients, if one is left. */
+void
+consensus_advance_startup(void)
+{
+	if (me.arrival == ARRIVAL_MUST_READ)
+	{
+		me.arrival = ARRIVAL_READING;
+		consensus_step(&(NodeEvent) {.kind = NODE_READ,.read.slot = OWN_READ});
+	}
+	if (me.arrival != ARRIVAL_PUBLISHING)
+		return;
+	/* on first: apply publishes its version before it looks */
+	applythread_want_wakeups(true);
+	if (!publish())
+		return;
+	me.arrival = ARRIVAL_SERVING;
+	elog_info("%s of term %" PRIu64 ", log applied up to index %" PRIu64,
+			  consensus->role == ENGINE_LEADER ? "leader" : "follower",
+			  consensus->term, applythread_applied());
+	(void) INJECTION_POINT("consensus-before-ready");
+	atomic_store(&store_raft_status()->is_ready, true);
+}
+
+bool
+consensus_awaits_apply(void)
+{
+	return me.arrival == ARRIVAL_PUBLISHING || consensus->wants_applied;
+}
+
+/* Store memory is lost; the log has all acknowledged entries. */
+void
+consensus_end_as_orphan(void)
+{
+	elog_error("the postmaster is gone: ending at once");
+	_exit(ELOG_EXIT_FATAL);
+}
+
+/*
+ * Thread: watchdog, which touches no file and ends with the process.
+ *
+ * While the consensus thread stands in, it may wait for the disk or for memory
+ * without end.  That must not look like a stopped process (watchdog.c), and the
+ * worker must not outlive the postmaster with the lock on the data directory.
+ */
+static void *
+watchdog_main(void *arg)
+{
+	(void) pthread_setname_np(pthread_self(), "clav watchdog");
+	for (;;)
+	{
+		(void) poll(NULL, 0, CONSENSUS_MAX_SLEEP_MS);
+		if (!is_standing_in)
+			continue;
+		atomic_fetch_add(&store_raft_status()->consensus_turns, 1);
+		if (poll(&(struct pollfd) {.fd = me.death_fd,.events = POLLIN}, 1, 0) > 0)
+			consensus_end_as_orphan();
+	}
+	return NULL;
+}
+
+/* ---- start ---- */
+
+/* True if the cluster has this member's name and URLs; else propose them. */
+static bool
+publish(void)
+{
+	RaftEntry  *entry = publish_entry(store_pin(), consensus->own_id);
+
+	store_unpin();
+	if (entry == NULL)
+		return true;
+	if (now_ms() < me.publish_again_ms)
+		free(entry);
+	else
+	{
+		me.publish_again_ms = now_ms() + (uint64_t) guc_request_timeout_ms();
+		consensus_step(&(NodeEvent) {
+			.kind = NODE_SUBMIT,
+			.submit.entries = &entry,
+			.submit.n = 1,
+		});
+	}
+	return false;
+}
+
+/* ---- what the node wants ---- */
+
+/* Carry an update out, in the order that it demands. */
+static void
+follow(const NodeUpdate *update)
+{
+	if (update->vote_changed)
+		store_vote(update);
+	leases_follow(update);
+	consensus_state_take(update);
+	if (update->install != NULL)
+		transfer_fetch(update->install->from, update->install->index);
+	if (update->nentries > 0)
+		pass_to_log(update);
+	for (uint32_t i = 0; i < update->nmessages; i++)
+		replicate_send(&update->messages[i]);
+	if (update->committed != NULL)
+		pass_to_apply(update);
+	for (uint32_t i = 0; i < update->nanswers; i++)
+		answer(&update->answers[i]);
+	if (update->first_kept > 0)
+		logthread_trim(update->first_kept);
+}
+
+static void
+pass_to_log(const NodeUpdate *update)
+{
+	atomic_store(&store_raft_status()->last_index, update->last_index);
+	is_standing_in = may_stand_in();
+	/* answers that need no log must not wait for the disk */
+	if (is_standing_in)
+		ring_flush_completions();
+	me.has_written |= logthread_append(update->entries, update->nentries, is_standing_in);
+	is_standing_in = false;
+}
+
+static void
+pass_to_apply(const NodeUpdate *update)
+{
+	(void) INJECTION_POINT("consensus-committed");
+	atomic_store(&store_raft_status()->commit_index, update->commit_index);
+	is_standing_in = may_stand_in();
+	applythread_submit(update->committed, update->last_committed, is_standing_in);
+	is_standing_in = false;
+}
+
+static bool
+may_stand_in(void)
+{
+	return me.arrival == ARRIVAL_SERVING && consensus_is_alone();
+}
+
+static void
+store_vote(const NodeUpdate *update)
+{
+	int			rc = vote_store(me.log_dir, update->term, update->voted_for);
+
+	/*
+	 * PANIC: whether the vote is on disk is unknown, and a member that forgets
+	 * a vote can make a second leader.
+	 */
+	if (rc != 0)
+		elog_panic("could not store term %" PRIu64 " and vote: %s",
+				   update->term, strerror(rc));
+}
+
+/*
+ * Pass an outcome that does not come from apply to its backend.  The worker's own
+ * first read advances its start instead.
+ */
+static void
+answer(const NodeAnswer *a)
+{
+	/* etcd's errors: doc/reference/etcd-cluster.md */
+	static const ErrCode errors[] = {
+		[OUTCOME_READ] = ERR_NONE,
+		[OUTCOME_NOT_LEADER] = ERR_NO_LEADER,
+		[OUTCOME_NO_LEADER] = ERR_DEADLINE_EXCEEDED,
+		[OUTCOME_DROPPED] = ERR_PROPOSAL_DROPPED,
+		[OUTCOME_TIMEOUT] = ERR_TIMEOUT,
+	};
+
+	if (a->waiter.slot == OWN_READ)
+	{
+		if (a->outcome != OUTCOME_READ && consensus->leader_id == 0)
+			elog_warning("no leader yet: this member serves clients when it "
+						 "reaches a majority of the members");
+		me.arrival = a->outcome == OUTCOME_READ ? ARRIVAL_PUBLISHING :
+			ARRIVAL_MUST_READ;
+		consensus_wake();
+		return;
+	}
+	if (a->outcome == OUTCOME_APPLIED)
+	{
+		submission_answer_count(&a->waiter, (int64_t) a->count);
+		return;
+	}
+	if (a->outcome == OUTCOME_NOT_LEADER || a->outcome == OUTCOME_NO_LEADER)
+		counter_add(COUNTER_PROPOSALS_FAILED, 1);
+	if (a->outcome == OUTCOME_DROPPED)
+		counter_add(COUNTER_PROPOSALS_WITHDRAWN, 1);
+	submission_answer(&a->waiter, errors[a->outcome]);
+}
+
+static uint64_t
+now_ms(void)
+{
+	return (uint64_t) clock_monotonic_ms();
+}

@@ -1,0 +1,40 @@
+/*
+ * corrupt_report.c
+ *	  Log lines that name a difference between members.
+ *
+ * The lines have no hashes, because readers of the log could test guesses of
+ * the data with them.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "raftworker/corrupt/corrupt_report.h"
+#include "state/membership/member.h"
+
+void
+explain_difference(const StoreVersion *v, const Round *round,
+				   const RoundMember *member)
+{
+	const Digest *majority = round_majority(round);
+	const MemberEntry *entry = member_find(v, member->id);
+	Bytes		name = entry != NULL ? member_info(entry).name : BYTES_LITERAL("removed");
+	Buf			tables;
+
+	Assert(round_has_difference(round) && round_has_digest(member));
+	buf_init(&tables, NULL);
+	for (DigestTable t = 0; t < DIGEST_TABLES; t++)
+	{
+		if (round_table_standing(round, member, t) == STANDING_EQUAL)
+			continue;
+		buf_printf(&tables, "%s%s", tables.len > 0 ? ", " : "", digest_table_name(t));
+	}
+	Assert(tables.len > 0);
+	elog_error("member %" PRIx64 " (%.*s) %s at index %" PRIu64 ": %.*s",
+			   member->id, (int) name.len, (const char *) name.data,
+			   majority != NULL ? "differs from the majority" : "has no majority for its state",
+			   round->index, (int) tables.len, (const char *) tables.data);
+	buf_free(&tables);
+}

@@ -1,0 +1,61 @@
+/*
+ * corrupt_status.c
+ *	  The comparisons that the raft worker shows to the other processes.
+ *
+ * They lie in store memory, so no backend can forge them.  The writer fills the
+ * copy that is not current and then switches.  So a reader never waits for a
+ * writer that has stopped halfway.
+ */
+#include "server.h"
+
+/* this layer and below */
+#include "raftworker/corrupt/corrupt_status.h"
+#include "storage/ipc/raftstatus.h"
+
+typedef struct SharedFindings
+{
+	/* atomic: copies[generation % 2] is current; consensus writes both */
+	_Atomic uint64_t generation;
+	Findings	copies[2];
+} SharedFindings;
+
+void
+findings_init(void)
+{
+	SharedFindings *shared = store_alloc(sizeof(*shared));
+
+	memset(shared, 0, sizeof(*shared));
+	atomic_store(&store_raft_status()->findings, shared);
+}
+
+void
+findings_publish(const Round *round)
+{
+	SharedFindings *shared = atomic_load(&store_raft_status()->findings);
+	uint64_t	generation = atomic_load(&shared->generation);
+	Findings   *next = &shared->copies[(generation + 1) % 2];
+
+	next->latest = *round;
+	next->difference = round_has_difference(round) ?
+		*round : shared->copies[generation % 2].difference;
+	atomic_store(&shared->generation, generation + 1);
+}
+
+void
+findings_read(Findings *copy)
+{
+	SharedFindings *shared = atomic_load(&store_raft_status()->findings);
+	uint64_t	generation;
+
+	if (shared == NULL)
+	{
+		memset(copy, 0, sizeof(*copy));
+		return;
+	}
+	do
+	{
+		generation = atomic_load(&shared->generation);
+		*copy = shared->copies[generation % 2];
+		atomic_thread_fence(memory_order_acquire);
+	} while (atomic_load(&shared->generation) != generation);
+}

@@ -1,0 +1,444 @@
+/*
+ * memory.c
+ *	  Keeps the store within its memory: decides what gives way, and when.
+ *
+ *	| data: 3/4 of store_limit_bytes() | old versions | answers | reserve ...
+ *
+ * 1. Old versions beyond their share are recalled, the oldest first.  So are
+ *	  those that hold a compaction up when room is short.  Their readers end with
+ *	  an error.  Answers beyond their share are dropped.
+ * 2. A process that does not let go is evicted: the postmaster kills it.
+ * 3. When data has used its share, this member proposes no more writes.
+ * 4. Deletes, and entries that are in the log already, may use the reserve.
+ * 5. If the system has no more memory, apply waits for it.  Reads go on.
+ *
+ * All of this is local to the member, and changes the effect of no entry.  See
+ * doc/design/memory.md.
+ *
+ * Thread: apply, unless a function says otherwise.
+ */
+#include "server.h"
+
+/* system */
+#include <signal.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/injection.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "raftworker/worker_internal.h"
+#include "state/mvcc/mvcc.h"
+#include "storage/cow/store.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
+#include "storage/ipc/ring.h"
+#include "storage/ipc/wakeup.h"
+
+#define MB ((size_t) 1024 * 1024)
+
+/* the shares, if an eighth of the limit is more */
+#define OLD_MAX_BYTES (512 * MB)
+#define ANSWERS_MAX_BYTES (128 * MB)
+/* an answer of this size is never dropped; the ring bounds their number */
+#define SMALL_ANSWER_BYTES 256
+/* nor is one dropped while all answers of its backend are within this size */
+#define OWN_ANSWERS_BYTES (64 * 1024)
+
+/* between two looks at the processes, and two attempts to allocate */
+#define LOOK_MS 50
+/* a reader may always hold a compaction up for this time */
+#define REMOVAL_PATIENCE_MS 1000
+/* a process has this time to give memory back */
+#define GRACE_MS 5000
+#define WARNING_INTERVAL_MS 10000
+
+/* a process that reads a recalled version */
+typedef struct Debtor
+{
+	uint64_t	generation;
+	uint64_t	epoch;			/* it must let go of this and earlier ones */
+	int64_t		since_ms;		/* 0: it owes nothing */
+} Debtor;
+
+typedef struct Memory
+{
+	size_t		old_share;
+	size_t		answers_share;
+
+	Debtor	   *debtors;		/* by slot */
+	bool		has_debtors;
+	int64_t		looked_ms;
+	int64_t		quiet_until_ms;
+
+	/* the compaction that waits for answers, and the last entry among them */
+	int64_t		gate_revision;
+	uint64_t	gate_index;
+	bool		is_gate_closed;
+
+	/* the readers for which a compaction waits (0: none), and since when */
+	uint64_t	awaited_epoch;
+	int64_t		awaited_ms;
+} Memory;
+
+static Memory me;
+
+/* atomic: written by the consensus thread */
+static _Atomic uint64_t quota_bytes;
+static _Atomic uint64_t old_max_bytes;
+static _Atomic bool is_stopping;
+
+static bool wait_for_memory(void);
+static bool is_told_to_stop(void);
+static size_t data_bytes(void);
+static size_t data_limit_bytes(void);
+static bool is_full(void);
+static void show_full(bool is_full_now);
+static bool needs_removal(void);
+static uint64_t epoch_before_removal(int64_t now_ms);
+static void recall(uint64_t epoch);
+static void look_at_processes(bool wants_answers, int64_t now_ms);
+static bool keeps_version(uint32_t slot, uint64_t generation, int64_t now_ms);
+static bool reads_up_to(uint32_t slot, uint64_t epoch);
+static bool keeps_answers(uint32_t slot, bool wants_all, int64_t now_ms);
+static bool may_warn(void);
+
+/* Thread: consensus, at the start and after a reload. */
+void
+memory_take_settings(void)
+{
+	atomic_store(&quota_bytes, (uint64_t) guc_effective_quota());
+	atomic_store(&old_max_bytes, (uint64_t) guc_snapshot_max_bytes);
+}
+
+/*
+ * Thread: consensus.  Refuses the operations that the quota refuses.  No alarm
+ * is raised, so writes go on by themselves when there is room again.
+ */
+ErrCode
+memory_admit(const LogOp *op)
+{
+	return unlikely(atomic_load(&store_raft_status()->store_is_full)) &&
+		logop_cost(op) > 0 ? ERR_NO_SPACE : ERR_NONE;
+}
+
+/* Thread: consensus.  A server that stops must not wait for memory. */
+void
+memory_stop_waiting(void)
+{
+	atomic_store(&is_stopping, true);
+}
+
+void
+memory_init(void)
+{
+	size_t		eighth = store_limit_bytes() / 8;
+	size_t		wanted = atomic_load(&old_max_bytes);
+
+	me = (Memory) {
+		.old_share = wanted > 0 ? wanted : size_min(eighth, OLD_MAX_BYTES),
+		.answers_share = size_min(eighth, ANSWERS_MAX_BYTES),
+		.debtors = xcalloc(control_sizes()->nslots, sizeof(Debtor)),
+	};
+	atomic_store(&store_raft_status()->store_data_limit_bytes, data_limit_bytes());
+	store_set_waiter(wait_for_memory);
+	memory_look();
+}
+
+void
+memory_fini(void)
+{
+	store_set_waiter(NULL);
+	free(me.debtors);
+}
+
+/* After each batch, and at least once a second.  Cheap while there is room. */
+void
+memory_look(void)
+{
+	int64_t		now_ms = clock_coarse_ms();
+	size_t		answers = ring_unread_bytes();
+	size_t		limit = store_limit_bytes();
+	size_t		share;
+
+	show_full(is_full());
+	if (now_ms < me.looked_ms + LOOK_MS)
+		return;
+	me.looked_ms = now_ms;
+	atomic_store(&store_raft_status()->store_answer_bytes, answers);
+
+	/* whatever the setting says, old versions give way before writes do */
+	share = size_min(me.old_share,
+					 limit / 8 * 7 - size_min(data_bytes(), limit / 4 * 3));
+	if (store_bytes_retired() > share && store_reclaim() > share)
+		recall(store_epoch_to_recall(share / 2));
+	recall(epoch_before_removal(now_ms));
+	if (me.has_debtors || me.is_gate_closed || answers > me.answers_share)
+		look_at_processes(answers > me.answers_share, now_ms);
+}
+
+/*
+ * Replace the body of a result with an error if too many answers are unread.
+ * First this hits the backends that do not take theirs.  From twice the share on
+ * it hits every large answer.
+ */
+void
+memory_check_answer(uint32_t slot, ApplyResult *result)
+{
+	size_t		own;
+
+	if (result->body_len <= SMALL_ANSWER_BYTES ||
+		ring_unread_bytes() <= me.answers_share)
+		return;
+	/* answers that the backend has taken count until they are collected */
+	ring_collect_bodies();
+	own = ring_unread(slot).bytes;
+	if (own + result->body_len <= OWN_ANSWERS_BYTES ||
+		(own == 0 && ring_unread_bytes() <= 2 * me.answers_share))
+		return;
+	store_free(result->body, result->body_len);
+	*result = (ApplyResult) {.error = ERR_ANSWER_DROPPED};
+	if (may_warn())
+		elog_warning("dropping answers: backends have not taken %zu bytes",
+					 ring_unread_bytes());
+}
+
+/*
+ * For mvcc_compact_set_gate(): have the backends taken all answers that point
+ * to values from before this compaction?
+ */
+bool
+memory_allows_removal(int64_t revision)
+{
+	if (revision != me.gate_revision)
+	{
+		me.gate_revision = revision;
+		me.gate_index = store_draft()->applied_index;
+	}
+	me.is_gate_closed = false;
+	for (uint32_t slot = 0; slot < control_sizes()->nslots; slot++)
+	{
+		uint64_t	index = ring_unread(slot).lent_index;
+
+		me.is_gate_closed |= index != 0 && index <= me.gate_index;
+	}
+	return !me.is_gate_closed;
+}
+
+/* Will writes soon be refused for lack of memory? */
+bool
+memory_is_short(void)
+{
+	return data_bytes() >= store_limit_bytes() / 8 * 5 || is_full();
+}
+
+/*
+ * The waiter of store_alloc(), in the middle of an entry.  It frees only what the
+ * draft does not use.  A server that starts has no readers that could give way.
+ */
+static bool
+wait_for_memory(void)
+{
+	if (is_told_to_stop() || !atomic_load(&store_raft_status()->is_ready))
+		return false;
+	if (may_warn())
+		elog_write(LOG_LEVEL_ERROR, "Reads go on.", "Give the server more "
+				   "memory or address space.", "apply waits for memory");
+	show_full(true);
+	recall(store_epoch_to_recall(0));
+	look_at_processes(true, clock_coarse_ms());
+	(void) INJECTION_POINT("apply-awaits-memory");
+	usleep(LOOK_MS * 1000);
+	ring_collect_bodies();
+	(void) store_reclaim();
+	return true;
+}
+
+/* While the consensus thread stands in for apply, no thread reads signals. */
+static bool
+is_told_to_stop(void)
+{
+	sigset_t	pending;
+
+	return atomic_load(&is_stopping) ||
+		(sigpending(&pending) == 0 && sigismember(&pending, CONTROL_STOP_SIGNAL) == 1);
+}
+
+/* ---- writes ---- */
+
+/* The memory that only deletes and compactions can free. */
+static size_t
+data_bytes(void)
+{
+	size_t		others = store_bytes_retired() + ring_unread_bytes();
+
+	Assert(others <= store_bytes_used());
+	return store_bytes_used() - others;
+}
+
+static size_t
+data_limit_bytes(void)
+{
+	return store_limit_bytes() / 4 * 3;
+}
+
+/*
+ * The pages count too: they include the gaps between pieces, and old versions
+ * whose readers have not let go.  These may exceed the limit by much during
+ * GRACE_MS, so OLD_MAX_BYTES of them are left to the reserve.
+ */
+static bool
+is_full(void)
+{
+	size_t		limit = store_limit_bytes();
+	size_t		page_bytes = store_reserved_bytes() - store_bytes_free();
+	size_t		passing = ring_unread_bytes() +
+		size_min(store_bytes_retired(), OLD_MAX_BYTES);
+
+	return data_bytes() >= data_limit_bytes() || page_bytes >= limit + passing ||
+		store_bytes_free() < limit / 16;
+}
+
+static void
+show_full(bool is_full_now)
+{
+	RaftStatus *status = store_raft_status();
+
+	if (is_full_now == atomic_load(&status->store_is_full))
+		return;
+	atomic_store(&status->store_is_full, is_full_now);
+	if (is_full_now)
+		elog_write(LOG_LEVEL_WARNING, NULL, "Delete keys and compact, or give "
+				   "the server more memory (shared_memory_size).",
+				   "refusing writes: the store uses %zu of %zu bytes of memory",
+				   store_bytes_used(), store_limit_bytes());
+	else
+		elog_info("accepting writes again: the store has memory");
+}
+
+/* ---- holders ---- */
+
+/* Will writes soon be refused, unless a compaction frees its versions? */
+static bool
+needs_removal(void)
+{
+	return store_draft()->live_bytes >= atomic_load(&quota_bytes) / 8 * 7 ||
+		memory_is_short();
+}
+
+/* The epoch whose readers keep a needed compaction waiting; 0: none. */
+static uint64_t
+epoch_before_removal(int64_t now_ms)
+{
+	/* a further compaction gives the readers no more time */
+	if (me.awaited_epoch == 0 || store_epoch_passed(me.awaited_epoch))
+	{
+		me.awaited_epoch = mvcc_compact_awaited_epoch();
+		me.awaited_ms = now_ms;
+	}
+	return now_ms >= me.awaited_ms + REMOVAL_PATIENCE_MS && needs_removal() ?
+		me.awaited_epoch : 0;
+}
+
+/* Harmless if the epoch is 0, or was recalled before. */
+static void
+recall(uint64_t epoch)
+{
+	/* a backend that was taken over can claim an old epoch at any time */
+	me.has_debtors |= epoch != 0;
+	if (epoch <= atomic_load(&store_status()->recalled_epoch) ||
+		store_epoch_passed(epoch))
+		return;
+	atomic_store(&store_status()->recalled_epoch, epoch);
+	if (may_warn())
+		elog_warning("ending the readers of old snapshots, to free memory");
+}
+
+/*
+ * Tell the postmaster of the processes whose time is over.  If there are more
+ * than it can be told, the others follow when these are gone.
+ */
+static void
+look_at_processes(bool wants_answers, int64_t now_ms)
+{
+	Eviction   *evictions = store_raft_status()->evictions;
+	uint32_t	n = 0;
+
+	me.has_debtors = false;
+	for (uint32_t slot = 0; slot < control_sizes()->nslots; slot++)
+	{
+		uint64_t	generation = control_generation((int) slot);
+
+		if (generation % 2 == 0 || (int) slot == control_own_slot())
+			continue;
+		if ((keeps_version(slot, generation, now_ms) ||
+			 keeps_answers(slot, wants_answers, now_ms)) &&
+			n < STATUS_MAX_EVICTIONS)
+		{
+			atomic_store(&evictions[n].generation, 0);
+			atomic_store(&evictions[n].slot, slot);
+			atomic_store(&evictions[n++].generation, generation);
+		}
+	}
+}
+
+/*
+ * Has the process ignored a recall for too long?  The time is kept here, because
+ * a process can write anything into its slot.
+ */
+static bool
+keeps_version(uint32_t slot, uint64_t generation, int64_t now_ms)
+{
+	uint64_t	recalled = atomic_load(&store_status()->recalled_epoch);
+	Debtor	   *debtor = &me.debtors[slot];
+
+	if (debtor->generation != generation || !reads_up_to(slot, debtor->epoch))
+		debtor->since_ms = 0;
+	if (debtor->since_ms == 0)
+	{
+		if (!reads_up_to(slot, recalled))
+			return false;
+		*debtor = (Debtor) {generation, recalled, now_ms};
+		wakeup_send((int) slot);
+	}
+	me.has_debtors = true;
+	return now_ms >= debtor->since_ms + GRACE_MS;
+}
+
+/* Does the process pin or hold this epoch or an earlier one? */
+static bool
+reads_up_to(uint32_t slot, uint64_t epoch)
+{
+	uint64_t	pinned = atomic_load(&control_slot((int) slot)->pin.epoch);
+	uint64_t	held = atomic_load(&control_slot((int) slot)->hold.epoch);
+
+	return (pinned != 0 && pinned <= epoch) || (held != 0 && held <= epoch);
+}
+
+/* Has the process left answers for too long that are in the way of others? */
+static bool
+keeps_answers(uint32_t slot, bool wants_all, int64_t now_ms)
+{
+	RingUnread	unread = ring_unread(slot);
+
+	if (unread.since_ms == 0 || now_ms < unread.since_ms + GRACE_MS)
+		return false;
+	return (wants_all && unread.bytes > OWN_ANSWERS_BYTES) ||
+		(me.is_gate_closed && unread.lent_index != 0 && needs_removal());
+}
+
+/* Clients cause these lines, and must not fill the disk with them. */
+static bool
+may_warn(void)
+{
+	int64_t		now_ms = clock_coarse_ms();
+
+	if (now_ms < me.quiet_until_ms)
+		return false;
+	me.quiet_until_ms = now_ms + WARNING_INTERVAL_MS;
+	return true;
+}

@@ -1,0 +1,74 @@
+/*
+ * overload.c
+ *	  Makes a leader hand over if its own log or apply cannot keep up.
+ *
+ * The followers can be a majority without the leader's disk, and they answer
+ * their clients from their own apply.  So nothing slows them down when the leader
+ * falls behind.  The leader would gather their entries until its memory is full.
+ * It would also let no lease expire, because it judges leases by its own state.
+ * As a follower the same member harms only its own clients
+ * (replicate_receive.c).
+ *
+ * Thread: consensus.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "raftworker/worker_internal.h"
+
+/* above all that submission.c takes from this member's own clients */
+#define OWN_BYTES ((uint64_t) 80 * 1024 * 1024)
+/* election timeouts for which the log may lack an entry that a majority has */
+#define LOG_TIMEOUTS 3
+
+static uint64_t awaited_index;	/* a majority has it */
+static int64_t awaited_since_ms;
+static int64_t next_attempt_ms;
+
+static bool log_is_late(void);
+
+/* A transfer that fails holds writes up, so attempts are rare. */
+void
+overload_turn(void)
+{
+	if (consensus->role != ENGINE_LEADER || consensus_is_alone())
+	{
+		awaited_index = 0;
+		return;
+	}
+	if (!log_is_late() && !overload_is_full())
+		return;
+	if (clock_coarse_ms() < next_attempt_ms || !roster_hand_over())
+		return;
+	next_attempt_ms = clock_coarse_ms() + guc_request_timeout_ms();
+	elog_write(LOG_LEVEL_WARNING, NULL, "Check the disk of this member.",
+			   "handing leadership over: this member cannot keep up with the others");
+}
+
+/* The limit leaves room for all that the members may have under way. */
+bool
+overload_is_full(void)
+{
+	RaftLoad	load = submission_unapplied_load();
+
+	return load.bytes > OWN_BYTES + engine_nmembers(node_engine(consensus->node)) *
+		(NODE_FORWARD_BYTES + (uint64_t) guc_max_request_bytes);
+}
+
+/* consensus->commit_index counts only entries that are on the own disk. */
+static bool
+log_is_late(void)
+{
+	if (consensus->commit_index >= awaited_index)
+	{
+		awaited_index = engine_majority_index(node_engine(consensus->node));
+		awaited_since_ms = clock_coarse_ms();
+		return false;
+	}
+	return clock_coarse_ms() - awaited_since_ms > LOG_TIMEOUTS * guc_election_timeout;
+}

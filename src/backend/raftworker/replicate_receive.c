@@ -1,0 +1,135 @@
+/*
+ * replicate_receive.c
+ *	  Passes the frames of the other members to the node, or to the file that
+ *	  they concern.
+ *
+ * A follower whose log or apply cannot keep up leaves the leader's stream unread.
+ * The leader then treats it as any slow member (replicate.c).
+ *
+ * Thread: consensus.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/elog.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "common/logop.h"
+#include "raftworker/corrupt/corrupt_check.h"
+#include "raftworker/snapshot_transfer.h"
+#include "raftworker/transport/peer.h"
+#include "raftworker/worker_internal.h"
+#include "storage/ipc/raftstatus.h"
+
+/* a follower stops reading when so much waits for its log and apply */
+#define FOLLOWER_BYTES ((uint64_t) 64 * 1024 * 1024)
+
+static uint64_t paused;			/* the member that is not read; 0: none */
+static MemContext *scratch;		/* of the message that has come */
+
+static bool on_frame(uint64_t from, PeerFrameKind kind, Bytes frame);
+static void on_connected(uint64_t id);
+static bool take_message(uint64_t from, Bytes frame);
+static bool commands_are_sound(const EngineMessage *m);
+
+/* Give the peer station its callbacks. */
+void
+replicate_init(void)
+{
+	static const PeerOps ops = {
+		.on_frame = on_frame,
+		.on_connected = on_connected,
+		.on_call = transfer_serve,
+	};
+
+	scratch = mcx_create(NULL, "message of a peer");
+	peer_init(atomic_load(&store_raft_status()->cluster_id), consensus->own_id,
+			  &ops);
+}
+
+void
+replicate_pause_if_behind(void)
+{
+	uint64_t	id = 0;
+
+	if (consensus->role == ENGINE_FOLLOWER &&
+		logthread_queued_bytes() + applythread_load().bytes > FOLLOWER_BYTES)
+		id = consensus->leader_id != 0 ? consensus->leader_id : paused;
+	if (id != paused)
+		peer_pause(id);
+	paused = id;
+}
+
+bool
+replicate_is_paused(void)
+{
+	return paused != 0;
+}
+
+static bool
+on_frame(uint64_t from, PeerFrameKind kind, Bytes frame)
+{
+	switch (kind)
+	{
+		case PEER_FRAME_RAFT:
+			return take_message(from, frame);
+		case PEER_FRAME_PROGRESS:
+			return roster_take_progress(from, frame);
+		case PEER_FRAME_MATCH:
+			return rollback_take_match(from, frame);
+		case PEER_FRAME_HASH:
+			return comparison_on_frame(from, frame);
+		default:
+			/* a later release may have more to say */
+			return true;
+	}
+}
+
+static void
+on_connected(uint64_t id)
+{
+	consensus_step(&(NodeEvent) {.kind = NODE_CONNECTED,.connected_to = id});
+	comparison_on_connected();
+}
+
+/*
+ * Decode and check a frame, and pass it to the node.  Returns false if the
+ * frame is invalid.
+ */
+static bool
+take_message(uint64_t from, Bytes frame)
+{
+	EngineMessage m;
+
+	mcx_reset(scratch);
+	if (engine_message_decode(frame, &m, scratch) && m.from == from &&
+		(m.kind != MESSAGE_FORWARD || commands_are_sound(&m)))
+	{
+		/* the follower repeats what it does not find in the log */
+		if (m.kind == MESSAGE_FORWARD && overload_is_full())
+			return true;
+		if (consensus_step(&(NodeEvent) {.kind = NODE_MESSAGE,.message = &m}))
+			return true;
+	}
+	elog_error("member %" PRIx64 " has sent a message that makes no sense: "
+			   "kind %d, %zu bytes", from, (int) m.kind, frame.len);
+	return false;
+}
+
+/* A command that apply cannot decode would end every member, for good. */
+static bool
+commands_are_sound(const EngineMessage *m)
+{
+	LogOp		op;
+
+	for (uint32_t i = 0; i < m->forward.ncommands; i++)
+	{
+		Bytes		command = m->forward.commands[i];
+
+		/* empty: the client has given up */
+		if (command.len > 0 && !logop_decode(command, &op, scratch))
+			return false;
+	}
+	return true;
+}

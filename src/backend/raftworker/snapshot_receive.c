@@ -1,0 +1,460 @@
+/*
+ * snapshot_receive.c
+ *	  Fetches the state of another member, and writes it as new tables.
+ *
+ * A fetch is a series of calls.  If a call breaks, the next one asks for the same
+ * state from the first record that is missing.  If the sender has dropped that
+ * state, or a record could not be taken, the fetch begins anew.
+ *
+ * The fetch gives up soon if it makes no progress, because the sender may be a
+ * leader that has died, and the next leader may need this member's vote.  The old
+ * tables and the log are untouched in any case.
+ */
+#include "server.h"
+
+/* system */
+#include <pthread.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/thread.h"
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/injection.h"
+
+/* this layer and below */
+#include "raftworker/bootstrap/snapshot_install.h"
+#include "raftworker/snapshot_transfer.h"
+#include "raftworker/worker_internal.h"
+#include "state/membership/member.h"
+#include "state/snapshot/snapcheck.h"
+#include "state/snapshot/statewire.h"
+#include "storage/bdb/bulk.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
+
+/* calls in a row that bring no record; and beginnings of one fetch */
+#define MAX_FAILURES 3
+#define FAILURE_PAUSE_MS 300
+/* a full disk does not pass quickly, and each attempt costs the sender too */
+#define DISK_PAUSE_MS 2000
+/* while the sender answers STATE_WAIT: for a minute */
+#define WAIT_PAUSE_MS 50
+#define MAX_WAIT_MS 60000
+/* for each step of a call, in addition to election_timeout */
+#define CALL_TIMEOUT_MS 3000
+
+/* how a step of a fetch has ended */
+typedef enum Outcome
+{
+	FETCH_OK,
+	FETCH_WAIT,					/* the sender is not ready */
+	FETCH_BROKEN,				/* the new tables can be continued */
+	FETCH_SPOILED,				/* the fetch must begin again */
+	FETCH_DISK_FAILED			/* likewise */
+} Outcome;
+
+typedef struct Fetch
+{
+	const char *data_dir;
+	const TransferSource *source;
+	pid_t		parent;
+	int64_t		progress_ms;	/* of the last record, or the start */
+	int			nbroken;		/* calls since then */
+	int			nspoiled;
+	Buf			frame;
+	char		error[1024];
+
+	/* the state that is being written */
+	uint64_t	ticket;
+	StateFrame	head;			/* without its body */
+	BulkTables *tables;
+	uint64_t	position;
+	uint64_t	nbytes;
+	int			nauth;			/* of the two records that must exist */
+} Fetch;
+
+/* consensus thread only, and fixed once the thread runs */
+static pthread_t thread;
+static bool has_thread;
+static uint64_t thread_from;
+static uint64_t thread_min_index;
+static Buf	told_urls;
+
+static _Atomic bool is_over;
+static _Atomic bool is_stopping;
+
+static void *fetch_main(void *arg);
+static void find_urls(const StoreVersion *v, uint64_t from, Buf *out);
+static bool may_try_again(Fetch *f, Outcome outcome);
+static void begin_anew(Fetch *f);
+static Outcome call_once(Fetch *f);
+static Outcome converse(Fetch *f, PeerCall *call);
+static Outcome receive(Fetch *f, PeerCall *call, StateFrameKind kind,
+					   StateFrame *frame);
+static Outcome open_tables(Fetch *f, const StateFrame *head);
+static Outcome take_records(Fetch *f, const StateFrame *frame);
+static Outcome take_record(Fetch *f, const SnapRecord *record);
+static Outcome finish_tables(Fetch *f);
+static bool pause_for(const Fetch *f, int ms);
+static bool is_cancelled(const Fetch *f);
+static Outcome disk_outcome(Fetch *f, int rc);
+static Outcome fail(Fetch *f, Outcome outcome, const char *fmt,...)
+			__attribute__((format(printf, 3, 4)));
+
+void
+transfer_fetch(uint64_t from, uint64_t min_index)
+{
+	if (has_thread)
+		return;
+	thread_from = from;
+	thread_min_index = min_index;
+	buf_printf(&told_urls, "%s", peer_told_urls(from));
+	thread = thread_start(fetch_main, "the fetch thread");
+	has_thread = true;
+}
+
+bool
+transfer_is_over(void)
+{
+	return atomic_load(&is_over);
+}
+
+void
+transfer_stop(void)
+{
+	atomic_store(&is_stopping, true);
+	if (has_thread)
+		pthread_join(thread, NULL);
+	has_thread = false;
+}
+
+/* The log may not reach back to a state that is older than the own one. */
+bool
+transfer_fetch_now(uint64_t from, uint64_t min_index)
+{
+	StoreHold	hold;
+	const StoreVersion *v = store_hold_in_worker(&hold);
+	TransferSource source = {
+		.cluster_id = atomic_load(&store_raft_status()->cluster_id),
+		.own_id = atomic_load(&store_raft_status()->member_id),
+		.min_index = min_index > v->applied_index ? min_index : v->applied_index,
+	};
+	Buf			urls = {0};
+	bool		is_fetched;
+
+	find_urls(v, from, &urls);
+	store_release_in_worker(&hold);
+	source.urls = buf_bytes(&urls);
+	elog_info("fetching the state of member %" PRIx64 ", at index %" PRIu64
+			  " or later", from, source.min_index);
+	is_fetched = transfer_fetch_from(guc_data_dir, &source);
+	buf_free(&urls);
+	return is_fetched;
+}
+
+/*
+ * Fetch a state into new tables, with retries.  Blocks.  After a failure the
+ * partial tables are removed.
+ */
+bool
+transfer_fetch_from(const char *data_dir, const TransferSource *source)
+{
+	int64_t		begun_ms = clock_monotonic_ms();
+	Fetch		f = {
+		.data_dir = data_dir,
+		.source = source,
+		.parent = getppid(),
+		.progress_ms = begun_ms,
+	};
+	Outcome		outcome;
+
+	begin_anew(&f);
+	do
+		outcome = call_once(&f);
+	while (outcome != FETCH_OK && may_try_again(&f, outcome));
+
+	if (outcome == FETCH_OK)
+		elog_info("fetched the state at index %" PRIu64 " in %" PRId64 " ms: %"
+				  PRIu64 " records, %" PRIu64 " bytes", f.head.index,
+				  clock_monotonic_ms() - begun_ms, f.position, f.nbytes);
+	else if (!is_cancelled(&f))
+		elog_warning("gave up fetching the state: %s", f.error);
+	bulk_close(f.tables);
+	swap_abandon(data_dir);
+	buf_free(&f.frame);
+	return outcome == FETCH_OK;
+}
+
+/* Thread: fetch. */
+static void *
+fetch_main(void *arg)
+{
+	(void) pthread_setname_np(pthread_self(), "clav fetch");
+	(void) transfer_fetch_now(thread_from, thread_min_index);
+	atomic_store(&is_over, true);
+	consensus_wake();
+	return NULL;
+}
+
+/* The sender may have been added, or have moved, while this member was away. */
+static void
+find_urls(const StoreVersion *v, uint64_t from, Buf *out)
+{
+	const MemberEntry *member = member_find(v, from);
+	Bytes		known = member != NULL ? member_info(member).peer_urls : BYTES_EMPTY;
+
+	buf_append(out, told_urls.data, told_urls.len);
+	if (known.len > 0 && !bytes_equal(known, buf_bytes(out)))
+		buf_printf(out, "%s%.*s", out->len > 0 ? "," : "", (int) known.len,
+				   known.data);
+}
+
+/* Count the failure, and pause before the next call. */
+static bool
+may_try_again(Fetch *f, Outcome outcome)
+{
+	if (is_cancelled(f))
+		return false;
+	if (outcome == FETCH_WAIT)
+	{
+		int64_t		waited_ms = clock_monotonic_ms() - f->progress_ms;
+
+		return waited_ms < MAX_WAIT_MS &&
+			pause_for(f, WAIT_PAUSE_MS + (int) (waited_ms / 20));
+	}
+	if (outcome == FETCH_BROKEN)
+		f->nbroken++;
+	else
+	{
+		f->nspoiled++;
+		begin_anew(f);
+	}
+	if (f->nbroken == MAX_FAILURES || f->nspoiled == MAX_FAILURES)
+		return false;
+	elog_warning("fetching the state again from record %" PRIu64 ": %s",
+				 f->position, f->error);
+	return pause_for(f, outcome == FETCH_DISK_FAILED ? DISK_PAUSE_MS :
+					 FAILURE_PAUSE_MS);
+}
+
+static void
+begin_anew(Fetch *f)
+{
+	bulk_close(f->tables);
+	swap_abandon(f->data_dir);
+	f->tables = NULL;
+	f->position = f->nbytes = 0;
+	f->nauth = 0;
+	if (getrandom(&f->ticket, sizeof(f->ticket), 0) != sizeof(f->ticket))
+		elog_fatal("could not get random bytes: %s", strerror(errno));
+}
+
+static Outcome
+call_once(Fetch *f)
+{
+	PeerCall   *call = peer_call_open(f->source->urls, f->source->cluster_id,
+									  f->source->own_id,
+									  CALL_TIMEOUT_MS + (int) guc_election_timeout,
+									  f->error, sizeof(f->error));
+	Outcome		outcome;
+
+	if (call == NULL)
+		return FETCH_BROKEN;
+	outcome = converse(f, call);
+	peer_call_close(call);
+	return outcome == FETCH_OK ? finish_tables(f) : outcome;
+}
+
+/* Ask for the records that are missing, and write them. */
+static Outcome
+converse(Fetch *f, PeerCall *call)
+{
+	StateFrame	frame = {
+		.kind = STATE_ASK_STATE,
+		.ticket = f->ticket,
+		.position = f->position,
+		.index = f->source->min_index,
+	};
+	Outcome		outcome;
+
+	statewire_begin(&frame, &f->frame);
+	if (!peer_call_send(call, statewire_end(&f->frame)))
+		return fail(f, FETCH_BROKEN, "%s", peer_call_error(call));
+	outcome = receive(f, call, STATE_HEAD, &frame);
+	if (outcome == FETCH_OK && f->position == 0)
+		outcome = open_tables(f, &frame);
+	while (outcome == FETCH_OK && f->position < f->head.nrecords)
+	{
+		outcome = receive(f, call, STATE_RECORDS, &frame);
+		if (outcome == FETCH_OK)
+			outcome = take_records(f, &frame);
+	}
+	if (outcome != FETCH_OK)
+		return outcome;
+	/* if this frame is lost, the sender drops the state a little later */
+	statewire_begin(&(StateFrame) {.kind = STATE_DONE}, &f->frame);
+	(void) peer_call_send(call, statewire_end(&f->frame));
+	return FETCH_OK;
+}
+
+/* The next frame, which has to be of this kind. */
+static Outcome
+receive(Fetch *f, PeerCall *call, StateFrameKind kind, StateFrame *frame)
+{
+	if (is_cancelled(f))
+		return fail(f, FETCH_BROKEN, "the server stops");
+	if (!peer_call_receive(call, &f->frame))
+		return fail(f, FETCH_BROKEN, "%s", peer_call_error(call));
+	if (!statewire_decode(buf_bytes(&f->frame), frame))
+		return fail(f, FETCH_BROKEN, "a frame is damaged");
+	if (frame->kind == kind)
+		return FETCH_OK;
+	if (frame->kind < STATE_WAIT)
+		return fail(f, FETCH_SPOILED, "a frame is out of place");
+	return fail(f, frame->kind == STATE_WAIT ? FETCH_WAIT : FETCH_SPOILED,
+				"%.*s", (int) size_min(frame->body.len, 200), frame->body.data);
+}
+
+/* An earlier call may have opened tables, and broken before the first record. */
+static Outcome
+open_tables(Fetch *f, const StateFrame *head)
+{
+	EngineMember members[ENGINE_MAX_MEMBERS];
+	PersistMeta meta = {
+		.cluster_id = f->source->cluster_id,
+		.member_id = f->source->own_id,
+		.applied_index = head->index,
+		.applied_term = head->term,
+		.kv_revision = (int64_t) head->revision,
+		.compacted_revision = (int64_t) head->compacted_revision,
+		.configuration_index = head->configuration_index,
+	};
+	char		dir[PATH_MAX];
+	int			rc;
+
+	if (head->index < f->source->min_index)
+		return fail(f, FETCH_SPOILED, "the state is too old");
+	if (engine_configuration_decode(head->body, members, lengthof(members)) == 0)
+		return fail(f, FETCH_SPOILED, "the state has no configuration");
+	f->head = *head;
+	f->head.body = BYTES_EMPTY;
+	bulk_close(f->tables);
+	f->tables = NULL;
+	buf_append(&meta.configuration, head->body.data, head->body.len);
+	rc = swap_begin(f->data_dir, dir);
+	if (rc == 0)
+		rc = bulk_open(dir, &meta, &f->tables);
+	buf_free(&meta.configuration);
+	return disk_outcome(f, rc);
+}
+
+/*
+ * Write the records of a frame, which must continue exactly where the previous
+ * frame ended.
+ */
+static Outcome
+take_records(Fetch *f, const StateFrame *frame)
+{
+	Cursor		body = cursor_make(frame->body);
+	SnapRecord	record;
+	Outcome		outcome;
+
+	if (frame->index != f->head.index || frame->position != f->position)
+		return fail(f, FETCH_SPOILED, "records are out of place");
+	if (frame->body.len == 0)
+		return FETCH_OK;
+	outcome = disk_outcome(f, INJECTION_POINT("transfer-before-write"));
+	while (outcome == FETCH_OK && cursor_left(&body) > 0)
+	{
+		if (f->position == f->head.nrecords ||
+			!statewire_get_record(&body, &record))
+			return fail(f, FETCH_SPOILED, "a record cannot be decoded");
+		outcome = take_record(f, &record);
+	}
+	f->nbytes += frame->body.len;
+	f->nbroken = 0;
+	f->progress_ms = clock_monotonic_ms();
+	return outcome;
+}
+
+/* Check one record and write it to the new tables. */
+static Outcome
+take_record(Fetch *f, const SnapRecord *record)
+{
+	SnapMeta	meta = {
+		.revision = (int64_t) f->head.revision,
+		.applied_index = f->head.index,
+	};
+	const char *problem = snapshot_check_record(record, &meta);
+
+	Assert(f->position < f->head.nrecords);
+	if (problem != NULL)
+		return fail(f, FETCH_SPOILED, "record %" PRIu64 ": %s", f->position,
+					problem);
+	f->position++;
+	if (record->table == SNAP_AUTH &&
+		(bytes_equal(record->key, AUTH_KEY_ENABLED) ||
+		 bytes_equal(record->key, AUTH_KEY_REVISION)))
+		f->nauth++;
+	return disk_outcome(f, bulk_put(f->tables, snapshot_table_id(record->table),
+									record->key, record->value));
+}
+
+static Outcome
+finish_tables(Fetch *f)
+{
+	int			rc;
+
+	if (f->nauth != 2)
+		return fail(f, FETCH_SPOILED, "the state does not say whether "
+					"authentication is on");
+	rc = bulk_finish(f->tables);
+	bulk_close(f->tables);
+	f->tables = NULL;
+	return disk_outcome(f, rc != 0 ? rc : swap_commit(f->data_dir));
+}
+
+/* False if the fetch was cancelled meanwhile. */
+static bool
+pause_for(const Fetch *f, int ms)
+{
+	for (; ms > 0 && !is_cancelled(f); ms -= WAIT_PAUSE_MS)
+		usleep(WAIT_PAUSE_MS * 1000);
+	return !is_cancelled(f);
+}
+
+/* Before the consensus thread runs, nothing else looks for a stop. */
+static bool
+is_cancelled(const Fetch *f)
+{
+	sigset_t	pending;
+
+	return atomic_load(&is_stopping) || getppid() != f->parent ||
+		(sigpending(&pending) == 0 &&
+		 sigismember(&pending, CONTROL_STOP_SIGNAL) == 1);
+}
+
+static Outcome
+disk_outcome(Fetch *f, int rc)
+{
+	if (rc == 0)
+		return FETCH_OK;
+	return fail(f, FETCH_DISK_FAILED, "could not write new tables in \"%s\": %s",
+				f->data_dir, bdb_table_ops.text(NULL, rc));
+}
+
+static Outcome
+fail(Fetch *f, Outcome outcome, const char *fmt,...)
+{
+	va_list		args;
+
+	va_start(args, fmt);
+	vsnprintf(f->error, sizeof(f->error), fmt, args);
+	va_end(args);
+	return outcome;
+}

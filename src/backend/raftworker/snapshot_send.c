@@ -1,0 +1,537 @@
+/*
+ * snapshot_send.c
+ *	  Gives the list of members, or the whole state, to a member that calls.
+ *
+ * A state that a member has asked for is an offer.  It outlasts the call, so
+ * that the receiver can resume when the call breaks.
+ *
+ *	FREE --asked--> LISTING --> OPEN --all has arrived--> SENT --caught up--> FREE
+ *	                              '--too slow, or memory is short--> FREE
+ *
+ * An open offer points to versions of keys (state/snapshot/statelist.h), so later
+ * compactions have to wait with their removal.  The apply thread drops an offer
+ * that costs too much.  It never waits for the network to do so: a call reads the
+ * list only under the lock, and sends without it.
+ */
+#include "server.h"
+
+/* system */
+#include <pthread.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/injection.h"
+
+/* this layer and below */
+#include "raft/engine.h"
+#include "raftworker/corrupt/corrupt_check.h"
+#include "raftworker/snapshot_transfer.h"
+#include "raftworker/worker_internal.h"
+#include "state/membership/member.h"
+#include "state/snapshot/statelist.h"
+#include "storage/cow/store.h"
+#include "storage/ipc/raftstatus.h"
+
+/* offers that are being listed or are open */
+#define MAX_ACTIVE 2
+/* a frame ends with the record that makes it so long */
+#define FRAME_BYTES (128 * 1024)
+/* a throttled call shows a sign of life so often */
+#define PAUSE_STEP_MS 100
+/* an offer is dropped if no frame of it was asked for in this time */
+#define MAX_IDLE_MS 60000
+/* time for a receiver to load its state: so long, and more for each byte */
+#define LOAD_MS 30000
+#define LOAD_BYTES_PER_MS 10000
+
+typedef enum OfferState
+{
+	OFFER_FREE,
+	OFFER_LISTING,				/* only the call that lists may change it */
+	OFFER_OPEN,
+	OFFER_SENT
+} OfferState;
+
+typedef struct Offer
+{
+	OfferState	state;
+	uint64_t	to;
+	uint64_t	ticket;
+	uint64_t	index;			/* while listing: not above the state's */
+	StateList  *list;			/* while open */
+	uint64_t	live_bytes;		/* of the store, when it was listed */
+	uint64_t	position;		/* the furthest that was sent */
+	uint64_t	sent_bytes;		/* up to there */
+	int64_t		opened_ms;
+	int64_t		used_ms;
+} Offer;
+
+typedef struct Sender
+{
+	PeerCall   *call;
+	uint64_t	to;
+	StateFrame	ask;			/* its position moves on */
+	uint64_t	nrecords;
+	Buf			frame;
+} Sender;
+
+/* protected by lock */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static Offer offers[ENGINE_MAX_MEMBERS];
+
+/* atomic, written under lock: false only if all offers are free */
+static _Atomic bool has_offers;
+
+/* atomic: copies of settings, which a reload changes in another thread */
+static _Atomic int64_t send_rate;
+static _Atomic int64_t min_rate;
+static _Atomic int64_t max_age_ms;
+static _Atomic int64_t quota_bytes;
+
+static void send_members(Sender *s);
+static void send_state(Sender *s);
+static bool may_have_state(Sender *s, uint64_t *index);
+static bool is_configured(const StoreVersion *v, uint64_t id);
+static bool make_offer(Sender *s, uint64_t index);
+static Offer *claim_offer(const Sender *s, uint64_t index);
+static void open_offer(Offer *offer);
+static bool send_records(Sender *s);
+static bool send_from_offer(Sender *s, void (*fill) (Sender *, Offer *));
+static void fill_head(Sender *s, Offer *offer);
+static void fill_records(Sender *s, Offer *offer);
+static void fill_nothing(Sender *s, Offer *offer);
+static void note_sent(const Sender *s);
+static bool decline(Sender *s, StateFrameKind kind, const char *reason);
+static Offer *find_open(const Sender *s);
+static bool is_too_slow(const Offer *offer, int64_t now_ms);
+static bool is_loaded(const Offer *offer, int64_t now_ms);
+static bool costs_too_much(const Offer *offer);
+static void close_offer(Offer *offer, OfferState next);
+
+/* Thread: one for each call. */
+void
+transfer_serve(PeerCall *call, uint64_t from)
+{
+	Sender		s = {.call = call,.to = from};
+
+	if (peer_call_receive(call, &s.frame))
+	{
+		bool		is_sound = statewire_decode(buf_bytes(&s.frame), &s.ask);
+
+		if (is_sound && s.ask.kind == STATE_ASK_MEMBERS)
+			send_members(&s);
+		else if (is_sound && s.ask.kind == STATE_ASK_STATE)
+			send_state(&s);
+		else
+			(void) decline(&s, STATE_REFUSED, "the question makes no sense");
+	}
+	buf_free(&s.frame);
+}
+
+uint64_t
+transfer_oldest_index(void)
+{
+	uint64_t	oldest = 0;
+
+	if (!atomic_load(&has_offers))
+		return 0;
+	pthread_mutex_lock(&lock);
+	for (Offer *offer = offers; offer < offers + lengthof(offers); offer++)
+	{
+		if (offer->state != OFFER_FREE && (oldest == 0 || offer->index < oldest))
+			oldest = offer->index;
+	}
+	pthread_mutex_unlock(&lock);
+	return oldest;
+}
+
+/* A receiver is not too slow if the sender's own throttle holds it back. */
+void
+transfer_take_settings(void)
+{
+	int64_t		half = guc_snapshot_send_rate / 2;
+
+	atomic_store(&send_rate, guc_snapshot_send_rate);
+	atomic_store(&min_rate, guc_snapshot_min_rate < half ?
+				 guc_snapshot_min_rate : half);
+	atomic_store(&max_age_ms, guc_snapshot_max_age);
+	atomic_store(&quota_bytes, guc_effective_quota());
+}
+
+/*
+ * Thread: apply.  The compaction to this revision has been published.  So an
+ * offer that is claimed after this call lists nothing that the compaction frees.
+ */
+bool
+transfer_allows_removal(int64_t revision)
+{
+	bool		is_allowed = true;
+	uint64_t	dropped = 0;
+
+	pthread_mutex_lock(&lock);
+	for (Offer *offer = offers; offer < offers + lengthof(offers); offer++)
+	{
+		bool		is_in_way = offer->state == OFFER_OPEN &&
+			statelist_head(offer->list)->compacted_revision < (uint64_t) revision;
+
+		if (is_in_way && costs_too_much(offer))
+		{
+			dropped = offer->to;
+			close_offer(offer, OFFER_FREE);
+		}
+		else if (is_in_way || offer->state == OFFER_LISTING)
+			is_allowed = false;
+	}
+	pthread_mutex_unlock(&lock);
+	if (dropped != 0)
+		elog_warning("dropped the state for member %" PRIx64 ": a compaction "
+					 "has to free its memory", dropped);
+	return is_allowed;
+}
+
+/* Thread: apply, which does not wait for a call that is filling a frame. */
+void
+transfer_sweep(void)
+{
+	uint64_t	dropped = 0;
+	bool		has_any = false;
+	int64_t		now_ms;
+
+	if (!atomic_load(&has_offers) || pthread_mutex_trylock(&lock) != 0)
+		return;
+	now_ms = clock_monotonic_ms();
+	for (Offer *offer = offers; offer < offers + lengthof(offers); offer++)
+	{
+		if (offer->state == OFFER_OPEN && is_too_slow(offer, now_ms))
+		{
+			dropped = offer->to;
+			close_offer(offer, OFFER_FREE);
+		}
+		if (offer->state == OFFER_SENT && is_loaded(offer, now_ms))
+			offer->state = OFFER_FREE;
+		has_any |= offer->state != OFFER_FREE;
+	}
+	atomic_store(&has_offers, has_any);
+	pthread_mutex_unlock(&lock);
+	if (dropped != 0)
+		elog_write(LOG_LEVEL_WARNING, NULL, "For a slow network, lower "
+				   "snapshot_min_rate.", "dropped the state for member %" PRIx64
+				   ": the member takes it too slowly", dropped);
+}
+
+/* ---- one call.  Functions that return false have ended it. ---- */
+
+static void
+send_members(Sender *s)
+{
+	StateFrame	frame = {
+		.kind = STATE_MEMBERS,
+		.cluster_id = atomic_load(&store_raft_status()->cluster_id),
+		.leader_id = atomic_load(&store_raft_status()->leader_id),
+	};
+	StoreHold	hold;
+
+	statewire_begin(&frame, &s->frame);
+	statelist_put_members(store_hold_in_worker(&hold), &s->frame);
+	store_release_in_worker(&hold);
+	(void) peer_call_send(s->call, statewire_end(&s->frame));
+}
+
+/*
+ * Send the head and the records from the requested position on, and wait for
+ * the receiver's confirmation.
+ */
+static void
+send_state(Sender *s)
+{
+	StateFrame	answer;
+	uint64_t	index;
+
+	if (!may_have_state(s, &index) ||
+		(s->ask.position == 0 && !make_offer(s, index)) ||
+		!send_from_offer(s, fill_head))
+		return;
+	elog_info("sending the state to member %" PRIx64 " from record %" PRIu64
+			  " of %" PRIu64, s->to, s->ask.position, s->nrecords);
+	if (send_records(s) && peer_call_receive(s->call, &s->frame) &&
+		statewire_decode(buf_bytes(&s->frame), &answer) &&
+		answer.kind == STATE_DONE)
+		note_sent(s);
+}
+
+/* A new member cannot run with a state whose configuration lacks it. */
+static bool
+may_have_state(Sender *s, uint64_t *index)
+{
+	StoreHold	hold;
+	const StoreVersion *v = store_hold_in_worker(&hold);
+	bool		is_member = member_find(v, s->to) != NULL;
+	bool		is_in_raft = is_configured(v, s->to);
+
+	*index = v->applied_index;
+	store_release_in_worker(&hold);
+	if (!is_member)
+		return decline(s, STATE_REFUSED, "the caller is not a member");
+	if (!is_in_raft)
+		return decline(s, STATE_WAIT, "no leader has taken the caller in yet");
+	if (*index < s->ask.index)
+		return decline(s, STATE_WAIT, "the sender has not come so far yet");
+	return true;
+}
+
+static bool
+is_configured(const StoreVersion *v, uint64_t id)
+{
+	EngineMember members[ENGINE_MAX_MEMBERS];
+	uint32_t	n = engine_configuration_decode(v->configuration, members,
+												lengthof(members));
+
+	for (uint32_t i = 0; i < n; i++)
+	{
+		if (members[i].id == id)
+			return true;
+	}
+	return false;
+}
+
+/* The offer exists already if an earlier call broke before its first record. */
+static bool
+make_offer(Sender *s, uint64_t index)
+{
+	Offer	   *offer = NULL;
+	bool		is_open;
+
+	pthread_mutex_lock(&lock);
+	is_open = find_open(s) != NULL;
+	if (!is_open)
+		offer = claim_offer(s, index);
+	pthread_mutex_unlock(&lock);
+	if (is_open)
+		return true;
+	if (offer == NULL)
+		return decline(s, STATE_WAIT, "the sender is busy with other states");
+	open_offer(offer);
+	return true;
+}
+
+/* With the lock.  Replaces the caller's earlier offer.  NULL: no room now. */
+static Offer *
+claim_offer(const Sender *s, uint64_t index)
+{
+	Offer	   *place = NULL;
+	int			nactive = 0;
+
+	for (Offer *offer = offers; offer < offers + lengthof(offers); offer++)
+	{
+		if (offer->to == s->to && offer->state == OFFER_LISTING)
+			return NULL;
+		if (offer->to == s->to)
+			close_offer(offer, OFFER_FREE);
+		if (offer->state == OFFER_FREE)
+			place = offer;
+		else if (offer->state != OFFER_SENT)
+			nactive++;
+	}
+	if (place == NULL || nactive >= MAX_ACTIVE)
+		return NULL;
+	*place = (Offer) {
+		.state = OFFER_LISTING,
+		.to = s->to,
+		.ticket = s->ask.ticket,
+		.index = index,
+	};
+	atomic_store(&has_offers, true);
+	return place;
+}
+
+/*
+ * List the records of the current version, and make the offer available to
+ * senders.
+ */
+static void
+open_offer(Offer *offer)
+{
+	StoreHold	hold;
+	const StoreVersion *v = store_hold_in_worker(&hold);
+	StateList  *list = statelist_create(v);
+
+	pthread_mutex_lock(&lock);
+	Assert(offer->state == OFFER_LISTING);
+	offer->state = OFFER_OPEN;
+	offer->list = list;
+	offer->index = v->applied_index;
+	offer->live_bytes = v->live_bytes;
+	offer->opened_ms = offer->used_ms = clock_monotonic_ms();
+	pthread_mutex_unlock(&lock);
+	store_release_in_worker(&hold);
+}
+
+/* A call that was held up makes up for PAUSE_STEP_MS at most. */
+static bool
+send_records(Sender *s)
+{
+	const int64_t step_us = PAUSE_STEP_MS * 1000;
+	int64_t		due_us = clock_monotonic_us();
+
+	while (s->ask.position < s->nrecords)
+	{
+		int64_t		pause_us = due_us - clock_monotonic_us();
+
+		if (pause_us > 0)
+			usleep((useconds_t) (pause_us < step_us ? pause_us : step_us));
+		if (pause_us < -step_us)
+			due_us += -pause_us - step_us;
+		if (INJECTION_POINT("transfer-before-send") != 0 ||
+			!send_from_offer(s, pause_us > step_us ? fill_nothing : fill_records))
+			return false;
+		due_us += (int64_t) s->frame.len * 1000000 / atomic_load(&send_rate);
+	}
+	return true;
+}
+
+/* Let fill() write a frame under the lock, and send it without. */
+static bool
+send_from_offer(Sender *s, void (*fill) (Sender *, Offer *))
+{
+	Offer	   *offer;
+
+	if (repair_is_marked())
+		return decline(s, STATE_REFUSED, "the sender differs from the majority");
+	pthread_mutex_lock(&lock);
+	offer = find_open(s);
+	if (offer != NULL)
+	{
+		offer->used_ms = clock_monotonic_ms();
+		fill(s, offer);
+	}
+	pthread_mutex_unlock(&lock);
+	if (offer == NULL)
+		return decline(s, STATE_GONE, "the sender has dropped this state");
+	return peer_call_send(s->call, statewire_end(&s->frame));
+}
+
+static void
+fill_head(Sender *s, Offer *offer)
+{
+	statewire_begin(statelist_head(offer->list), &s->frame);
+	s->nrecords = statelist_head(offer->list)->nrecords;
+}
+
+/* Records that are sent again earn the receiver no time. */
+static void
+fill_records(Sender *s, Offer *offer)
+{
+	/* a second call of the member may have made the offer anew */
+	s->nrecords = statelist_head(offer->list)->nrecords;
+	fill_nothing(s, offer);
+	while (s->ask.position < s->nrecords && s->frame.len < FRAME_BYTES)
+		statelist_put_record(offer->list, s->ask.position++, &s->frame);
+	if (s->ask.position > offer->position)
+	{
+		offer->position = s->ask.position;
+		offer->sent_bytes += s->frame.len;
+	}
+}
+
+static void
+fill_nothing(Sender *s, Offer *offer)
+{
+	StateFrame	frame = {
+		.kind = STATE_RECORDS,
+		.position = s->ask.position,
+		.index = offer->index,
+	};
+
+	statewire_begin(&frame, &s->frame);
+}
+
+static void
+note_sent(const Sender *s)
+{
+	Offer	   *offer;
+
+	pthread_mutex_lock(&lock);
+	offer = find_open(s);
+	if (offer != NULL)
+		close_offer(offer, OFFER_SENT);
+	pthread_mutex_unlock(&lock);
+	elog_info("member %" PRIx64 " has received the state", s->to);
+}
+
+static bool
+decline(Sender *s, StateFrameKind kind, const char *reason)
+{
+	StateFrame	frame = {.kind = kind,.body = bytes_from_cstr(reason)};
+
+	statewire_begin(&frame, &s->frame);
+	(void) peer_call_send(s->call, statewire_end(&s->frame));
+	return false;
+}
+
+/* ---- offers; with the lock ---- */
+
+static Offer *
+find_open(const Sender *s)
+{
+	for (Offer *offer = offers; offer < offers + lengthof(offers); offer++)
+	{
+		if (offer->state == OFFER_OPEN && offer->to == s->to &&
+			offer->ticket == s->ask.ticket)
+			return offer;
+	}
+	return NULL;
+}
+
+/* The same rule as for a client that takes a snapshot. */
+static bool
+is_too_slow(const Offer *offer, int64_t now_ms)
+{
+	int64_t		earned_ms = (int64_t) offer->sent_bytes * 1000 /
+		atomic_load(&min_rate);
+
+	return now_ms - offer->used_ms > MAX_IDLE_MS ||
+		now_ms - offer->opened_ms > atomic_load(&max_age_ms) + earned_ms;
+}
+
+/* Has the receiver caught up, or had its time to do so? */
+static bool
+is_loaded(const Offer *offer, int64_t now_ms)
+{
+	for (int i = 0; i < STATUS_MAX_MEMBERS; i++)
+	{
+		const MemberStatus *member = &store_raft_status()->members[i];
+
+		if (atomic_load(&member->id) == offer->to &&
+			atomic_load(&member->match_index) >= offer->index &&
+			atomic_load(&member->is_caught_up))
+			return true;
+	}
+	return now_ms - offer->used_ms >
+		LOAD_MS + (int64_t) (offer->sent_bytes / LOAD_BYTES_PER_MS);
+}
+
+/*
+ * Thread: apply.  Versions that wait for their removal count against the quota.
+ * An offer may use half of the room that was left when it was made.
+ */
+static bool
+costs_too_much(const Offer *offer)
+{
+	uint64_t	limit = (uint64_t) atomic_load(&quota_bytes);
+	uint64_t	live = store_draft()->live_bytes;
+	uint64_t	grown = live > offer->live_bytes ? live - offer->live_bytes : 0;
+
+	return live + grown >= limit || memory_is_short();
+}
+
+static void
+close_offer(Offer *offer, OfferState next)
+{
+	Assert(offer->state != OFFER_LISTING);
+	statelist_destroy(offer->list);
+	offer->list = NULL;
+	offer->state = next;
+}

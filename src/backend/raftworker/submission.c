@@ -1,0 +1,738 @@
+/*
+ * submission.c
+ *	  Takes what backends submit out of their rings, checks it, and gives it to
+ *	  the node.
+ *
+ * Memory: when too much is proposed and not yet applied, the rings are left
+ * alone until apply has caught up; backends whose rings are full then stop
+ * reading from their clients.
+ *
+ * Time: each operation is decoded and estimated (mvcc_estimate_steps()) before
+ * it leaves its ring.  It stays there, with all that its backend has submitted
+ * behind it, while its user's budget is spent (fairqueue.c).  An operation is
+ * expensive if apply needs more than CHEAP_STEPS for it.  The expensive ones of
+ * all users also share one budget, because without authentication each
+ * connection is a user.  Cheap operations of other users pass.
+ *
+ * What a backend submits is input from outside.  An entry that cannot be
+ * decoded would be a PANIC in apply, on every member and after every restart,
+ * so each is decoded before it is proposed.
+ *
+ * Thread: consensus.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/injection.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authn/sessionauth.h"
+#include "authstore/authstore.h"
+#include "authz/authorize.h"
+#include "common/logop.h"
+#include "fairqueue.h"
+#include "raftworker/transport/peer.h"
+#include "raftworker/worker_internal.h"
+#include "state/lease/lease.h"
+#include "state/lease/renewal.h"
+#include "state/mvcc/mvcc.h"
+#include "state/mvcc/prefixusage.h"
+#include "storage/bdb/persist.h"
+#include "storage/cow/store.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
+#include "storage/ipc/ring.h"
+
+/* one NODE_SUBMIT takes so much at most */
+#define BATCH_ENTRIES 1024
+#define BATCH_BYTES ((uint64_t) 8 * 1024 * 1024)
+/* proposed and not yet applied; above, the rings have to wait */
+#define MAX_PENDING_ENTRIES 10000
+#define MAX_PENDING_BYTES ((uint64_t) 64 * 1024 * 1024)
+/* only the role root may fill the last 5 % of the quota */
+#define ROOT_QUOTA_PART 20
+#define QUOTA_WARNING_MS 60000
+/* an operation with more steps is expensive */
+#define CHEAP_STEPS 256
+/*
+ * A further expensive operation is taken while those in the log have fewer steps.
+ * The last one comes on top, and a step through cold memory takes twice as long.
+ */
+#define EXPENSIVE_STEPS (ADMISSION_BUDGET_STEPS / 4)
+/*
+ * What a user is charged for the entry itself.  With these figures one user has
+ * less than half of MAX_PENDING_ENTRIES and of MAX_PENDING_BYTES.
+ */
+#define ENTRY_STEPS 128
+#define ENTRY_BYTES_PER_STEP 32
+/* what other requests may have added since the refusal */
+#define QUOTA_SLACK_BYTES MAX_PENDING_BYTES
+/* of a lease, up to which its renewal is authorized here too: about 0.2 ms */
+#define RENEWAL_CHECKED_KEYS 1000
+
+typedef struct Intake
+{
+	/* the submission that was let out of its ring last, if it is a LOGOP */
+	MemContext *scratch;		/* what op needs besides the payload */
+	LogOp		op;
+	bool		op_is_sound;
+	uint64_t	op_steps;
+
+	/* not yet proposed */
+	uint64_t	batch_bytes;
+	uint64_t	batch_steps;	/* of expensive operations */
+
+	/*
+	 * The largest entries that may not be applied: of those up to an index, and
+	 * of those after it.
+	 */
+	uint64_t	largest_until;
+	uint64_t	largest_before;
+	uint64_t	largest_after;
+
+	bool		serves_queues;	/* each batch begins with those that waited */
+	bool		is_throttled;	/* all wait in the rings */
+} Intake;
+
+static Intake me;
+
+static bool next_submission(RaftWaiter *who, Submission *s);
+static RingGateAnswer may_leave_ring(uint32_t slot, const Submission *s);
+static bool cleanup_may_pass(uint32_t slot, const Submission *s);
+static uint64_t charge_of(const Submission *s);
+static RingGateAnswer put_off(uint32_t slot, bool is_expensive);
+static uint64_t estimate(const Submission *s);
+static void forget_largest(void);
+static bool may_take_expensive(void);
+static bool log_is_busy(void);
+static bool may_take(void);
+static bool take_one(const Submission *s, const RaftWaiter *who,
+					 RaftEntry **batch, uint32_t *n);
+static void defragment(const Submission *s, const RaftWaiter *who);
+static ErrCode move_leader(const Submission *s, const RaftWaiter *who);
+static ErrCode check_logop(const RaftWaiter *who);
+static bool may_submit(const RaftWaiter *who, const LogOp *op);
+static ErrCode check_sender(const RaftWaiter *who, const Identity *identity);
+static ErrCode check_user_quota(void);
+static bool quota_is_near(void);
+static ErrCode authorize_sender(const RaftWaiter *who, const Identity *identity,
+								const StoreVersion *v, const AccessList *needs);
+static ErrCode authorize_lease(const RaftWaiter *who, const Identity *identity,
+							   const StoreVersion *v, int64_t id);
+static ErrCode check_lease_rights(const RaftWaiter *who);
+static ErrCode open_peer_port(const RaftWaiter *who);
+static RaftEntry *make_entry(const Submission *s);
+static void renew_lease(const Submission *s, const RaftWaiter *who);
+static void propose(RaftEntry **batch, uint32_t n);
+static bool is_abandoned(const RaftWaiter *waiter);
+
+const NodeOps submission_node_ops = {
+	.is_abandoned = is_abandoned,
+	.get_fence = authfence_get,
+};
+
+void
+submission_init(void)
+{
+	me.scratch = mcx_create(NULL, "submission");
+	admission_init(control_sizes()->nslots);
+	ring_set_submission_gate(may_leave_ring);
+}
+
+/* A throttled thread leaves the rings alone until apply wakes it. */
+bool
+submission_may_sleep(void)
+{
+	return !may_take() || log_is_busy() || ring_arm_submissions();
+}
+
+bool
+submission_awaits_apply(void)
+{
+	return me.is_throttled || admission_has_queues();
+}
+
+/* All that is proposed, here or at another member, and not yet applied. */
+RaftLoad
+submission_unapplied_load(void)
+{
+	RaftLoad	load = applythread_load();
+
+	load.entries += consensus->held.entries;
+	load.bytes += consensus->held.bytes;
+	load.steps += consensus->held.steps;
+	return load;
+}
+
+/*
+ * Take one batch out of the backends' rings and propose it.  has_more: the
+ * rings hold more that can be taken at once.
+ */
+void
+submission_take(bool *has_more)
+{
+	RaftEntry  *batch[BATCH_ENTRIES];
+	uint32_t	n = 0;
+	uint32_t	taken = 0;
+	Submission	s;
+	RaftWaiter	who = {0};
+
+	*has_more = false;
+	me.batch_bytes = 0;
+	me.batch_steps = 0;
+	forget_largest();
+	me.serves_queues = true;
+	while (!log_is_busy() && may_take() && next_submission(&who, &s))
+	{
+		who.request_id = s.request_id;
+		if (take_one(&s, &who, batch, &n))
+		{
+			uint64_t	bytes = raft_entry_bytes(batch[n - 1]);
+
+			me.batch_bytes += bytes;
+			if (bytes > me.largest_after)
+				me.largest_after = bytes;
+		}
+		if (n == BATCH_ENTRIES || me.batch_bytes >= BATCH_BYTES ||
+			++taken == 4 * BATCH_ENTRIES)
+		{
+			*has_more = true;
+			break;
+		}
+	}
+	if (n > 0)
+		propose(batch, n);
+	me.batch_steps = 0;
+	if (admission_has_queues())
+	{
+		/* from now on apply wakes us; what it did before is seen here */
+		applythread_want_wakeups(true);
+		if (!log_is_busy() && may_take() &&
+			admission_next_turn(may_take_expensive()) >= 0)
+			*has_more = true;
+	}
+}
+
+/* From the slot whose turn it is; when there is none, from any slot. */
+static bool
+next_submission(RaftWaiter *who, Submission *s)
+{
+	int			slot;
+
+	while (me.serves_queues &&
+		   (slot = admission_next_turn(may_take_expensive())) >= 0)
+	{
+		who->slot = (uint32_t) slot;
+		admission_dequeue(who->slot);
+		if (ring_submission_resume(who->slot, &who->generation, s))
+			return true;
+	}
+	me.serves_queues = false;
+	return ring_submission_next(&who->slot, &who->generation, s);
+}
+
+/*
+ * The gate of the rings.  It decodes the operation for take_one(), which follows
+ * at once unless the operation is put off.
+ *
+ * An operation that waits is estimated again only when it has its turn: each
+ * estimate may take 2 ms, and a thousand backends may have one waiting.
+ */
+static RingGateAnswer
+may_leave_ring(uint32_t slot, const Submission *s)
+{
+	if (s->kind == SUBMIT_LOGOP && s->was_put_off && !me.serves_queues)
+		return RING_GATE_PUT_OFF;
+	/* the operation that waited may be withdrawn, or its backend gone */
+	admission_dequeue(slot);
+	if (s->kind != SUBMIT_LOGOP)
+		return RING_GATE_TAKE;
+	mcx_reset(me.scratch);
+	me.op_steps = 0;
+	me.op_is_sound = s->payload.len > 0 &&
+		logop_decode(s->payload, &me.op, me.scratch);
+	if (!me.op_is_sound)
+		return RING_GATE_TAKE;
+	if (!admission_begin(slot, &me.op.identity))
+		return cleanup_may_pass(slot, s) ? RING_GATE_TAKE :
+			put_off(slot, !mvcc_is_small(&me.op));
+	if (!mvcc_is_small(&me.op))
+		me.op_steps = estimate(s);
+	if (me.op_steps <= CHEAP_STEPS)
+		return RING_GATE_TAKE;
+	if (may_take_expensive() && (me.serves_queues || !admission_has_queues()))
+		return RING_GATE_TAKE_ONE;
+	return put_off(slot, true);
+}
+
+/*
+ * Other users wait for the removal of a waiter's key from a Lock queue
+ * (command/mutex.c), so it may overdraw the budget.  It is known by its form,
+ * because a mark set by a backend would prove no more.  A client that imitates
+ * the form gains the overdraft only.
+ */
+static bool
+cleanup_may_pass(uint32_t slot, const Submission *s)
+{
+	const TxnOp *txn = &me.op.txn;
+
+	if (me.op.kind != LOGOP_TXN || txn->ncompares != 1 || txn->nsuccess != 1 ||
+		txn->nfailure != 0 || txn->compares[0].target != COMPARE_MOD ||
+		txn->success[0].kind != KVOP_DELETE ||
+		txn->success[0].delete.range.kind != KEYRANGE_POINT)
+		return false;
+	me.op_steps = estimate(s);
+	return me.op_steps <= CHEAP_STEPS && admission_overdraw(slot, charge_of(s));
+}
+
+/* What the operation in me.op takes from its user's budget. */
+static uint64_t
+charge_of(const Submission *s)
+{
+	return me.op_steps + ENTRY_STEPS + s->payload.len / ENTRY_BYTES_PER_STEP;
+}
+
+static RingGateAnswer
+put_off(uint32_t slot, bool is_expensive)
+{
+	counter_add(COUNTER_PROPOSALS_PUT_OFF, 1);
+	admission_enqueue(slot, is_expensive);
+	return RING_GATE_PUT_OFF;
+}
+
+/* What the operation in me.op will cost, in steps. */
+static uint64_t
+estimate(const Submission *s)
+{
+	uint64_t	largest = me.largest_before > me.largest_after ?
+		me.largest_before : me.largest_after;
+	/*
+	 * read before the version is pinned: what is applied meanwhile counts twice
+	 */
+	MvccUnapplied unapplied = {
+		.largest = s->payload.len > largest ? s->payload.len : largest,
+		.total = submission_unapplied_load().bytes + me.batch_bytes + s->payload.len,
+	};
+	uint64_t	steps = mvcc_estimate_steps(store_pin(), &me.op, &unapplied);
+
+	store_unpin();
+	return steps;
+}
+
+/* Between two batches: what was taken out of the rings has its index. */
+static void
+forget_largest(void)
+{
+	if (applythread_applied() < me.largest_until)
+		return;
+	me.largest_before = me.largest_after;
+	me.largest_after = 0;
+	me.largest_until = consensus->last_index;
+}
+
+/* True also if an expensive operation would only be refused. */
+static bool
+may_take_expensive(void)
+{
+	return consensus->is_stopping ||
+		submission_unapplied_load().steps + me.batch_steps < EXPENSIVE_STEPS;
+}
+
+/*
+ * A sole voter leaves submissions in the rings while the log is being synced.
+ * They could not be written sooner, and the backends need not wake this thread;
+ * all that has gathered becomes the next batch.  With other voters the thread
+ * goes on, because reads need no disk and the peers can write meanwhile.
+ */
+static bool
+log_is_busy(void)
+{
+	return consensus->commit_index < consensus->last_index &&
+		atomic_load(&store_raft_status()->reads_are_local);
+}
+
+/* Is there room for more?  If not, apply wakes this thread when there is. */
+static bool
+may_take(void)
+{
+	RaftLoad	load = submission_unapplied_load();
+	bool		is_full;
+
+	/* the leader's entries must not stop keepalives at a slow disk (renewals.c) */
+	if (consensus->role == ENGINE_FOLLOWER)
+		load.entries -= size_min(consensus->held.entries,
+								 consensus->last_index - consensus->commit_index);
+	is_full = load.entries >= MAX_PENDING_ENTRIES || load.bytes >= MAX_PENDING_BYTES;
+	if (is_full && !me.is_throttled)
+	{
+		me.is_throttled = true;
+		applythread_want_wakeups(true);
+		return may_take();
+	}
+	/*
+	 * go on when half is free, so that the thread does not stop at each batch
+	 */
+	if (me.is_throttled && load.entries < MAX_PENDING_ENTRIES / 2 &&
+		load.bytes < MAX_PENDING_BYTES / 2)
+		me.is_throttled = false;
+	return !me.is_throttled;
+}
+
+/* True if it became an entry of the batch; else it is answered or waits. */
+static bool
+take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
+		 uint32_t *n)
+{
+	RaftEntry  *entry;
+	ErrCode		error;
+
+	/* The backend has given the request up, and only counts the answer. */
+	if (s->kind == SUBMIT_WITHDRAWN)
+	{
+		counter_add(COUNTER_PROPOSALS_WITHDRAWN, 1);
+		submission_answer(who, ERR_TIMEOUT);
+	}
+	/* The next two do not go through the log, so any member takes them. */
+	else if (s->kind == SUBMIT_WATCH)
+		applythread_watch(who->slot, who->generation, who->request_id,
+						  s->payload);
+	else if (s->kind == SUBMIT_DEFRAGMENT)
+		defragment(s, who);
+	else if (consensus->is_stopping)
+		submission_answer(who, ERR_STOPPED);
+	else if (s->kind == SUBMIT_CLUSTER)
+		submission_answer(who, move_leader(s, who));
+	else if (s->kind == SUBMIT_READ)
+		consensus_step(&(NodeEvent) {.kind = NODE_READ,.read = *who});
+	else if (s->kind == SUBMIT_LEASE_RENEW)
+		renew_lease(s, who);
+	else if (s->kind != SUBMIT_LOGOP)
+		submission_answer(who, ERR_UNIMPLEMENTED);
+	else if ((error = check_logop(who)) != ERR_NONE)
+	{
+		if (error == ERR_INTERNAL)
+			elog_error("a backend submitted an operation that makes no sense: "
+					   "slot %u, request %" PRIu64 ", %zu bytes", who->slot,
+					   who->request_id, s->payload.len);
+		submission_answer(who, error);
+	}
+	else if ((error = memory_admit(&me.op)) != ERR_NONE ||
+			 (error = authfence_admit(&me.op)) != ERR_NONE ||
+			 (error = leases_admit(&me.op)) != ERR_NONE)
+		submission_answer(who, error);
+	else
+	{
+		entry = make_entry(s);
+		entry->has_waiter = true;
+		entry->waiter = *who;
+		entry->is_leader_only = leases_is_lessors(&me.op);
+		entry->steps = me.op_steps > CHEAP_STEPS ? me.op_steps : 0;
+		me.batch_steps += entry->steps;
+		admission_charge(&entry->waiter, charge_of(s));
+		batch[(*n)++] = entry;
+		return true;
+	}
+	return false;
+}
+
+/* Memory by the apply thread, tables by the persist thread; any member. */
+static void
+defragment(const Submission *s, const RaftWaiter *who)
+{
+	AccessOp	need = {.need = NEED_ROLE_OR_ADMIN,.name = BYTES_LITERAL(AUTH_ROLE_COMPACT)};
+	const AccessList needs = {.ops = &need,.n = 1};
+	Bytes		payload = s->payload;
+	Identity	identity;
+	ErrCode		error = ERR_INTERNAL;
+
+	if (identity_decode(&payload, &identity))
+	{
+		error = authorize_sender(who, &identity, store_pin(), &needs);
+		store_unpin();
+	}
+	if (error != ERR_NONE)
+	{
+		submission_answer(who, error);
+		return;
+	}
+	applythread_trim();
+	ring_complete(who->slot, who->generation, &(Completion) {
+		.request_id = who->request_id,
+		.count = (int64_t) persist_defragment(),
+	});
+}
+
+/* Begin a transfer of leadership.  The backend waits for its end. */
+static ErrCode
+move_leader(const Submission *s, const RaftWaiter *who)
+{
+	AccessOp	need = {.need = NEED_ADMIN};
+	NodeEvent	event = {.kind = NODE_TRANSFER};
+	Bytes		payload = s->payload;
+	Identity	identity;
+	Cursor		cur;
+	ErrCode		error;
+
+	if (!identity_decode(&payload, &identity))
+		return ERR_INTERNAL;
+	cur = cursor_make(payload);
+	if (!cursor_get_u64(&cur, &event.transfer_to))
+		return ERR_INTERNAL;
+	error = authorize_sender(who, &identity, store_pin(),
+							 &(AccessList) {.ops = &need,.n = 1});
+	store_unpin();
+	if (error != ERR_NONE)
+		return error;
+	if (!engine_may_submit(node_engine(consensus->node)))
+		return ERR_NOT_LEADER;
+	return event.transfer_to != 0 && consensus_step(&event) ? ERR_NONE :
+		ERR_BAD_LEADER_TRANSFEREE;
+}
+
+/*
+ * What apply could not decode would end the worker now and after each
+ * restart.  Only the auxiliary processes, whose slots the postmaster has marked, act
+ * as the server itself and may log a user in.  Other processes act as users that
+ * their clients have proved to be.  ERR_INTERNAL: no backend in order sends this.
+ */
+static ErrCode
+check_logop(const RaftWaiter *who)
+{
+	ErrCode		error;
+
+	if (!me.op_is_sound || !may_submit(who, &me.op))
+		return ERR_INTERNAL;
+	if (me.op.kind == LOGOP_QUOTA_REACHED && !quota_is_near())
+		return ERR_INTERNAL;
+	if (me.op.kind == LOGOP_MEMBER_ADD)
+		return open_peer_port(who);
+	if (leases_are_touched_by(me.op.kind))
+		return check_lease_rights(who);
+	error = check_sender(who, &me.op.identity);
+	if (error != ERR_NONE)
+		return error;
+	return check_user_quota();
+}
+
+/*
+ * Refuse a user without the role root at 95 % of the quota, so that no such user
+ * brings the alarm NOSPACE upon all.  Deletes are never refused, so each key
+ * counts with its later tombstone.
+ *
+ * Entries that are not yet applied do not count.  The check is made here and not
+ * in the backend, because fairqueue.c bounds those entries from here on.
+ */
+static ErrCode
+check_user_quota(void)
+{
+	static int64_t next_warning_ms;
+	const Identity *identity = &me.op.identity;
+	uint64_t	quota = (uint64_t) guc_effective_quota();
+	const StoreVersion *v;
+	uint64_t	claim;
+	bool		is_refused;
+
+	if (identity->user.len == 0)
+		return ERR_NONE;
+	v = store_pin();
+	claim = meter_claim(v, &me.op);
+	/* only a backend that was taken over raises the alarm for such a user */
+	is_refused = (me.op.kind == LOGOP_QUOTA_REACHED ||
+				  (claim > 0 && meter_store_claimed(v) + claim >
+				   quota - quota / ROOT_QUOTA_PART)) &&
+		auth_is_limited(v, identity, NULL);
+	store_unpin();
+	if (!is_refused)
+		return ERR_NONE;
+	if (clock_coarse_ms() >= next_warning_ms)
+	{
+		next_warning_ms = clock_coarse_ms() + QUOTA_WARNING_MS;
+		elog_write(LOG_LEVEL_WARNING, NULL,
+				   "Compact and delete keys, or raise quota_backend_bytes.",
+				   "the quota is nearly reached: refusing writes of user \"%.*s\"",
+				   (int) identity->user.len, identity->user.data);
+	}
+	return ERR_NO_SPACE;
+}
+
+/* Does logoplist.h allow this process to submit this kind of operation? */
+static bool
+may_submit(const RaftWaiter *who, const LogOp *op)
+{
+	switch (logop_submitter(op->kind))
+	{
+		case BY_BACKEND:
+			return true;
+		case BY_AUXILIARY:
+			return control_is_internal((int) who->slot) &&
+				op->identity.kind == IDENTITY_INTERNAL;
+		case BY_RAFT_WORKER:
+			break;
+	}
+	return false;
+}
+
+static ErrCode
+check_sender(const RaftWaiter *who, const Identity *identity)
+{
+	if (control_is_internal((int) who->slot) ||
+		proof_covers((int) who->slot, who->generation, identity))
+		return ERR_NONE;
+	/* the token was revoked while the submission was on its way */
+	return proof_has_covered((int) who->slot, who->generation, identity) ?
+		ERR_INVALID_AUTH_TOKEN : ERR_INTERNAL;
+}
+
+/* Could a request that exceeds the quota have been refused on this member? */
+static bool
+quota_is_near(void)
+{
+	uint64_t	live_bytes = store_pin()->live_bytes;
+
+	store_unpin();
+	/* twice, because the cost of a request is an estimate */
+	return me.op.alarm.member_id == consensus->own_id &&
+		live_bytes + 2 * (uint64_t) guc_max_request_bytes + QUOTA_SLACK_BYTES >=
+		(uint64_t) guc_effective_quota();
+}
+
+/*
+ * The backend has checked the rights of its client, and this checks them again, because the
+ * backend may have been taken over.
+ */
+static ErrCode
+authorize_sender(const RaftWaiter *who, const Identity *identity, const StoreVersion *v,
+				 const AccessList *needs)
+{
+	ErrCode		error = check_sender(who, identity);
+
+	if (error == ERR_INTERNAL)
+		elog_error("a backend asks in the name of a client that it does not have: "
+				   "slot %u, request %" PRIu64, who->slot, who->request_id);
+	return error == ERR_NONE ? authorize(v, identity, needs) : error;
+}
+
+/*
+ * If the lease has many keys, the check of rights would take too long here, and
+ * the backend's counts.
+ */
+static ErrCode
+authorize_lease(const RaftWaiter *who, const Identity *identity,
+				const StoreVersion *v, int64_t id)
+{
+	AccessOp	needs[] = {
+		{.need = NEED_IDENTITY},
+		{.need = NEED_LEASE_WRITE, .lease = id},
+	};
+	AccessList	list = {.ops = needs,.n = lengthof(needs)};
+	const LeaseEntry *lease = lease_find(v, id);
+
+	if (lease != NULL && lease->keys.nitems > RENEWAL_CHECKED_KEYS)
+		list.n = 1;
+	return authorize_sender(who, identity, v, &list);
+}
+
+/* A flood of entries that apply refuses could keep a lease from expiring. */
+static ErrCode
+check_lease_rights(const RaftWaiter *who)
+{
+	ErrCode		error = authorize_lease(who, &me.op.identity, store_pin(),
+										me.op.lease.id);
+
+	store_unpin();
+	return error;
+}
+
+/*
+ * A single member that cannot listen for others must not get a second one: it
+ * would refuse its next start.  Only an administrator may have the port opened.
+ */
+static ErrCode
+open_peer_port(const RaftWaiter *who)
+{
+	AccessOp	need = {.need = NEED_ADMIN};
+	char		reason[1024];
+	ErrCode		error = authorize_sender(who, &me.op.identity, store_pin(),
+										 &(AccessList) {.ops = &need,.n = 1});
+
+	store_unpin();
+	if (error != ERR_NONE || peer_start(true, reason, sizeof(reason)))
+		return error;
+	elog_error("no member can be added: %s", reason);
+	return ERR_NO_PEER_PORT;
+}
+
+/*
+ * A checkpoint is encoded again, because leases_admit() may have cut it, and so
+ * is a change of users or roles, which has lost its base_us.
+ */
+static RaftEntry *
+make_entry(const Submission *s)
+{
+	Buf			encoded;
+
+	if (me.op.kind != LOGOP_LEASE_CHECKPOINT && !logop_changes_auth(me.op.kind))
+		return raft_entry_create(s->payload);
+	buf_init(&encoded, me.scratch);
+	logop_encode(&me.op, &encoded);
+	return raft_entry_create(buf_bytes(&encoded));
+}
+
+/*
+ * The consensus thread renews a lease itself: a deadline is an atomic word, and
+ * a queue to the apply thread would have to be bounded.  In the rings,
+ * keepalives take turns with other submissions.
+ */
+static void
+renew_lease(const Submission *s, const RaftWaiter *who)
+{
+	const StoreVersion *v = store_pin();
+	Completion	done = {
+		.request_id = who->request_id,
+		.revision = v->kv_revision,
+	};
+	Bytes		payload = s->payload;
+	Identity	identity;
+	LeaseRenewal renewal;
+
+	if (!identity_decode(&payload, &identity) ||
+		!lease_renewal_decode(payload, &renewal))
+		done.error = ERR_INTERNAL;
+	else
+		done.error = authorize_lease(who, &identity, v, renewal.id);
+	if (done.error == ERR_NONE && leases_need_log(v))
+		done.count = LEASE_NEEDS_LOG;
+	else if (done.error == ERR_NONE)
+		done.error = lease_renewal_execute(v, &renewal, clock_monotonic_ms(),
+										   &done.count);
+	store_unpin();
+	if (done.count > 0)
+		counter_add(COUNTER_LEASES_RENEWED, 1);
+	(void) INJECTION_POINT("consensus-lease-renewed");
+	ring_complete(who->slot, who->generation, &done);
+}
+
+static void
+propose(RaftEntry **batch, uint32_t n)
+{
+	Assert(n > 0 && n <= BATCH_ENTRIES);
+	counter_add(COUNTER_PROPOSALS, n);
+	consensus_step(&(NodeEvent) {
+		.kind = NODE_SUBMIT,
+		.submit.entries = batch,
+		.submit.n = n,
+	});
+	leases_end_batch();
+}
+
+/* ---- NodeOps ---- */
+
+static bool
+is_abandoned(const RaftWaiter *waiter)
+{
+	return ring_is_abandoned(waiter->slot, waiter->generation, waiter->request_id);
+}

@@ -1,0 +1,338 @@
+/*
+ * admit.c
+ *	  Answers a hello, and passes the connection on as a stream or a call.
+ *
+ * A visitor gets a thread only here, after TLS has checked its certificate.  It
+ * needs one because the check of its address may wait for DNS.  A call then
+ * stays in that thread.
+ *
+ * A verified certificate limits the ids that its hello may claim.  binding.c
+ * says which members a certificate names.
+ *
+ *	the certificate names		it may claim
+ *	current members				their ids; 0, as a member that joins; an unknown id (*)
+ *	removed members only		nothing
+ *	no member					any id (*)
+ *
+ * (*) A member may have been added or have moved while this one was away.  A
+ * member that has a leader learns of that from the log.  So it refuses these
+ * claims of a certificate with a peer URI.  Other certificates may have been
+ * made without regard to the peer URLs, and have to work at any time.
+ */
+#include "server.h"
+
+/* system */
+#include <pthread.h>
+
+/* this layer and below */
+#include "admit.h"
+#include "binding.h"
+#include "handover.h"
+#include "origin.h"
+#include "peercall.h"
+#include "peererror.h"
+#include "storage/ipc/raftstatus.h"
+#include "task.h"
+
+/* calls get only some of the threads, so that they cannot lock streams out */
+#define MAX_THREADS 64
+#define MAX_CALLS 16
+/* the caller may have to wait for its disk */
+#define CALL_STEP_MS 60000
+
+typedef struct KnownMember
+{
+	uint64_t	id;
+	bool		is_removed;
+	char	   *urls;
+} KnownMember;
+
+/* how a certificate fits the id in a hello */
+typedef enum Claim
+{
+	CLAIM_VALID,
+	CLAIM_UNPROVEN,				/* the cases with (*) above */
+	CLAIM_INVALID
+} Claim;
+
+static struct
+{
+	/* set before the first thread starts */
+	uint64_t	cluster_id;
+	uint64_t	own_id;
+	const PeerOps *ops;
+
+	/* protected by lock */
+	bool		has_others;
+	KnownMember *members;
+	uint32_t	nmembers;
+
+	_Atomic bool is_open;
+	_Atomic int nthreads;
+	_Atomic int ncalls;
+} me;
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+
+static void serve(void *arg);
+static WireVerdict judge(const Visitor *visitor);
+static WireVerdict judge_member(uint64_t id, const Channel *from, bool needs_proof);
+static Claim check_claim(uint64_t id, const Conn *conn);
+static void warn_if_unbound(uint64_t id, const Conn *conn);
+static const KnownMember *find_member(uint64_t id);
+static bool send_answer(Visitor *visitor, WireVerdict verdict);
+static void pass_on(Visitor *visitor);
+
+void
+admit_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops)
+{
+	Assert(me.nthreads == 0);
+	me.cluster_id = cluster_id;
+	me.own_id = own_id;
+	me.ops = ops;
+	me.is_open = false;
+	admit_set_members(NULL, 0);
+}
+
+void
+admit_open(void)
+{
+	me.is_open = true;
+}
+
+/* Copy the list of members, by which hellos are judged from now on. */
+void
+admit_set_members(const PeerAddress *members, uint32_t nmembers)
+{
+	pthread_mutex_lock(&lock);
+	while (me.nmembers > 0)
+		free(me.members[--me.nmembers].urls);
+	free(me.members);
+	me.members = xcalloc(nmembers + 1, sizeof(*me.members));
+	me.has_others = false;
+	for (const PeerAddress *m = members; me.nmembers < nmembers; m++)
+	{
+		char	   *urls = xcalloc(1, m->urls.len + 1);
+
+		if (m->urls.len > 0)
+			memcpy(urls, m->urls.data, m->urls.len);
+		me.members[me.nmembers++] = (KnownMember) {m->id, m->is_removed, urls};
+		me.has_others |= !m->is_removed && m->id != me.own_id;
+	}
+	pthread_mutex_unlock(&lock);
+}
+
+/*
+ * from is the member's accepted stream, if there is one.  An unproven claim
+ * stays admitted, because that member may be the leader from which this one
+ * is catching up.  Thread: consensus.
+ */
+bool
+admit_allows_link(uint64_t id, const Channel *from)
+{
+	return judge_member(id, from, false) == WIRE_ACCEPTED;
+}
+
+void
+admit_visitor(Visitor *visitor)
+{
+	if (++me.nthreads <= MAX_THREADS && task_start(serve, visitor))
+		return;
+	me.nthreads--;
+	admit_dismiss(visitor, "there is no thread for it");
+}
+
+/*
+ * Close the connection and free the visitor.  A reason that is not NULL is
+ * reported.
+ */
+void
+admit_dismiss(Visitor *visitor, const char *reason)
+{
+	char		host[INET6_ADDRSTRLEN];
+	char		what[128];
+
+	if (reason != NULL)
+	{
+		resolve_format(&visitor->address, host);
+		snprintf(what, sizeof(what), "refused a peer connection from %s", host);
+		trouble_report(TROUBLE_STRANGER, what, reason);
+	}
+	channel_destroy(visitor->channel);
+	free(visitor);
+}
+
+/* Thread: one for each visitor. */
+static void
+serve(void *arg)
+{
+	Visitor    *visitor = arg;
+	WireVerdict verdict = judge(visitor);
+	bool		is_call = verdict == WIRE_ACCEPTED && visitor->hello.is_call;
+
+	if (is_call && ++me.ncalls > MAX_CALLS)
+		verdict = WIRE_BUSY;
+	if (verdict == WIRE_ACCEPTED && !is_call)
+		warn_if_unbound(visitor->hello.from, visitor->channel->conn);
+	if (channel_is_still_trusted(visitor->channel) &&
+		send_answer(visitor, verdict) && verdict == WIRE_ACCEPTED)
+		pass_on(visitor);
+	admit_dismiss(visitor, NULL);
+	if (is_call)
+		me.ncalls--;
+	me.nthreads--;
+}
+
+/*
+ * Decide on a hello.  A call may come without a cluster id, because a joining
+ * member has none yet.
+ */
+static WireVerdict
+judge(const Visitor *visitor)
+{
+	const WireHello *hello = &visitor->hello;
+
+	if (!origin_is_allowed(visitor->channel->conn, &visitor->address,
+						   visitor->deadline_ms))
+		return WIRE_WRONG_ADDRESS;
+	if (hello->oldest_version > WIRE_NEWEST_VERSION ||
+		hello->newest_version < WIRE_OLDEST_VERSION)
+		return WIRE_OTHER_VERSION;
+	if (hello->cluster_id != me.cluster_id &&
+		!(hello->is_call && hello->cluster_id == 0))
+		return WIRE_OTHER_CLUSTER;
+	if (hello->from == me.own_id || (!hello->is_call && hello->to != me.own_id))
+		return WIRE_WRONG_MEMBER;
+	return judge_member(hello->from, visitor->channel,
+						atomic_load(&store_raft_status()->leader_id) != 0 &&
+						binding_has_peer_uri(visitor->channel->conn));
+}
+
+/* Even the last member of a cluster tells a removed one that it was removed. */
+static WireVerdict
+judge_member(uint64_t id, const Channel *from, bool needs_proof)
+{
+	const KnownMember *member;
+	WireVerdict verdict = WIRE_ACCEPTED;
+	Claim		claim = CLAIM_VALID;
+
+	pthread_mutex_lock(&lock);
+	member = find_member(id);
+	if (member != NULL && member->is_removed)
+		verdict = WIRE_REMOVED;
+	else if (!me.is_open || !me.has_others)
+		verdict = WIRE_ALONE;
+	else if (from != NULL && conn_verified_certificate(from->conn) != NULL)
+		claim = check_claim(id, from->conn);
+	pthread_mutex_unlock(&lock);
+	if (claim == CLAIM_INVALID || (claim == CLAIM_UNPROVEN && needs_proof))
+		return WIRE_WRONG_CERTIFICATE;
+	return verdict;
+}
+
+/* Apply the table in the head of this file.  Needs lock. */
+static Claim
+check_claim(uint64_t id, const Conn *conn)
+{
+	bool		names_current = false;
+	bool		names_removed = false;
+
+	for (const KnownMember *m = me.members; m < me.members + me.nmembers; m++)
+	{
+		if (!binding_names_member(conn, m->urls))
+			continue;
+		if (!m->is_removed && (m->id == id || id == 0))
+			return CLAIM_VALID;
+		names_current |= !m->is_removed;
+		names_removed |= m->is_removed;
+	}
+	if (names_current ? find_member(id) != NULL : names_removed)
+		return CLAIM_INVALID;
+	return CLAIM_UNPROVEN;
+}
+
+/* Tell the operator if the certificate does not set its member apart. */
+static void
+warn_if_unbound(uint64_t id, const Conn *conn)
+{
+	char		reason[64] = "";
+	const KnownMember *member;
+
+	if (conn_verified_certificate(conn) == NULL)
+		return;
+	pthread_mutex_lock(&lock);
+	member = find_member(id);
+	if (member != NULL && !binding_names_member(conn, member->urls))
+		strcpy(reason, "it names none of the member's peer URLs");
+	for (uint32_t i = 0; member != NULL && i < me.nmembers && reason[0] == '\0'; i++)
+	{
+		if (me.members[i].id != id && binding_names_member(conn, me.members[i].urls))
+			snprintf(reason, sizeof(reason), "it also names %smember %" PRIx64,
+					 me.members[i].is_removed ? "the removed " : "", me.members[i].id);
+	}
+	pthread_mutex_unlock(&lock);
+	if (reason[0] != '\0')
+		trouble_report_unbound(id, reason);
+}
+
+/* Needs lock. */
+static const KnownMember *
+find_member(uint64_t id)
+{
+	for (uint32_t i = 0; i < me.nmembers; i++)
+	{
+		if (me.members[i].id == id)
+			return &me.members[i];
+	}
+	return NULL;
+}
+
+/* Also reports a refusal.  False if the answer could not be sent. */
+static bool
+send_answer(Visitor *visitor, WireVerdict verdict)
+{
+	const WireHello *hello = &visitor->hello;
+	WireAnswer	answer = {
+		.verdict = verdict,
+		.version = (uint16_t) size_min(hello->newest_version, WIRE_NEWEST_VERSION),
+		.cluster_id = me.cluster_id,
+		.member_id = me.own_id,
+	};
+	char		host[INET6_ADDRSTRLEN];
+	char		what[400];
+
+	if (verdict != WIRE_ACCEPTED)
+	{
+		resolve_format(&visitor->address, host);
+		if (hello->is_call)
+			snprintf(what, sizeof(what), "refused a peer's call from %s", host);
+		else
+			snprintf(what, sizeof(what), "refused member %" PRIx64 " (%.255s) from %s",
+					 hello->from, hello->urls, host);
+		trouble_report_refusal(TROUBLE_HAS_REFUSED, what, hello, &answer);
+	}
+	wire_put_answer(&visitor->channel->out, &answer);
+	return channel_flush_until(visitor->channel, visitor->deadline_ms);
+}
+
+/* Takes the channel from the visitor. */
+static void
+pass_on(Visitor *visitor)
+{
+	if (visitor->hello.is_call)
+	{
+		PeerCall   *call = call_create(visitor->channel, CALL_STEP_MS);
+
+		if (me.ops->on_call != NULL)
+			me.ops->on_call(call, visitor->hello.from);
+		peer_call_close(call);
+	}
+	else
+		handover_put(&(Handover) {
+			.channel = visitor->channel,
+			.member_id = visitor->hello.from,
+			.serial = visitor->serial,
+			.hello = visitor->hello,
+		});
+	visitor->channel = NULL;
+}

@@ -1,0 +1,204 @@
+/*
+ * dial.c
+ *	  From a list of URLs to a channel whose hello was accepted.
+ *
+ * Streams and calls both begin here.  Names are looked up for each attempt,
+ * because a member may come back at another address.
+ */
+#include "server.h"
+
+/* system */
+#include <netdb.h>
+#include <poll.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/clock.h"
+
+/* this layer and below */
+#include "binding.h"
+#include "credentials.h"
+#include "dial.h"
+#include "net/listen.h"
+#include "resolve.h"
+#include "task.h"
+
+static Channel *try_url(Dial *dial, const ListenUrl *url);
+static Channel *try_address(Dial *dial, const ListenUrl *url,
+							const HostAddress *address);
+static int	open_socket(const HostAddress *address, int timeout_ms);
+static bool say_hello(Dial *dial, const ListenUrl *url, Channel *channel);
+static void note_failure(Dial *dial, const char *url, TroubleKind trouble,
+						 const char *reason);
+
+/*
+ * Try the URLs in their order.  Blocks.  Returns NULL with dial->reason set if
+ * none accepts the hello.
+ */
+Channel *
+dial_run(Dial *dial)
+{
+	Channel    *channel = NULL;
+	const char *next = dial->urls;
+
+	dial->hello.oldest_version = WIRE_OLDEST_VERSION;
+	dial->hello.newest_version = WIRE_NEWEST_VERSION;
+	dial->reason[0] = '\0';
+	while (channel == NULL && *next != '\0')
+	{
+		size_t		len = strcspn(next, ",");
+		ListenUrl	url;
+
+		if (listen_parse_url(next, len, &url))
+			channel = try_url(dial, &url);
+		next += len + (next[len] == ',');
+	}
+	if (channel == NULL)
+		note_failure(dial, dial->urls, TROUBLE_UNREACHABLE, "there is no valid URL");
+	return channel;
+}
+
+/* Try each address of one URL.  Returns NULL if all fail. */
+static Channel *
+try_url(Dial *dial, const ListenUrl *url)
+{
+	Channel    *channel = NULL;
+	Resolved	found;
+
+	if (url->is_unix)
+	{
+		HostAddress address = {.local.sun_family = AF_UNIX};
+
+		if (strlen(url->path) >= sizeof(address.local.sun_path))
+			return NULL;
+		strcpy(address.local.sun_path, url->path);
+		return try_address(dial, url, &address);
+	}
+	if (!resolve_host(url->host, url->port, clock_monotonic_ms() + dial->handshake_ms,
+					  &found))
+	{
+		note_failure(dial, url->text, TROUBLE_UNREACHABLE, gai_strerror(found.error));
+		return NULL;
+	}
+	for (uint32_t i = 0; i < found.naddresses && channel == NULL; i++)
+		channel = try_address(dial, url, &found.addresses[i]);
+	return channel;
+}
+
+/*
+ * Connect and say hello.  A member on another host must be authenticated,
+ * unless peer_allow_unauthenticated is set.
+ */
+static Channel *
+try_address(Dial *dial, const ListenUrl *url, const HostAddress *address)
+{
+	PeerRules	rules = credentials_rules();
+	Channel    *channel;
+	int			fd;
+
+	if (!(url->is_tls && rules.has_ca) && !resolve_is_local(address) &&
+		!rules.allows_unauthenticated)
+	{
+		note_failure(dial, url->text, TROUBLE_HANDSHAKE,
+					 "the member would not be authenticated; use https with peer_trusted_ca_file, or set peer_allow_unauthenticated");
+		return NULL;
+	}
+	fd = open_socket(address, dial->connect_ms);
+	if (fd < 0)
+	{
+		note_failure(dial, url->text, TROUBLE_UNREACHABLE, strerror(errno));
+		return NULL;
+	}
+	channel = channel_create(fd, url->is_tls, TLS_DIALS_PEERS);
+	if (channel == NULL)
+	{
+		note_failure(dial, url->text, TROUBLE_HANDSHAKE,
+					 "TLS needs peer_cert_file and peer_key_file, or peer_auto_tls");
+		return NULL;
+	}
+	if (url->is_tls && !url->is_unix)
+		conn_expect_host(channel->conn, url->host);
+	if (say_hello(dial, url, channel))
+		return channel;
+	channel_destroy(channel);
+	return NULL;
+}
+
+/* A connected socket, or -1 with errno set. */
+static int
+open_socket(const HostAddress *address, int timeout_ms)
+{
+	int			fd = socket(address->any.sa_family,
+							SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	const int	on = 1;
+	int			error = 0;
+	socklen_t	len = sizeof(error);
+
+	if (fd < 0)
+		return -1;
+	/* the kernel may choose the port on which a stopped member will listen */
+	(void) setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+	if (connect(fd, &address->any, address->any.sa_family == AF_UNIX ?
+				sizeof(address->local) : sizeof(address->v6)) != 0 &&
+		(errno != EINPROGRESS ||
+		 !task_wait(fd, POLLOUT, clock_monotonic_ms() + timeout_ms) ||
+		 getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &len) != 0))
+		error = errno;
+	if (error == 0)
+		return fd;
+	close(fd);
+	errno = error;
+	return -1;
+}
+
+/*
+ * Send the hello and wait for the answer.  Returns true if the other member
+ * accepts it.
+ */
+static bool
+say_hello(Dial *dial, const ListenUrl *url, Channel *channel)
+{
+	int64_t		deadline_ms = clock_monotonic_ms() + dial->handshake_ms;
+	WireFrame	frame;
+	WireAnswer	answer;
+	char		reason[sizeof(dial->reason)];
+
+	wire_put_hello(&channel->out, &dial->hello);
+	if (!channel_flush_until(channel, deadline_ms) ||
+		!channel_read_until(channel, &frame, deadline_ms) ||
+		!channel_is_still_trusted(channel))
+	{
+		note_failure(dial, url->text, TROUBLE_HANDSHAKE, channel->error);
+		return false;
+	}
+	/* TLS has compared the host, which several members may share */
+	if (binding_has_peer_uri(channel->conn) && !binding_names_member(channel->conn, url->text))
+	{
+		note_failure(dial, url->text, TROUBLE_HANDSHAKE,
+					 "the certificate there is for another peer URL");
+		return false;
+	}
+	if (!wire_get_answer(&frame, &answer))
+	{
+		note_failure(dial, url->text, TROUBLE_HANDSHAKE, "the answer is not valid");
+		return false;
+	}
+	if (answer.verdict == WIRE_ACCEPTED)
+		return true;
+	if (dial->trouble != TROUBLE_WAS_REFUSED)
+		dial->answer = answer;
+	trouble_explain(&dial->hello, &answer, reason, sizeof(reason));
+	note_failure(dial, url->text, TROUBLE_WAS_REFUSED, reason);
+	return false;
+}
+
+/* Keeps the first of the failures that came furthest. */
+static void
+note_failure(Dial *dial, const char *url, TroubleKind trouble, const char *reason)
+{
+	if (dial->reason[0] != '\0' && trouble <= dial->trouble)
+		return;
+	dial->trouble = trouble;
+	snprintf(dial->url, sizeof(dial->url), "%.255s", url);
+	snprintf(dial->reason, sizeof(dial->reason), "%s", reason);
+}

@@ -1,0 +1,111 @@
+/*
+ * peercall.c
+ *	  A connection of its own for one question with a long answer.
+ *
+ * Both sides wait in their own threads.  The frames mean nothing to this
+ * station.  A call that has failed once stays broken.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+
+/* this layer and below */
+#include "credentials.h"
+#include "dial.h"
+#include "peercall.h"
+#include "task.h"
+
+struct PeerCall
+{
+	Channel    *channel;
+	int			timeout_ms;
+};
+
+static bool is_usable(PeerCall *call);
+
+PeerCall *
+call_create(Channel *channel, int timeout_ms)
+{
+	PeerCall   *call = xmalloc(sizeof(*call));
+
+	*call = (PeerCall) {channel, timeout_ms};
+	channel->max_frame_bytes = WIRE_MAX_FRAME_BYTES;
+	return call;
+}
+
+/*
+ * Connect to the first of the URLs that accepts the call.  Blocks.  Returns
+ * NULL with a text in `error` on failure.
+ */
+PeerCall *
+peer_call_open(Bytes urls, uint64_t cluster_id, uint64_t own_id, int timeout_ms,
+			   char *error, size_t error_size)
+{
+	Dial		dial = {
+		.hello = {.is_call = true, .cluster_id = cluster_id, .from = own_id},
+		.connect_ms = timeout_ms,
+		.handshake_ms = timeout_ms,
+	};
+	Channel    *channel;
+
+	Assert(timeout_ms > 0);
+	if (!credentials_ensure(error, error_size))
+		return NULL;
+	wire_copy_urls(dial.urls, urls);
+	channel = dial_run(&dial);
+	if (channel != NULL)
+		return call_create(channel, timeout_ms);
+	snprintf(error, error_size, "%s: %s", dial.url, dial.reason);
+	return NULL;
+}
+
+bool
+peer_call_send(PeerCall *call, Bytes frame)
+{
+	if (!is_usable(call))
+		return false;
+	if (frame.len > WIRE_MAX_FRAME_BYTES)
+		return channel_fail(call->channel, "a frame is too long");
+	wire_put_frame(&call->channel->out, WIRE_CALL, frame);
+	return channel_flush_until(call->channel, clock_monotonic_ms() + call->timeout_ms);
+}
+
+/* Wait for the next frame, up to the call's timeout, and copy it to *frame. */
+bool
+peer_call_receive(PeerCall *call, Buf *frame)
+{
+	WireFrame	next;
+
+	if (!is_usable(call) ||
+		!channel_read_until(call->channel, &next, clock_monotonic_ms() + call->timeout_ms))
+		return false;
+	if (next.kind != WIRE_CALL)
+		return channel_fail(call->channel, "a frame is not valid");
+	frame->len = 0;
+	buf_append(frame, next.body.data, next.body.len);
+	return true;
+}
+
+const char *
+peer_call_error(const PeerCall *call)
+{
+	return call->channel->error;
+}
+
+void
+peer_call_close(PeerCall *call)
+{
+	if (call == NULL)
+		return;
+	channel_destroy(call->channel);
+	free(call);
+}
+
+static bool
+is_usable(PeerCall *call)
+{
+	if (task_is_stopping())
+		return channel_fail(call->channel, "the server stops");
+	return call->channel->error[0] == '\0' && channel_is_still_trusted(call->channel);
+}

@@ -1,0 +1,14 @@
+/*
+ * peercall.h
+ *	  A connection of its own for one question with a long answer.
+ */
+#ifndef RAFTWORKER_TRANSPORT_PEERCALL_H
+#define RAFTWORKER_TRANSPORT_PEERCALL_H
+
+#include "channel.h"
+#include "raftworker/transport/peer.h"
+
+/* Takes over a channel whose hello was accepted. */
+extern PeerCall *call_create(Channel *channel, int timeout_ms);
+
+#endif							/* RAFTWORKER_TRANSPORT_PEERCALL_H */

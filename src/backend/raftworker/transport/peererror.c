@@ -1,0 +1,168 @@
+/*
+ * peererror.c
+ *	  Connections that fail: texts for the log, and counters.
+ *
+ * Members dial several times a second, and strangers as often as they like.  So
+ * the log gets each line once a minute, and few lines of each kind.
+ */
+#include "server.h"
+
+/* system */
+#include <pthread.h>
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "peererror.h"
+#include "storage/ipc/raftstatus.h"
+
+#define QUIET_MS 60000
+#define LINES_OF_A_KIND 12
+#define LINE_BYTES 768
+/* a refused member dials once a second */
+#define OTHER_CLUSTER_MS 10000
+
+#define HANDSHAKE_HINT "Compare the peer URLs (port, http or https) and the " \
+	"peer_* settings of both members.  The log of the other member may say more."
+
+typedef struct LoggedLine
+{
+	int64_t		quiet_until_ms;
+	char		text[LINE_BYTES];
+} LoggedLine;
+
+static const struct
+{
+	const char *reason;
+	const char *hint;
+} refusals[] = {
+	[WIRE_OTHER_VERSION] = {"the two releases have no protocol version in common",
+	"Give all members the same release; see doc/upgrade.md."},
+	[WIRE_OTHER_CLUSTER] = {"cluster ID mismatch",
+	"Compare --initial-cluster and --initial-cluster-token: they must be the same at the first start of all members.  A member that was started with others needs an empty data directory."},
+	[WIRE_WRONG_MEMBER] = {"member ID mismatch",
+	"Compare the peer URLs in \"etcdctl member list\" with --listen-peer-urls and --data-dir of each member."},
+	[WIRE_REMOVED] = {"the dialling member has been permanently removed from the cluster",
+	"Stop the removed member.  To use it again, add it anew with an empty data directory."},
+	[WIRE_ALONE] = {"the dialled member is alone in its cluster",
+	"Announce a new member with \"etcdctl member add\" before it starts."},
+	[WIRE_WRONG_ADDRESS] = {"the certificate does not name the address that the connection comes from",
+	"Add the address or its name to the certificate, or set --peer-skip-client-san-verification on the dialled member."},
+	[WIRE_BUSY] = {"the dialled member answers too many calls", NULL},
+	[WIRE_WRONG_CERTIFICATE] = {"the certificate is not that of the member",
+	"Compare the certificate with the peer URLs in \"etcdctl member list\", and announce a new member before it starts.  If the dialled member has missed a change of the members, move the leadership to a member that it knows."},
+	[WIRE_REFUSED] = {"refused for a reason that this release does not know",
+	"See the log of the dialled member."},
+};
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static LoggedLine logged[TROUBLE_KINDS][LINES_OF_A_KIND];	/* under lock */
+static _Atomic int64_t other_cluster_ms;
+
+static void write_line(TroubleKind kind, const char *what, const char *reason,
+					   const char *hint);
+static bool is_news(TroubleKind kind, const char *text);
+
+void
+trouble_report(TroubleKind kind, const char *what, const char *reason)
+{
+	if (kind != TROUBLE_UNREACHABLE)
+		store_raft_status()->peers.failed_handshakes++;
+	write_line(kind, what, reason, kind == TROUBLE_UNREACHABLE ? NULL : HANDSHAKE_HINT);
+}
+
+/* Count and log a hello that this member or the other one has refused. */
+void
+trouble_report_refusal(TroubleKind kind, const char *what, const WireHello *hello,
+					   const WireAnswer *answer)
+{
+	PeerStatus *status = &store_raft_status()->peers;
+	char		reason[256];
+
+	status->refused_hellos++;
+	if (answer->verdict == WIRE_OTHER_CLUSTER)
+	{
+		other_cluster_ms = clock_monotonic_ms();
+		status->other_cluster_id = kind == TROUBLE_HAS_REFUSED ?
+			hello->cluster_id : answer->cluster_id;
+	}
+	trouble_explain(hello, answer, reason, sizeof(reason));
+	write_line(kind, what, reason, refusals[answer->verdict].hint);
+}
+
+void
+trouble_report_unbound(uint64_t id, const char *reason)
+{
+	char		what[128];
+
+	snprintf(what, sizeof(what), "the certificate of member %" PRIx64 " is not bound to it", id);
+	write_line(TROUBLE_UNBOUND, what, reason,
+			   "A removed member with such a certificate can pass for another member until the certificate is revoked.  See \"Members\" in doc/certificates.md.");
+}
+
+/* A report at the same moment may be lost; the next one follows in a second. */
+void
+trouble_expire(void)
+{
+	if (clock_monotonic_ms() - other_cluster_ms > OTHER_CLUSTER_MS)
+		store_raft_status()->peers.other_cluster_id = 0;
+}
+
+/* Write the reason for a refused hello, with the ids that differ. */
+void
+trouble_explain(const WireHello *hello, const WireAnswer *answer, char *text,
+				size_t size)
+{
+	const char *reason = refusals[answer->verdict].reason;
+
+	Assert(answer->verdict != WIRE_ACCEPTED);
+	if (answer->verdict == WIRE_OTHER_CLUSTER)
+		snprintf(text, size, "%s: a member of cluster %" PRIx64 " has dialled one of cluster %" PRIx64,
+				 reason, hello->cluster_id, answer->cluster_id);
+	else if (answer->verdict == WIRE_WRONG_MEMBER)
+		snprintf(text, size, "%s: member %" PRIx64 " has dialled %" PRIx64 " and reached %" PRIx64,
+				 reason, hello->from, hello->to, answer->member_id);
+	else
+		snprintf(text, size, "%s", reason);
+}
+
+static void
+write_line(TroubleKind kind, const char *what, const char *reason, const char *hint)
+{
+	bool		is_mismatch = kind == TROUBLE_WAS_REFUSED || kind == TROUBLE_HAS_REFUSED;
+	char		text[LINE_BYTES];
+
+	snprintf(text, sizeof(text), "%s: %s", what, reason);
+	if (is_news(kind, text))
+		elog_write(is_mismatch ? LOG_LEVEL_ERROR : LOG_LEVEL_WARNING, NULL, hint,
+				   "%s", text);
+}
+
+/* Remembers the line if it is to be logged. */
+static bool
+is_news(TroubleKind kind, const char *text)
+{
+	int64_t		now_ms = clock_monotonic_ms();
+	LoggedLine *place = NULL;
+
+	pthread_mutex_lock(&lock);
+	for (LoggedLine *line = logged[kind]; line < logged[kind] + LINES_OF_A_KIND; line++)
+	{
+		if (line->quiet_until_ms <= now_ms)
+			place = line;
+		else if (strcmp(line->text, text) == 0)
+		{
+			place = NULL;
+			break;
+		}
+	}
+	if (place != NULL)
+	{
+		place->quiet_until_ms = now_ms + QUIET_MS;
+		strcpy(place->text, text);
+	}
+	pthread_mutex_unlock(&lock);
+	return place != NULL;
+}

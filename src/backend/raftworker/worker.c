@@ -1,0 +1,284 @@
+/*
+ * worker.c
+ *	  The raft worker process, from its start to its end.
+ *
+ * Start: load the tables into store memory and the log from where the tables
+ * end, then start the threads and the engine.  Entries that the tables do not
+ * hold are applied as if they had just been committed.  raftworker/bootstrap/dryrun.c takes the
+ * same steps for clav_check.
+ *
+ * A stop in order (CONTROL_STOP_SIGNAL) writes and applies all proposed entries
+ * and makes a last checkpoint, so the next start replays nothing.  After
+ * SIGQUIT, or when the postmaster is gone, the process ends at once: the log
+ * has all acknowledged entries.
+ */
+#include "server.h"
+
+/* system */
+#include <signal.h>
+#include <sys/random.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/proctitle.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "common/logop.h"
+#include "raftworker/archive/archiver.h"
+#include "raftworker/bootstrap/snapshot_install.h"
+#include "raftworker/corrupt/corrupt_check.h"
+#include "raftworker/corrupt/corrupt_status.h"
+#include "raftworker/snapshot_transfer.h"
+#include "raftworker/worker.h"
+#include "raftworker/worker_internal.h"
+#include "state/apply/apply.h"
+#include "state/membership/member.h"
+#include "storage/bdb/persist.h"
+#include "storage/cow/store.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
+#include "storage/ipc/ring.h"
+
+#define NICE_VALUE (-5)
+/* The node knows why a request times out, so it answers before the backend. */
+#define ANSWER_AHEAD_MS 250
+#define EXIT_AT_ONCE 2
+
+static int	death_fd = -1;
+static char tables_dir[PATH_MAX];
+static char log_dir[PATH_MAX];
+
+static void set_signals(void);
+static void exit_at_once(int signo);
+static void load_tables(PersistMeta *meta);
+static void on_durable(void *arg, uint64_t index, uint64_t term);
+static void on_defragmented(void *arg, uint64_t ticket);
+static LogOptions log_options(const PersistMeta *meta);
+static RaftLog *load_log(const PersistMeta *meta, RaftNode *node);
+static void take_entry(void *arg, const LogEntry *entry);
+static void start(const PersistMeta *meta, RaftLog *log, RaftNode *node);
+
+void
+raft_worker_set_death_fd(int fd)
+{
+	death_fd = fd;
+}
+
+/*
+ * Load tables and log, start the threads, and run the consensus loop.  Does not
+ * return.
+ */
+void
+RaftWorkerMain(int slot)
+{
+	PersistMeta meta;
+	LogOptions	options;
+	RaftNode   *node;
+	RaftLog    *log;
+
+	elog_set_process_name("raft worker");
+	proctitle_set("raft worker");
+	set_signals();
+	/*
+	 * All requests wait for this process; fails without harm if not permitted
+	 */
+	(void) setpriority(PRIO_PROCESS, 0, NICE_VALUE);
+
+	store_attach_writer();
+	usage_start();
+	control_attach_slot(slot);
+	ring_attach_worker();
+	snprintf(tables_dir, sizeof(tables_dir), "%s/tables", guc_data_dir);
+	snprintf(log_dir, sizeof(log_dir), "%s/log", guc_data_dir);
+
+	transfer_take_settings();
+	memory_take_settings();
+	swap_tables(guc_data_dir);
+	load_tables(&meta);
+	options = log_options(&meta);
+	swap_fit_log(guc_data_dir, &options, &meta);
+	archiver_start(&meta);
+	force_if_asked(&options, &meta);
+	repair_if_marked();
+	findings_init();
+	node = node_create(meta.applied_index);
+	log = load_log(&meta, node);
+	start(&meta, log, node);
+	consensus_run();
+	if (repair_is_marked())
+		worker_start_over();
+
+	logthread_stop();
+	node_destroy(node);
+	applythread_stop();
+	persist_stop();
+	archiver_stop();
+	log_close(log);
+	elog_info("raft worker has stopped");
+	_exit(0);
+}
+
+/* What the engine needs of tables and vote file.  FATAL without a sound vote. */
+EngineStart
+worker_engine_start(const char *vote_dir, const PersistMeta *meta,
+					uint64_t last_index)
+{
+	char		error[1024];
+	EngineStart engine = {
+		.id = meta->member_id,
+		.address = "",
+		.election_timeout_ms = (uint32_t) guc_election_timeout,
+		.heartbeat_ms = (uint32_t) guc_heartbeat_interval,
+		.applied_index = meta->applied_index,
+		.applied_term = meta->applied_term,
+		.configuration = buf_bytes(&meta->configuration),
+		.configuration_index = meta->configuration_index,
+		.first_index = last_index + 1,
+	};
+
+	rollback_check_mark(vote_dir);
+	if (!vote_load(vote_dir, &engine.term, &engine.voted_for, error,
+				   sizeof(error)))
+		elog_fatal("%s", error);
+	return engine;
+}
+
+/*
+ * Called before the first thread starts, because threads inherit the mask.  The
+ * consensus thread reads the stop signal and SIGHUP from a descriptor.  SIGINT
+ * and SIGTERM are ignored: a terminal or systemd sends them to all processes,
+ * but the postmaster decides when this one ends.
+ */
+static void
+set_signals(void)
+{
+	struct sigaction at_once = {.sa_handler = exit_at_once};
+	struct sigaction ignore = {.sa_handler = SIG_IGN};
+	sigset_t	blocked;
+
+	sigemptyset(&blocked);
+	sigaddset(&blocked, CONTROL_STOP_SIGNAL);
+	sigaddset(&blocked, SIGHUP);
+	sigprocmask(SIG_BLOCK, &blocked, NULL);
+	sigaction(SIGQUIT, &at_once, NULL);
+	sigaction(SIGINT, &ignore, NULL);
+	sigaction(SIGTERM, &ignore, NULL);
+	sigaction(SIGPIPE, &ignore, NULL);
+}
+
+static void
+exit_at_once(int signo)
+{
+	_exit(EXIT_AT_ONCE);
+}
+
+/*
+ * Load the tables into the store, and publish the ids and the index found
+ * there.
+ */
+static void
+load_tables(PersistMeta *meta)
+{
+	PersistOptions options = {
+		.ops = &bdb_table_ops,
+		.dir = tables_dir,
+		.load = apply_load_tables,
+		.queue_bytes = (uint64_t) guc_persist_queue_bytes,
+		.checkpoint_bytes = (uint64_t) guc_checkpoint_bytes,
+		.checkpoint_interval_ms = (uint32_t) guc_checkpoint_interval,
+		.before_write = spool_sync,
+		.on_durable = on_durable,
+		.on_defragmented = on_defragmented,
+	};
+	RaftStatus *status = store_raft_status();
+
+	memset(meta, 0, sizeof(*meta));
+	persist_open_and_load(&options, meta);
+	atomic_store(&status->cluster_id, meta->cluster_id);
+	atomic_store(&status->member_id, meta->member_id);
+	atomic_store(&status->commit_index, meta->applied_index);
+	atomic_store(&status->db_size_bytes, persist_size_bytes());
+}
+
+/* Thread: persist. */
+static void
+on_durable(void *arg, uint64_t index, uint64_t term)
+{
+	atomic_store(&store_raft_status()->db_size_bytes, persist_size_bytes());
+	consensus_durable(index, term);
+}
+
+/* Thread: persist. */
+static void
+on_defragmented(void *arg, uint64_t ticket)
+{
+	RaftStatus *status = store_raft_status();
+
+	atomic_store(&status->db_size_bytes, persist_size_bytes());
+	atomic_store(&status->defragmented, ticket);
+}
+
+static LogOptions
+log_options(const PersistMeta *meta)
+{
+	return (LogOptions) {
+		.dir = log_dir,
+		.segment_bytes = (uint64_t) guc_raft_log_segment_bytes,
+		.cluster_id = meta->cluster_id,
+	};
+}
+
+static RaftLog *
+load_log(const PersistMeta *meta, RaftNode *node)
+{
+	LogOptions	options = log_options(meta);
+	char		error[2048];
+	RaftLog    *log;
+
+	log = log_load(&options, meta->applied_index, take_entry, node, error,
+				   sizeof(error));
+	if (log == NULL)
+		elog_fatal("%s", error);
+	atomic_store(&store_raft_status()->last_index, log_last_index(log));
+	elog_info("tables stand at index %" PRIu64 ", log at index %" PRIu64,
+			  meta->applied_index, log_last_index(log));
+	return log;
+}
+
+/* For log_load(): the node keeps the entry, if apply has to see it again. */
+static void
+take_entry(void *arg, const LogEntry *entry)
+{
+	node_load(arg, entry);
+}
+
+/* Read the vote, then start the log, apply and persist threads and the node. */
+static void
+start(const PersistMeta *meta, RaftLog *log, RaftNode *node)
+{
+	ConsensusStart s = {
+		.node = node,
+		.options.timeout_ms = (uint32_t) guc_request_timeout_ms() -
+		ANSWER_AHEAD_MS,
+		.options.ops = submission_node_ops,
+		.options.engine = worker_engine_start(log_dir, meta, log_last_index(log)),
+		.log_dir = log_dir,
+		.death_fd = death_fd,
+	};
+
+	Assert(log != NULL && node != NULL);
+	if (getrandom(&s.options.origin, sizeof(s.options.origin), 0) !=
+		(ssize_t) sizeof(s.options.origin))
+		elog_fatal("could not get random bytes: %s", strerror(errno));
+	s.options.engine.seed = (uint32_t) s.options.origin;
+
+	logthread_start(log);
+	applythread_start(apply_create(&applythread_persist, log_last_index(log)),
+					  meta->applied_index);
+	persist_start_thread();
+	consensus_init(&s);
+}

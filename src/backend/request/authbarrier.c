@@ -1,0 +1,137 @@
+/*
+ * authbarrier.c
+ *	  Keeps a member that lags from deciding by old users and rights.
+ *
+ * Writes are judged again by apply, and linearizable reads after their barrier.
+ * Other decisions need a barrier of their own, a confirmation:
+ *
+ *	request_run --> TENTATIVE --permitted--------------------------> SETTLED
+ *	                    |                                              ^  ^
+ *	                    v refused, or rights too old        barrier    |  |
+ *	                 WANTED ---------------> WAITING ------------------'  |
+ *	request_run_confirmed -------------------^  `--no leader--> CUT_OFF --'
+ *
+ * The handler runs in TENTATIVE, and again after WAITING.  So a handler must
+ * change nothing before its rights are checked, and must fail if they are
+ * refused.  A permitted write pays for no barrier, and a stranger causes one.
+ *
+ * A member that is cut off serves what its own state permits, but keys only
+ * within auth_max_staleness.  It cannot know that a refusal is right, so it
+ * answers "no leader" instead, and the client tries another member.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "authbarrier.h"
+#include "authn/staleness.h"
+#include "request/handler.h"
+#include "request/identify.h"
+#include "request/pending.h"
+#include "request/request_internal.h"
+#include "storage/ipc/raftstatus.h"
+
+/* between two looks of a waiting request whether the member is cut off */
+#define LOOK_MS 100
+
+static ReqResult run_unconfirmed(Request *req);
+static ReqResult begin_wait(Request *req);
+static ReqResult on_barrier(Request *req, const Completion *done);
+static ReqResult run_cut_off(Request *req);
+static bool is_cut_off(void);
+
+ReqResult
+request_run(Request *req, ReqEventFn handler)
+{
+	if (!confirm_may_lag())
+		return request_identify(req, handler);
+	req->auth_barrier.handler = handler;
+	req->auth_barrier.state = CONFIRM_TENTATIVE;
+	return request_identify(req, run_unconfirmed);
+}
+
+ReqResult
+request_run_confirmed(Request *req, ReqEventFn handler)
+{
+	if (!confirm_may_lag())
+		return request_identify(req, handler);
+	if (req->state == REQ_RECEIVED)
+		request_move(req, REQ_IDENTIFYING);
+	req->auth_barrier.handler = handler;
+	return begin_wait(req);
+}
+
+ReqResult
+confirm_on_expiry(Request *req, int64_t now_ms)
+{
+	Assert(req->auth_barrier.state == CONFIRM_WAITING);
+	if (is_cut_off())
+	{
+		pending_give_up(req);
+		return run_cut_off(req);
+	}
+	if (now_ms >= req->auth_barrier.until_ms)
+		return request_fail(req, req->auth_barrier.until_ms == req->protocol.deadline_ms ?
+							ERR_DEADLINE_EXCEEDED : ERR_TIMEOUT);
+	pending_set_expiry(req, clock_earlier(now_ms + LOOK_MS, req->auth_barrier.until_ms));
+	return REQ_PENDING;
+}
+
+/* Run the handler on the state that this member has. */
+static ReqResult
+run_unconfirmed(Request *req)
+{
+	ReqResult	result = req->auth_barrier.handler(req);
+
+	if (req->auth_barrier.state != CONFIRM_WANTED)
+	{
+		req->auth_barrier.state = CONFIRM_SETTLED;
+		return result;
+	}
+	Assert(result == REQ_FAILED && req->response.body.len == 0);
+	req->response.error = ERR_NONE;
+	return begin_wait(req);
+}
+
+static ReqResult
+begin_wait(Request *req)
+{
+	if (is_cut_off())
+		return run_cut_off(req);
+	req->auth_barrier.state = CONFIRM_WAITING;
+	req->wait.on_read = NULL;
+	req->wait.on_completion = on_barrier;
+	pending_submit_ring(req, SUBMIT_READ, BYTES_EMPTY);
+	req->auth_barrier.until_ms = req->pending.expires_ms;
+	pending_set_expiry(req, clock_earlier(clock_coarse_ms() + LOOK_MS, req->pending.expires_ms));
+	return REQ_PENDING;
+}
+
+static ReqResult
+on_barrier(Request *req, const Completion *done)
+{
+	if (done->error != ERR_NONE)
+		return is_cut_off() ? run_cut_off(req) : request_fail(req, done->error);
+	req->auth_barrier.state = CONFIRM_SETTLED;
+	return request_identify(req, req->auth_barrier.handler);
+}
+
+static ReqResult
+run_cut_off(Request *req)
+{
+	if (guc_auth_max_staleness == 0)
+		return request_fail(req, ERR_NO_LEADER);
+	req->auth_barrier.state = CONFIRM_CUT_OFF;
+	return request_identify(req, run_unconfirmed);
+}
+
+/* Is the leader missing for longer than an election takes? */
+static bool
+is_cut_off(void)
+{
+	return atomic_load(&store_raft_status()->leader_id) == 0 &&
+		freshness_silence_ms() > FRESHNESS_INTERVAL_MS + 3 * guc_election_timeout;
+}

@@ -1,0 +1,279 @@
+/*
+ * dispatch.c
+ *	  Passes requests and messages to the handlers of their RPCs.
+ *
+ *	dispatch_request    decode, do the common checks, call the handler
+ *	dispatch_unpacked   the same for a message that the server has built itself
+ *	dispatch_open       the same for a bidi stream, which has no message yet
+ *	dispatch_message    decode the next message of a stream, call on_message
+ *
+ * request/ has the functions that a handler calls, and passes the answer to the
+ * door.
+ */
+#include "server.h"
+
+/* libraries */
+#include "etcdserverpb.pb-c.h"
+
+/* lib and utils */
+#include "lib/utf8.h"
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "decode.h"
+#include "request/dispatch/dispatch.h"
+#include "request/handler.h"
+#include "request/identify.h"
+#include "request/lifecycle.h"
+#include "request/pending.h"
+#include "request/request_internal.h"
+#include "request/rpcstats.h"
+#include "storage/ipc/raftstatus.h"
+
+static ReqResult decode_and_run(Request *req, Bytes wire);
+static ReqResult run_handler(Request *req, ErrCode decoded);
+static ReqResult take_message(Request *req, Bytes wire);
+static ReqResult give_message(Request *req);
+static ReqResult run(Request *req, ReqEventFn handler);
+static bool only_reads(const Request *req);
+static bool are_all_ranges(Etcdserverpb__RequestOp *const *ops, size_t n);
+static bool needs_confirmation(const Request *req);
+static ErrCode check_preconditions(const Request *req);
+static bool serves_on_learner(const Request *req);
+static ReqResult fail_unknown_method(Request *req);
+static ReqResult fail_unmarshalling(Request *req, const char *why);
+
+void
+dispatch_request(Request *req, Bytes message)
+{
+	Assert(req->rpc->kind != RPC_BIDI || req->rpc->handler == NULL);
+	request_begin(req);
+	rpcstats_received(req, message.len);
+	request_settle(req, decode_and_run(req, message));
+}
+
+void
+dispatch_unpacked(Request *req, ProtobufCMessage *message)
+{
+	Assert(req->rpc->kind != RPC_BIDI);
+	Assert(message->descriptor == req->rpc->request);
+	Assert(protobuf_c_message_check(message));
+	request_begin(req);
+	rpcstats_received(req, 0);
+	req->message = message;
+	request_settle(req, run_handler(req, ERR_NONE));
+}
+
+void
+dispatch_open(Request *req)
+{
+	Assert(req->rpc->kind == RPC_BIDI || req->rpc->handler == NULL);
+	request_begin(req);
+	request_settle(req, run_handler(req, ERR_NONE));
+}
+
+void
+dispatch_message(Request *req, Bytes message)
+{
+	Assert(!pending_has(req));
+	rpcstats_received(req, message.len);
+	request_settle(req, take_message(req, message));
+}
+
+static ReqResult
+decode_and_run(Request *req, Bytes wire)
+{
+	const char *why = "";
+	ErrCode		decoded;
+
+	if (req->rpc->handler == NULL)
+		return fail_unknown_method(req);
+	decoded = decode_message(req->rpc->request, wire, req->mcx, &req->message,
+							 &why);
+	if (decoded == ERR_INTERNAL)
+		return fail_unmarshalling(req, why);
+	return run_handler(req, decoded);
+}
+
+/*
+ * Do the common checks, identify the client, and call the handler.  `decoded`
+ * is ERR_NONE or ERR_TOO_MANY_OPS; etcd reports the latter after the common
+ * checks.
+ */
+static ReqResult
+run_handler(Request *req, ErrCode decoded)
+{
+	ErrCode		refused;
+
+	if (req->rpc->handler == NULL)
+		return fail_unknown_method(req);
+	refused = check_preconditions(req);
+	if (refused == ERR_NONE)
+		refused = decoded;
+	if (refused != ERR_NONE)
+		return request_fail(req, refused);
+	/* anybody may open a bidi stream; its messages are identified one by one */
+	if (req->rpc->kind == RPC_BIDI)
+		return req->rpc->handler(req);
+	return run(req, req->rpc->handler);
+}
+
+/*
+ * Decode the next message of a stream into memory that is reset for each
+ * message.
+ */
+static ReqResult
+take_message(Request *req, Bytes wire)
+{
+	const char *why = "";
+	ErrCode		decoded;
+
+	Assert(req->rpc->kind == RPC_BIDI);
+	mcx_reset(request_scratch(req));
+	decoded = decode_message(req->rpc->request, wire, req->stream.step_mcx,
+							 &req->message, &why);
+	if (decoded == ERR_INTERNAL)
+		return fail_unmarshalling(req, why);
+	if (decoded != ERR_NONE)
+		return request_fail(req, decoded);
+	if (req->handler.on_message == NULL)
+	{
+		elog_error("%s has nothing to take a message", req->rpc->method);
+		return request_fail(req, ERR_INTERNAL);
+	}
+	return run(req, give_message);
+}
+
+/* The sender of the message is known: call on_message. */
+static ReqResult
+give_message(Request *req)
+{
+	Assert(req->message != NULL && req->handler.on_message != NULL);
+	return req->handler.on_message(req, req->message);
+}
+
+static ReqResult
+run(Request *req, ReqEventFn handler)
+{
+	req->auth.only_reads = only_reads(req);
+	return needs_confirmation(req) ? request_run_confirmed(req, handler) :
+		request_run(req, handler);
+}
+
+/*
+ * These requests ask no other process in the name of their user.  So they may
+ * run on a token from shared memory, before the authenticator has seen it.
+ */
+static bool
+only_reads(const Request *req)
+{
+	const Etcdserverpb__TxnRequest *txn = req->message;
+
+	switch (req->rpc->id)
+	{
+		case RPC_KV_RANGE:
+		case RPC_KV_RANGE_STREAM:
+		case RPC_WATCH_WATCH:
+			return true;
+		case RPC_KV_TXN:
+			/* as mvcc_txn_is_readonly(): a nested Txn goes through the log */
+			return are_all_ranges(txn->success, txn->n_success) &&
+				are_all_ranges(txn->failure, txn->n_failure);
+		default:
+			return false;
+	}
+}
+
+static bool
+are_all_ranges(Etcdserverpb__RequestOp *const *ops, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+	{
+		if (ops[i]->request_case !=
+			ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
+			return false;
+	}
+	return true;
+}
+
+/*
+ * These requests use a right without a log entry or a linearizable read.
+ * Status and MemberList are not among them, because they must show a member
+ * that lags.
+ */
+static bool
+needs_confirmation(const Request *req)
+{
+	const Etcdserverpb__WatchRequest *watch = req->message;
+	const Etcdserverpb__AlarmRequest *alarm = req->message;
+
+	switch (req->rpc->id)
+	{
+		case RPC_WATCH_WATCH:
+			return watch->request_union_case ==
+				ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+		case RPC_MAINTENANCE_ALARM:
+			return alarm->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET;
+		case RPC_MAINTENANCE_DEFRAGMENT:
+		case RPC_MAINTENANCE_DOWNGRADE:
+		case RPC_MAINTENANCE_HASH:
+		case RPC_MAINTENANCE_HASH_KV:
+		case RPC_MAINTENANCE_MOVE_LEADER:
+		case RPC_MAINTENANCE_SNAPSHOT:
+			return true;
+		default:
+			return false;
+	}
+}
+
+/* The checks that all RPCs have in common, in etcd's order. */
+static ErrCode
+check_preconditions(const Request *req)
+{
+	const RaftStatus *status = store_raft_status();
+
+	/* An unloaded store has no users, and would permit everything. */
+	if (!atomic_load(&status->is_ready))
+		return ERR_NO_LEADER;
+	if (atomic_load(&status->is_learner) && !serves_on_learner(req))
+		return ERR_NOT_SUPPORTED_FOR_LEARNER;
+	if (!utf8_is_valid(req->protocol.client_api_version))
+		return ERR_INVALID_CLIENT_API_VERSION;
+	if (req->protocol.require_leader && atomic_load(&status->leader_id) == 0)
+		return ERR_NO_LEADER;
+	return ERR_NONE;
+}
+
+/* May a learner answer this request?  It has all data, but may be behind. */
+static bool
+serves_on_learner(const Request *req)
+{
+	const Etcdserverpb__RangeRequest *range = req->message;
+
+	switch (req->rpc->id)
+	{
+		case RPC_NONE:			/* the read of the health pages */
+		case RPC_MAINTENANCE_STATUS:
+		case RPC_MAINTENANCE_SNAPSHOT:
+			return true;
+		case RPC_KV_RANGE:
+			return range != NULL && range->serializable;
+		default:
+			return false;
+	}
+}
+
+static ReqResult
+fail_unknown_method(Request *req)
+{
+	return request_fail_text(req, ERR_UNIMPLEMENTED, -1,
+							 "unknown method %s for service %s",
+							 req->rpc->method, req->rpc->service);
+}
+
+static ReqResult
+fail_unmarshalling(Request *req, const char *why)
+{
+	return request_fail_text(req, ERR_INTERNAL, -1,
+							 "grpc: error unmarshalling request: %s", why);
+}

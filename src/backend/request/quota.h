@@ -1,0 +1,22 @@
+/*
+ * quota.h
+ *	  The quota on stored bytes.
+ */
+#ifndef REQUEST_QUOTA_H
+#define REQUEST_QUOTA_H
+
+#include "common/logop.h"
+#include "storage/cow/store.h"
+#include "utils/errcodes.h"
+
+/*
+ * Returns ERR_NO_SPACE if the operation would exceed the quota, and
+ * ERR_TOO_MANY_LEASES if leases use up their part of it.  An operation that
+ * stores nothing is always allowed.
+ */
+extern ErrCode limits_check_quota(const StoreVersion *v, const LogOp *op);
+
+/* The limit on a user's leases, which a grant takes along to apply. */
+extern uint32_t limits_leases_per_user(void);
+
+#endif							/* REQUEST_QUOTA_H */

@@ -1,0 +1,913 @@
+/*
+ * backend.c
+ *	  One client connection, from the accepted socket to its end.
+ *
+ * One event loop moves bytes between the socket and the protocol session, and
+ * continues requests when the raft worker or the authenticator has finished its
+ * part.  The loop never waits for a single request, because the connection may
+ * have others.
+ *
+ *	handshake (TLS) -> first bytes (which protocol) -> serving -> draining
+ *
+ * Handshake and first bytes must arrive within handshake_timeout.  After that,
+ * the client has first_request_timeout for one request that succeeds, or that
+ * may wait for any time (a lock).  Otherwise the backend ends the connection,
+ * because it holds a slot that other clients need.  preauth.c has the further
+ * limits of a client without an identity.
+ *
+ * While the socket accepts no output, the backend reads no input.  A client
+ * that does not read its answers therefore cannot send more requests, which
+ * limits the memory that it can use.  If it reads nothing for
+ * client_send_timeout, the backend closes the connection.
+ *
+ * With HTTP/2 a short answer must not wait for long ones (protocol/grpc/priority.c).  So
+ * a turn of the loop sends at most WRITE_BYTES_PER_TURN, and each turn that has
+ * sent something allows one more look at the input.
+ */
+#include "server.h"
+
+/* system */
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <sys/resource.h>
+#include <sys/signalfd.h>
+#include <time.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/waitset.h"
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/injection.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authn/connuser.h"
+#include "authn/hba/hba_check.h"
+#include "authn/sessionauth.h"
+#include "net/tls/provider.h"
+#include "net/tls/tls.h"
+#include "preauth.h"
+#include "protocol.h"
+#include "request/activity.h"
+#include "request/lifecycle.h"
+#include "session/backend.h"
+#include "session/consoleconn.h"
+#include "session/consolelimit.h"
+#include "session/sandbox.h"
+#include "state/watch/watch.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/mailbox.h"
+#include "storage/ipc/published.h"
+#include "storage/ipc/ring.h"
+#include "storage/ipc/takesettings.h"
+#include "storage/ipc/wakeup.h"
+
+#define READ_BYTES (64 * 1024)
+/* small, so that the limits of preauth.c are checked often enough */
+#define STRANGER_READ_BYTES 4096
+#define CONSOLE_NICE_STEP 10
+#define READS_PER_TURN 16
+#define WRITE_BYTES_PER_TURN (256 * 1024)
+/* no answer can overtake the bytes that wait in the socket */
+#define SOCKET_UNSENT_BYTES (128 * 1024)
+#define REFUSER_LIFETIME_MS 3000
+#define SHUTDOWN_LIFETIME_MS 10000
+#define LAST_WORDS_MS 5000
+/* between looks for the answer to a cleanup that takes longer */
+#define CLEANUP_POLL_MS 50
+#define LINGER_MS 1000
+
+typedef struct Backend
+{
+	Conn	   *conn;
+	Session    *session;
+	MemContext *mcx;
+	int			waitset;
+	WaitTimer	timer;
+	int			signal_fd;
+	int			death_fd;		/* its end of file: the postmaster is gone */
+	bool		has_rings;		/* it may serve requests */
+	uint32_t	polled;			/* events that epoll reports for the socket */
+	bool		is_blocked;		/* the socket accepts no output now */
+	bool		has_streams;	/* HTTP/2 */
+	bool		has_sent;		/* with streams: since input was last read */
+	bool		has_yielded;	/* more output follows in the next turn */
+	int64_t		blocked_ms;		/* when it last accepted output */
+	int64_t		proof_ms;		/* a request must succeed until then; -1: done */
+	bool		is_readable;	/* by the last epoll_wait() */
+	bool		has_more_input; /* read_input() has stopped before the end */
+	bool		peer_closed;
+	bool		is_ending;		/* told to finish */
+	int64_t		deadline_ms;	/* of this phase; -1: none */
+	uint64_t	reload_generation;
+	uint64_t	certificate_generation;
+	Buf			user;			/* of requests without a token; see authn/connuser.h */
+	Bytes		output;			/* pulled from the session, not yet sent */
+	size_t		input_len;		/* first bytes before the session exists */
+	/* last, so that an idle backend touches one page of this struct */
+	uint8_t		input[READ_BYTES];
+} Backend;
+
+/* a backend is one process with one connection */
+static Backend backend LARGE_VARIABLE;
+
+static void attach(const BackendStart *start);
+static void give_way(void);
+static void prepare_signals(void);
+static void set_user(Bytes user);
+static bool handshake(void);
+static size_t ask_signer(const SigningQuestion *question, uint8_t *signature,
+						 size_t size);
+static MailboxState await_signer(Bytes *answer);
+static SessionProtocol sniff_protocol(ListenerUse use);
+static void open_session(const BackendStart *start, SessionProtocol protocol);
+static void serve(void) NOINLINE;
+static bool read_input(void);
+static bool give_input(size_t len);
+static bool write_output(void);
+static void count_bytes(_Atomic uint64_t *total, size_t n);
+static void poll_socket(uint32_t events);
+static bool may_read(void);
+static void send_rest(void);
+static bool is_time_over(void);
+static void wait_for_events(void);
+static int64_t next_timer_ms(void);
+static void on_timers(void);
+static void check_proof(int64_t now);
+static void end_session_by(int64_t deadline_ms);
+static void on_signals(void);
+static void reload_if_asked(void);
+static bool take_settings(uint64_t generation);
+static bool is_still_welcome(void);
+static void end_process(int status) NORETURN;
+static void say_last_words(void);
+static void await_cleanups(void);
+
+/*
+ * The process is sealed in attach(), before it reads the client's first byte.
+ */
+void
+BackendMain(const BackendStart *start)
+{
+	SessionProtocol protocol;
+
+	Assert(start->fd >= 0 && start->death_fd >= 0);
+	elog_set_process_name("backend");
+	elog_use_pipe();
+	/* for top and perf */
+	(void) pthread_setname_np(pthread_self(), "clav backend");
+	prepare_signals();
+	remotekey_set_signer(ask_signer);
+	backend.deadline_ms = clock_coarse_ms() + guc_handshake_timeout;
+	backend.conn = conn_create(start->fd, start->tls);
+	/* clients of PostgreSQL ask for TLS in clear */
+	if (start->tls != NULL && start->use == LISTENER_FOR_CONSOLE)
+		conn_allow_tls_request(backend.conn);
+	else if (start->is_plain_too)
+		conn_allow_plain(backend.conn);
+	attach(start);
+
+	if (!handshake())
+		end_process(0);
+	set_user(connuser_find(backend.conn));
+	proof_set_handshake(conn_is_tls(backend.conn), buf_bytes(&backend.user));
+	protocol = sniff_protocol(start->use);
+	if (protocol == PROTOCOL_UNKNOWN)
+		end_process(0);
+	open_session(start, protocol);
+	serve();
+	end_process(0);
+}
+
+/* Set up the event loop and take over the slot, if there is one. */
+static void
+attach(const BackendStart *start)
+{
+	backend.mcx = mcx_create(NULL, "backend");
+	poll_socket(EPOLLIN);
+	backend.timer = waitset_add_timer(backend.waitset);
+	backend.proof_ms = -1;
+	backend.death_fd = start->death_fd;
+	waitset_watch(backend.waitset, backend.death_fd, 0);
+	waitset_watch(backend.waitset, wakeup_fd(start->slot), EPOLLIN | EPOLLET);
+
+	(void) INJECTION_POINT("slot-before-attach");
+	control_attach_slot(start->slot);
+	(void) INJECTION_POINT("slot-after-attach");
+	control_set_peer(conn_peer_name(backend.conn));
+	activity_write_title();
+	atomic_store(&control_self()->state, SLOT_HANDSHAKE);
+	connuser_prepare(backend.conn);
+	if (rules_current() != NULL || start->is_plain_too ||
+		(start->tls != NULL && guc_trusted_ca_file[0] != '\0'))
+		proof_prepare();
+	if (start->use == LISTENER_FOR_CONSOLE)
+	{
+		pg_session_prepare_process();
+		consolelimit_begin();
+		give_way();
+	}
+	else
+		conn_limit_unsent(backend.conn, SOCKET_UNSENT_BYTES);
+	sandbox_raise_oom_score(start->use == LISTENER_FOR_CONSOLE);
+	control_seal();
+	wakeup_forget_others(start->slot);
+	sandbox_enter(backend.signal_fd);
+	backend.reload_generation = start->reload_generation;
+	rules_set_generation(start->reload_generation);
+	backend.certificate_generation = start->certificate_generation;
+}
+
+/* Queries of the console leave the processor to etcd's clients. */
+static void
+give_way(void)
+{
+	(void) setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + CONSOLE_NICE_STEP);
+}
+
+/* Create the waitset, and receive signals through a descriptor in it. */
+static void
+prepare_signals(void)
+{
+	sigset_t	signals;
+
+	signal(SIGPIPE, SIG_IGN);
+	signal(SIGQUIT, SIG_DFL);
+	sigemptyset(&signals);
+	sigaddset(&signals, SIGTERM);
+	sigaddset(&signals, SIGINT);
+	sigaddset(&signals, SIGHUP);
+	sigaddset(&signals, CONTROL_CANCEL_SIGNAL);
+	sigprocmask(SIG_BLOCK, &signals, NULL);
+	backend.waitset = waitset_open();
+	backend.signal_fd = waitset_watch_signals(backend.waitset, &signals);
+}
+
+static void
+set_user(Bytes user)
+{
+	buf_init(&backend.user, backend.mcx);
+	buf_append(&backend.user, user.data, user.len);
+}
+
+/* ---- before the session ---- */
+
+/* False when the connection is over. */
+static bool
+handshake(void)
+{
+	for (;;)
+	{
+		ConnResult	result = conn_handshake(backend.conn);
+
+		(void) INJECTION_POINT("tls-handshake");
+		switch (result)
+		{
+			case CONN_OK:
+				poll_socket(EPOLLIN);
+				return true;
+			case CONN_WANT_READ:
+				poll_socket(EPOLLIN);
+				break;
+			case CONN_WANT_WRITE:
+				/* the client answers only after it has read ours */
+				poll_socket(EPOLLOUT);
+				break;
+			case CONN_CLOSED:
+				/* load balancers do this every second to check the server */
+				elog_debug("%s closed the connection before its TLS handshake "
+						   "was done", conn_peer_name(backend.conn));
+				return false;
+			case CONN_FAILED:
+				counter_add(COUNTER_HANDSHAKES_FAILED, 1);
+				elog_info("rejected connection on client endpoint: TLS "
+						  "handshake with %s failed: %s",
+						  conn_peer_name(backend.conn),
+						  conn_error(backend.conn));
+				return false;
+		}
+		wait_for_events();
+		if (backend.is_ending)
+			return false;
+		if (clock_coarse_ms() >= backend.deadline_ms)
+		{
+			counter_add(COUNTER_HANDSHAKES_FAILED, 1);
+			elog_info("TLS handshake with %s timed out",
+					  conn_peer_name(backend.conn));
+			return false;
+		}
+	}
+}
+
+/*
+ * Within conn_handshake().  The client waits for this signature, so nothing is
+ * read from it meanwhile.
+ */
+static size_t
+ask_signer(const SigningQuestion *question, uint8_t *signature, size_t size)
+{
+	Buf			text;
+	Bytes		answer;
+	MailboxState state = MAILBOX_LOST;
+
+	buf_init(&text, backend.mcx);
+	signing_encode(question, &text);
+	/* epoll then tells of the socket only if the client has gone */
+	poll_socket(0);
+	/* if the signer dies, its successor is asked; but no third one */
+	for (int i = 0; i < 2 && state == MAILBOX_LOST; i++)
+	{
+		mailbox_ask(MAILBOX_SIGNATURES, buf_bytes(&text));
+		state = await_signer(&answer);
+	}
+	if (state != MAILBOX_ANSWERED || answer.len > size)
+		return 0;
+	memcpy(signature, answer.data, answer.len);
+	return answer.len;
+}
+
+/* MAILBOX_WAITING: the connection is over, or its time is. */
+static MailboxState
+await_signer(Bytes *answer)
+{
+	MailboxState state;
+
+	backend.is_readable = false;
+	while ((state = mailbox_look(MAILBOX_SIGNATURES, answer)) ==
+		   MAILBOX_WAITING && !backend.is_ending && !backend.is_readable &&
+		   clock_coarse_ms() < backend.deadline_ms)
+		wait_for_events();
+	return state;
+}
+
+/*
+ * Read until the protocol is known.  PROTOCOL_UNKNOWN if the connection ends
+ * first, or the server does not support the protocol.
+ */
+static SessionProtocol
+sniff_protocol(ListenerUse use)
+{
+	for (;;)
+	{
+		size_t		got = 0;
+		ConnResult	result = conn_read(backend.conn,
+									   backend.input + backend.input_len,
+									   STRANGER_READ_BYTES -
+									   backend.input_len, &got);
+
+		if (result == CONN_OK)
+		{
+			SessionProtocol protocol;
+
+			backend.input_len += got;
+			protocol = session_sniff(bytes_make(backend.input,
+												backend.input_len),
+									 conn_alpn(backend.conn), use);
+			if (protocol == PROTOCOL_UNKNOWN && backend.input[0] == 0x16 &&
+				!conn_is_tls(backend.conn))
+				elog_info("%s tried TLS on a plain port",
+						  conn_peer_name(backend.conn));
+			if (protocol != PROTOCOL_UNDECIDED)
+				return protocol;
+			continue;
+		}
+		if (result == CONN_CLOSED || result == CONN_FAILED)
+			return PROTOCOL_UNKNOWN;
+		wait_for_events();
+		if (backend.is_ending || clock_coarse_ms() >= backend.deadline_ms)
+			return PROTOCOL_UNKNOWN;
+	}
+}
+
+/* From here on the connection has a protocol. */
+static void
+open_session(const BackendStart *start, SessionProtocol protocol)
+{
+	HttpConn	conn = {
+		.common_name = buf_bytes(&backend.user),
+		.is_tls = conn_is_tls(backend.conn),
+		.has_certificate = conn_has_certificate(backend.conn),
+		.is_loopback = start->is_loopback,
+		.is_for_metrics = start->use == LISTENER_FOR_METRICS,
+		.refuse_with = start->is_refused ? ERR_TOO_MANY_CONNECTIONS : ERR_NONE,
+	};
+
+	if (!start->is_refused)
+	{
+		ring_attach_backend();
+		requests_init();
+		backend.has_rings = true;
+		atomic_store(&control_self()->state, SLOT_IDLE);
+		atomic_store(&control_self()->is_tls, conn.is_tls);
+		atomic_store(&control_self()->has_certificate, conn.has_certificate);
+		atomic_store(&control_self()->protocol, protocol == PROTOCOL_HTTP2 ? SLOT_PROTOCOL_GRPC :
+					 protocol == PROTOCOL_HTTP1 ? SLOT_PROTOCOL_HTTP : SLOT_PROTOCOL_CONSOLE);
+		backend.deadline_ms = -1;
+		if (guc_first_request_timeout > 0)
+			backend.proof_ms = clock_coarse_ms() + guc_first_request_timeout;
+	}
+	else
+		backend.deadline_ms = clock_coarse_ms() + REFUSER_LIFETIME_MS;
+	backend.has_streams = protocol == PROTOCOL_HTTP2;
+	stranger_begin(start, backend.user.len > 0);
+	if (protocol == PROTOCOL_POSTGRES)
+	{
+		const PgConn console = consoleconn_make(backend.conn, start, conn.common_name);
+
+		backend.session = session_create_console(backend.mcx, &console);
+	}
+	else
+		backend.session = session_create(backend.mcx, protocol, &conn, start->use);
+	if (!give_input(backend.input_len))
+		session_shutdown(backend.session);
+	backend.input_len = 0;
+}
+
+/* ---- serving ---- */
+
+/* Returns when the connection is over. */
+static void
+serve(void)
+{
+	for (;;)
+	{
+		if (stranger_is_turned_away() && backend.deadline_ms < 0)
+			end_session_by(clock_coarse_ms() + REFUSER_LIFETIME_MS);
+		if (!write_output() || stranger_holds_too_much())
+			return;
+		if (session_is_over(backend.session) ||
+			(backend.peer_closed && backend.output.len == 0))
+		{
+			send_rest();
+			return;
+		}
+		if (is_time_over())
+			return;
+		wait_for_events();
+		/* a socket that is not polled reports only that the client has gone */
+		if (backend.is_readable && backend.polled == 0 && stranger_must_wait())
+			return;
+		if (may_read() && (backend.is_readable ||
+						   conn_has_pending(backend.conn)) && !read_input())
+			return;
+		/* the requests of a client that has gone must not go on */
+		if (!backend.peer_closed || backend.output.len > 0)
+			on_timers();
+	}
+}
+
+/* A session may be over before the socket has taken the end of its output. */
+static void
+send_rest(void)
+{
+	struct pollfd socket = {.fd = conn_fd(backend.conn),.events = POLLOUT};
+	int64_t		until_ms = clock_coarse_ms() + LINGER_MS;
+
+	while (backend.output.len > 0 && clock_coarse_ms() < until_ms &&
+		   poll(&socket, 1, LINGER_MS) > 0 && write_output())
+		continue;
+}
+
+/* Has the client not read for too long, or is this phase at its deadline? */
+static bool
+is_time_over(void)
+{
+	if (backend.is_blocked && clock_coarse_ms() >= backend.blocked_ms +
+		guc_client_send_timeout)
+	{
+		elog_info("closing the connection of %s: it takes no answers",
+				  conn_peer_name(backend.conn));
+		return true;
+	}
+	return backend.deadline_ms >= 0 && clock_coarse_ms() >= backend.deadline_ms;
+}
+
+/* Is there room for more input? */
+static bool
+may_read(void)
+{
+	return !backend.peer_closed && (!backend.is_blocked || backend.has_sent) &&
+		!requests_are_congested() && !stranger_must_wait() &&
+		(backend.session == NULL || session_wants_input(backend.session));
+}
+
+/* False when the connection is broken. */
+static bool
+read_input(void)
+{
+	for (int i = 0; i < READS_PER_TURN && may_read(); i++)
+	{
+		size_t		got = 0;
+		size_t		size = stranger_is_limited() ? STRANGER_READ_BYTES : READ_BYTES;
+		ConnResult	result = conn_read(backend.conn, backend.input, size, &got);
+
+		backend.has_sent = false;
+		switch (result)
+		{
+			case CONN_OK:
+				count_bytes(&control_self()->received, got);
+				if (!give_input(got))
+				{
+					/* still send the reason for the end (GOAWAY) */
+					backend.peer_closed = true;
+					return true;
+				}
+				/* a short read has emptied the socket */
+				if (got < size && !conn_has_pending(backend.conn))
+					return true;
+				break;
+			case CONN_WANT_READ:
+			case CONN_WANT_WRITE:
+				return true;
+			case CONN_CLOSED:
+				backend.peer_closed = true;
+				return true;
+			case CONN_FAILED:
+				elog_debug("connection of %s broke: %s",
+						   conn_peer_name(backend.conn),
+						   conn_error(backend.conn));
+				return false;
+		}
+	}
+	backend.has_more_input = true;
+	return true;
+}
+
+/*
+ * Pass input to the session, which copies it, and wipe the buffer, which may
+ * hold a password or a token.  False when the session accepts no more.
+ */
+static bool
+give_input(size_t len)
+{
+	bool		goes_on = session_receive(backend.session,
+										  bytes_make(backend.input, len));
+
+	secret_wipe(backend.input, len);
+	stranger_weigh();
+	return goes_on;
+}
+
+/*
+ * Send output until the socket blocks or the turn is over.  False if the
+ * connection is broken.
+ */
+static bool
+write_output(void)
+{
+	size_t		turn_bytes = 0;
+
+	backend.has_yielded = false;
+	for (;;)
+	{
+		size_t		sent = 0;
+		ConnResult	result;
+
+		if (backend.output.len == 0)
+			backend.output = session_pull(backend.session);
+		if (backend.output.len == 0)
+		{
+			backend.is_blocked = false;
+			stranger_weigh();
+			/* after the end of input, epoll would report EPOLLIN for ever */
+			poll_socket(may_read() ? EPOLLIN : 0);
+			return true;
+		}
+		if (backend.has_streams && turn_bytes >= WRITE_BYTES_PER_TURN)
+		{
+			backend.has_yielded = true;
+			poll_socket(may_read() ? EPOLLIN : 0);
+			return true;
+		}
+		result = conn_write(backend.conn, backend.output.data,
+							backend.output.len, &sent);
+		if (result == CONN_WANT_READ || result == CONN_WANT_WRITE)
+		{
+			if (!backend.is_blocked)
+				backend.blocked_ms = clock_coarse_ms();
+			backend.is_blocked = true;
+			poll_socket(result == CONN_WANT_READ ? EPOLLIN :
+						may_read() ? EPOLLIN | EPOLLOUT : EPOLLOUT);
+			return true;
+		}
+		if (result != CONN_OK)
+			return false;
+		count_bytes(&control_self()->sent, sent);
+		backend.output.data += sent;
+		backend.output.len -= sent;
+		turn_bytes += sent;
+		backend.has_sent = backend.has_streams;
+		backend.is_blocked = false;
+	}
+}
+
+/* Only this process writes it, so no atomic addition is needed. */
+static void
+count_bytes(_Atomic uint64_t *total, size_t n)
+{
+	atomic_store_explicit(total, atomic_load_explicit(total, memory_order_relaxed) + n,
+						  memory_order_relaxed);
+}
+
+static void
+poll_socket(uint32_t events)
+{
+	if (events != backend.polled)
+		waitset_watch(backend.waitset, conn_fd(backend.conn), events);
+	backend.polled = events;
+}
+
+/*
+ * Sleep until an event, and handle all events except those of the socket, which
+ * are for the caller.
+ */
+static void
+wait_for_events(void)
+{
+	int			ready[WAITSET_READY];
+	int64_t		until_ms = next_timer_ms();
+	int			n;
+
+	if (backend.has_rings)
+	{
+		atomic_store_explicit(&control_self()->nstreams,
+							  session_streams(backend.session),
+							  memory_order_relaxed);
+		if (!ring_arm_completions() || watch_is_due())
+			until_ms = 0;
+	}
+	if (backend.has_yielded || (may_read() && conn_has_pending(backend.conn)))
+		until_ms = 0;
+	n = waitset_wait_until(backend.waitset, &backend.timer, until_ms, ready);
+	consolelimit_restart_timer();
+	backend.is_readable = false;
+	backend.has_more_input = false;
+	for (int i = 0; i < n; i++)
+	{
+		int			fd = ready[i];
+
+		if (fd == backend.death_fd)
+			end_process(0);
+		if (fd == backend.signal_fd)
+			on_signals();
+		else if (fd == conn_fd(backend.conn))
+			backend.is_readable = true;
+	}
+	if (backend.has_rings)
+	{
+		requests_on_completions();
+		watch_turn();
+	}
+	(void) INJECTION_POINT("backend-loop");
+}
+
+/* Until when the loop may sleep; -1: until an event. */
+static int64_t
+next_timer_ms(void)
+{
+	int64_t		next = clock_earlier(backend.deadline_ms, backend.proof_ms);
+
+	if (backend.is_blocked)
+		next = clock_earlier(next, backend.blocked_ms + guc_client_send_timeout);
+	if (backend.session != NULL)
+	{
+		next = clock_earlier(next, session_next_timer_ms(backend.session));
+		if (backend.has_rings)
+			next = clock_earlier(next, requests_next_expiry_ms());
+	}
+	return next;
+}
+
+/*
+ * After each turn of the loop: handle the timeouts that are over, and a reload.
+ */
+static void
+on_timers(void)
+{
+	int64_t		now = clock_coarse_ms();
+
+	session_on_timer(backend.session, now);
+	if (backend.proof_ms >= 0)
+		check_proof(now);
+	if (backend.has_rings)
+	{
+		requests_note_input((backend.polled & EPOLLIN) != 0 && may_read() &&
+							!backend.has_more_input);
+		requests_expire(now);
+		reload_if_asked();
+	}
+}
+
+/*
+ * End the connection if no request has succeeded in time.  This does not harm
+ * clients that connect early: a gRPC client that gets a GOAWAY connects again
+ * for its next request.
+ */
+static void
+check_proof(int64_t now)
+{
+	if (session_has_succeeded(backend.session) ||
+		(now >= backend.proof_ms && requests_are_awaited()))
+		backend.proof_ms = -1;
+	else if (now >= backend.proof_ms)
+	{
+		elog_debug("%s has not made a request that succeeds",
+				   conn_peer_name(backend.conn));
+		backend.proof_ms = -1;
+		end_session_by(now + SHUTDOWN_LIFETIME_MS);
+	}
+}
+
+static void
+end_session_by(int64_t deadline_ms)
+{
+	session_shutdown(backend.session);
+	backend.deadline_ms = clock_earlier(backend.deadline_ms, deadline_ms);
+}
+
+/*
+ * SIGTERM: finish running requests and accept no new ones.  SIGINT: send a
+ * GOAWAY, so that the client connects elsewhere, and end at once.
+ */
+static void
+on_signals(void)
+{
+	struct signalfd_siginfo info;
+
+	while (read(backend.signal_fd, &info, sizeof(info)) == sizeof(info))
+	{
+		if (info.ssi_signo == SIGHUP)
+			continue;			/* see reload_if_asked() */
+		if (info.ssi_signo == CONTROL_CANCEL_SIGNAL)
+		{
+			if (backend.session != NULL)
+				session_cancel(backend.session);
+			continue;
+		}
+		backend.is_ending = true;
+		if (backend.session == NULL)
+			return;
+		if (info.ssi_signo == SIGINT)
+			session_cancel(backend.session);
+		session_shutdown(backend.session);
+		if (info.ssi_signo == SIGINT)
+		{
+			(void) write_output();
+			end_process(0);
+		}
+		backend.deadline_ms = clock_coarse_ms() + SHUTDOWN_LIFETIME_MS;
+	}
+}
+
+/* Ends the process if the client's certificate is no longer valid, or the connection has lost its user. */
+static void
+reload_if_asked(void)
+{
+	uint64_t	settings = control_reload_generation();
+	uint64_t	certificates = control_certificate_generation();
+
+	bool		is_limited_anew = false;
+
+	if (settings == backend.reload_generation &&
+		certificates == backend.certificate_generation && !connuser_is_stale())
+		return;
+	if (settings != backend.reload_generation)
+	{
+		is_limited_anew = take_settings(settings);
+		requests_apply_rules();
+	}
+	backend.reload_generation = settings;
+	backend.certificate_generation = certificates;
+	if (!is_still_welcome())
+		elog_info("closing the connection of %s: its client certificate is revoked "
+				  "or no longer trusted, or client_cert_auth has changed",
+				  conn_peer_name(backend.conn));
+	else if (!bytes_equal(connuser_find(backend.conn), buf_bytes(&backend.user)) ||
+			 (is_limited_anew && backend.user.len > 0))
+		elog_info("closing the connection of %s: by the new rules its user changes, or his rights",
+				  conn_peer_name(backend.conn));
+	else
+		return;
+	session_shutdown(backend.session);
+	(void) write_output();
+	end_process(0);
+}
+
+/*
+ * The settings and host rules that the postmaster has in force.  Returns true
+ * if the modules that may limit users have changed.
+ */
+static bool
+take_settings(uint64_t generation)
+{
+	char		error[512];
+	Buf			text;
+	char	   *old_modules = strdup(rules_modules());
+	bool		had_rbac = guc_rbac;
+	bool		has_changed;
+
+	published_take_settings();
+	activity_write_title();
+	buf_init(&text, NULL);
+	if (published_get(PUBLISHED_RULES, &text))
+	{
+		if (rules_take(buf_bytes(&text), error, sizeof(error)))
+			rules_set_generation(generation);
+		else
+			elog_error("host rules not reloaded: %s", error);
+	}
+	buf_free(&text);
+	has_changed = strcmp(old_modules, rules_modules()) != 0 || had_rbac != guc_rbac;
+	free(old_modules);
+	return has_changed;
+}
+
+/*
+ * Is the client's certificate still valid by the certificates and lists that the
+ * postmaster has in force?
+ */
+static bool
+is_still_welcome(void)
+{
+	char		error[512];
+	TlsContext *now = NULL;
+	Buf			trust;
+	bool		is_good = true;
+
+	if (!conn_is_tls(backend.conn))
+		return true;
+	buf_init(&trust, NULL);
+	if (published_get(PUBLISHED_TRUST, &trust))
+	{
+		now = tls_trust_create(buf_bytes(&trust), error, sizeof(error));
+		if (now == NULL)
+			elog_error("could not check the client's certificate again: %s", error);
+		is_good = now != NULL && conn_is_still_good(backend.conn, now);
+	}
+	tls_context_destroy(now);
+	buf_free(&trust);
+	return is_good;
+}
+
+/*
+ * Close the connection and exit.  The postmaster frees the slot and its rings.
+ */
+static void
+end_process(int status)
+{
+	(void) INJECTION_POINT("backend-before-exit");
+	if (backend.session != NULL)
+		session_destroy(backend.session);
+	backend.session = NULL;
+	conn_destroy(backend.conn);
+	/* a stranger has no cleanup, and a newcomer may wait for its place */
+	if (backend.has_rings && !(backend.is_ending && stranger_is_limited()))
+		say_last_words();
+	exit(status);
+}
+
+/*
+ * A request that ended with the connection may have submitted a cleanup, such
+ * as the removal of the key of a lock that it waited for.  The postmaster
+ * empties the rings after this process ends, so wait until the raft worker has
+ * answered.  A login gets its audit event only if the authenticator takes it,
+ * and a read from the token cache keeps its token alive only then.
+ */
+static void
+say_last_words(void)
+{
+	int64_t		until = clock_monotonic_ms() + LAST_WORDS_MS;
+	long		pause_ms = 1;
+
+	while ((requests_outstanding() > 0 || mailbox_is_unread(MAILBOX_PASSWORDS) ||
+			requests_have_unreported_hits()) && clock_monotonic_ms() < until)
+	{
+		nanosleep(&(struct timespec) {.tv_nsec = pause_ms * 1000000}, NULL);
+		/* many backends may wait for an authenticator that is stopped */
+		if (pause_ms < CLEANUP_POLL_MS)
+			pause_ms++;
+		requests_on_completions();
+	}
+	await_cleanups();
+}
+
+/*
+ * A cleanup may wait in its user's queue for any time, and events for a slow
+ * audit.  The user gains nothing by the slot that they occupy meanwhile: an open
+ * connection would occupy the slot too, and the same signals free it.
+ */
+static void
+await_cleanups(void)
+{
+	struct pollfd death = {.fd = backend.death_fd,.events = POLLIN};
+
+	while ((requests_are_cleaning_up() || requests_need_audit()) && !backend.is_ending &&
+		   poll(&death, 1, requests_need_audit() ? 1 : CLEANUP_POLL_MS) <= 0)
+	{
+		on_signals();
+		requests_on_completions();
+	}
+}

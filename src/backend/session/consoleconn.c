@@ -1,0 +1,133 @@
+/*
+ * consoleconn.c
+ *	  What a console session is told of its connection.
+ */
+#include "server.h"
+
+/* system */
+#include <sys/random.h>
+#include <time.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "authn/authmsg.h"
+#include "authn/sessionauth.h"
+#include "preauth.h"
+#include "session/consoleconn.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/mailbox.h"
+
+/* how long the steward may take until the process of a CancelRequest ends */
+#define CANCEL_MS 1000
+
+static bool is_loopback(const HbaOrigin *origin);
+static uint32_t make_cancel_key(void);
+static bool claim_slot(void);
+static void cancel(int32_t pid, uint32_t key);
+
+PgConn
+consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
+{
+	const HbaOrigin origin = proof_origin(control_own_slot());
+	const bool	offers_tls = start->tls != NULL;
+	const bool	is_clear = offers_tls && !conn_is_tls(conn);
+
+	return (PgConn) {
+		.common_name = user,
+		.is_tls = conn_is_tls(conn),
+		.offers_tls = offers_tls,
+		.is_local = origin.is_local || is_loopback(&origin),
+		.lacks_tls = is_clear && !start->is_plain_too,
+		/* without users, the certificate is all that keeps strangers out */
+		.lacks_certificate = is_clear && guc_trusted_ca_file[0] != '\0',
+		.pid = getpid(),
+		.cancel_key = make_cancel_key(),
+		.claim_slot = claim_slot,
+		.cancel = cancel,
+	};
+}
+
+static bool
+is_loopback(const HbaOrigin *origin)
+{
+	static const uint8_t v6[16] = {[15] = 1};
+	static const uint8_t v4_prefix[13] = {[10] = 0xff,[11] = 0xff,[12] = 127};
+
+	return memcmp(origin->address, v6, sizeof(v6)) == 0 ||
+		memcmp(origin->address, v4_prefix, sizeof(v4_prefix)) == 0;
+}
+
+/* Make a random key other than 0, and write it to the slot. */
+static uint32_t
+make_cancel_key(void)
+{
+	uint32_t	key = 0;
+
+	while (key == 0)
+	{
+		if (getrandom(&key, sizeof(key), 0) != sizeof(key))
+			elog_fatal("could not make a random number: %s", strerror(errno));
+	}
+	atomic_store(&control_self()->cancel_key, key);
+	return key;
+}
+
+/*
+ * PgConn.claim_slot.  One user gets half of the slots.  The claim comes before
+ * the count, so that simultaneous logins see each other.
+ */
+static bool
+claim_slot(void)
+{
+	const bool	is_local = proof_origin(control_own_slot()).is_local;
+	const uint64_t user_key = proof_user_key(control_own_slot());
+	int			n = 0;
+
+	stranger_end();
+	/* without authentication there are no users to keep apart */
+	if (user_key == 0)
+		return true;
+	for (int slot = 0; slot < (int) control_sizes()->nslots; slot++)
+	{
+		HbaOrigin	origin;
+
+		/* a free slot has an even generation; its pages stay untouched */
+		if (control_generation(slot) % 2 == 0 || !atomic_load(&control_slot(slot)->claims_identity))
+			continue;
+		origin = proof_origin(slot);
+		n += origin.is_console && origin.is_local == is_local && proof_user_key(slot) == user_key;
+	}
+	return n <= (is_local ? LOCAL_CONSOLE_CONNECTIONS : CONSOLE_CONNECTIONS) / 2;
+}
+
+/*
+ * This connection came only for this.  So wait here until the steward has
+ * answered; a question of a process that has ended is lost.
+ */
+static void
+cancel(int32_t pid, uint32_t key)
+{
+	char		number[16];
+	Buf			text;
+	Bytes		answer;
+
+	snprintf(number, sizeof(number), "%d", pid);
+	buf_init(&text, NULL);
+	inquiry_encode(&(Inquiry) {
+		.kind = INQUIRY_CANCEL,
+		.user = bytes_from_cstr(number),
+		.secret = bytes_make(&key, sizeof(key)),
+	}, &text);
+	mailbox_ask(MAILBOX_STEWARD, buf_bytes(&text));
+	buf_free(&text);
+	for (int ms = 0; ms < CANCEL_MS; ms++)
+	{
+		if (mailbox_look(MAILBOX_STEWARD, &answer) != MAILBOX_WAITING)
+			return;
+		nanosleep(&(struct timespec) {.tv_nsec = 1000000}, NULL);
+	}
+}

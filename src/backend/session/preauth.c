@@ -1,0 +1,282 @@
+/*
+ * preauth.c
+ *	  The limits of a backend whose client has not proved an identity.
+ *
+ * A password, a token or a certificate proves one.  Where authentication is off,
+ * a permitted request does, unless it is open to everybody (health).  The
+ * backend then says so in its slot, and postmaster/admission/admission.c leaves the connection alone.
+ *
+ * The protocols limit a stranger's unfinished requests and unread answers.  This
+ * file measures the growth of the heap, which covers all protocols at once:
+ *
+ *	above FREE_BYTES     the backend reads only with a permit of the door, and
+ *	                     the number of permits bounds the sum for all strangers
+ *	above BUSY_BYTES     it does not read while requests run; one of them may
+ *	                     prove the identity
+ *	above MAX_MESSAGES   it closes the connection
+ *
+ * An identity ends these limits only if its user may have one more connection
+ * (max_connections_per_user).  Otherwise the first request that is not open to
+ * everybody is refused, and the session ends.  The role root has no such limit.
+ */
+#include "server.h"
+
+/* system */
+#include <malloc.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "authn/sessionauth.h"
+#include "authz/authorize.h"
+#include "net/outqueue.h"
+#include "preauth.h"
+#include "request/lifecycle.h"
+#include "request/recvlimit.h"
+#include "storage/ipc/control.h"
+
+#define FREE_BYTES ((size_t) 256 * 1024)
+#define BUSY_BYTES ((size_t) 1024 * 1024)
+#define UNREAD_BYTES ((size_t) 512 * 1024)
+/* as JSON in a buffer that doubles, one message takes up to 8/3 of its size */
+#define MAX_MESSAGES 3
+#define MIN_MESSAGE_BYTES ((size_t) 2 * 1024 * 1024)
+/* by default, one user leaves this part of max_connections to the others */
+#define OTHER_USERS_PART 10
+
+/* a backend is one process with one connection */
+static struct
+{
+	bool		is_limited;
+	bool		is_reserved;
+	bool		is_for_metrics;
+	ErrCode		refusal;		/* not ERR_NONE: the session must end */
+	bool		needs_permit;	/* the few places of other kinds need none */
+	bool		must_wait;
+	bool		holds_too_much;
+	int			bell_fd;
+	size_t		first_bytes;	/* of the heap, before the session */
+} stranger;
+
+#ifdef __SANITIZE_ADDRESS__
+extern size_t __sanitizer_get_current_allocated_bytes(void);
+#endif
+
+static ErrCode on_decision(const StoreVersion *v, const Identity *identity,
+						   ErrCode decision);
+static ErrCode admit_user(const StoreVersion *v, const Identity *identity);
+static bool claim_user_slot(void);
+static uint32_t user_limit(void);
+static void on_login(void);
+static void become_known(void);
+static void want_permit(bool is_wanted);
+static size_t heap_bytes(void);
+
+void
+stranger_begin(const BackendStart *start, bool has_user)
+{
+	static const IdentityOps ops = {.decided = on_decision,.logged_in = on_login};
+
+	stranger.bell_fd = start->bell_fd;
+	stranger.is_reserved = start->is_reserved;
+	stranger.is_for_metrics = start->use == LISTENER_FOR_METRICS;
+
+	/*
+	 * The console reads only a few kB before its login.  A certificate or a
+	 * password alone earns no slot there, so the session calls stranger_end().
+	 */
+	if (start->use == LISTENER_FOR_CONSOLE)
+		return;
+	if (has_user && !start->is_reserved && !start->is_refused &&
+		claim_user_slot())
+	{
+		become_known();
+		return;
+	}
+	requests_report_identity(&ops);
+	stranger.is_limited = true;
+	stranger.needs_permit = !start->is_reserved && !start->is_refused &&
+		!stranger.is_for_metrics;
+	stranger.first_bytes = heap_bytes();
+	outbox_set_room(UNREAD_BYTES);
+}
+
+void
+stranger_end(void)
+{
+	become_known();
+}
+
+bool
+stranger_is_limited(void)
+{
+	return stranger.is_limited;
+}
+
+bool
+stranger_is_turned_away(void)
+{
+	return stranger.refusal != ERR_NONE;
+}
+
+void
+stranger_weigh(void)
+{
+	size_t		bytes;
+	bool		is_busy;
+
+	if (likely(!stranger.is_limited))
+		return;
+	bytes = size_max(heap_bytes(), stranger.first_bytes) - stranger.first_bytes;
+	is_busy = bytes > BUSY_BYTES && requests_outstanding() > 0;
+	stranger.holds_too_much = !is_busy &&
+		bytes > MAX_MESSAGES * size_max(arrival_max_bytes(), MIN_MESSAGE_BYTES);
+	stranger.must_wait = is_busy || stranger.holds_too_much;
+	/* a permit is kept, because freed memory may stay with the process */
+	if (stranger.needs_permit && bytes > FREE_BYTES)
+	{
+		want_permit(true);
+		stranger.must_wait |= !atomic_load(&control_self()->has_permit);
+	}
+}
+
+bool
+stranger_must_wait(void)
+{
+	return stranger.is_limited && stranger.must_wait;
+}
+
+bool
+stranger_holds_too_much(void)
+{
+	return stranger.is_limited && stranger.holds_too_much;
+}
+
+/* IdentityOps.decided */
+static ErrCode
+on_decision(const StoreVersion *v, const Identity *identity, ErrCode decision)
+{
+	if (stranger.refusal != ERR_NONE)
+		return stranger.refusal;
+	stranger.refusal = admit_user(v, identity);
+	if (stranger.refusal != ERR_NONE)
+	{
+		counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
+		return stranger.refusal;
+	}
+	if (v->auth_enabled ? identity->kind != IDENTITY_NONE : decision == ERR_NONE)
+		become_known();
+	return decision;
+}
+
+/* May the connection stay with this identity?  Returns ERR_NONE or the refusal. */
+static ErrCode
+admit_user(const StoreVersion *v, const Identity *identity)
+{
+	AccessOp	need = {.need = NEED_ADMIN};
+	const AccessList admin = {.ops = &need,.n = 1};
+
+	if (v->auth_enabled && authorize(v, identity, &admin) == ERR_NONE)
+		return ERR_NONE;
+	if (stranger.is_reserved)
+		return ERR_TOO_MANY_CONNECTIONS;
+	if (!v->auth_enabled || identity->kind == IDENTITY_NONE || claim_user_slot())
+		return ERR_NONE;
+	elog_warning("too many connections for user \"%.*s\": "
+				 "max_connections_per_user allows %u", (int) identity->user.len,
+				 identity->user.data, user_limit());
+	return ERR_USER_CONNECTION_LIMIT;
+}
+
+/*
+ * Count this connection for the user that its client has proved, until the
+ * backend ends.  Returns false if that user is at the limit.
+ *
+ * There is no counter that a crash could leave wrong: the postmaster clears the
+ * slot of a dead backend.  The claim comes before the count, so simultaneous
+ * connections never exceed the limit, but may all be refused its last slot.
+ */
+static bool
+claim_user_slot(void)
+{
+	const uint64_t user_key = proof_user_key(control_own_slot());
+	const int	nslots = (int) control_sizes()->nslots;
+	uint32_t	nused = 0;
+	uint32_t	nown = 0;
+
+	if (user_key == 0 || stranger.is_for_metrics)
+		return true;
+	atomic_store(&control_self()->counted_user, user_key);
+
+	/*
+	 * A used slot has an odd generation.  Reading a slot itself costs a page
+	 * fault, which a server with few connections can spare.
+	 */
+	for (int slot = 0; slot < nslots; slot++)
+		nused += control_generation(slot) % 2 == 1;
+	if (nused <= user_limit())
+		return true;
+	for (int slot = 0; slot < nslots; slot++)
+		nown += control_generation(slot) % 2 == 1 &&
+			atomic_load(&control_slot(slot)->counted_user) == user_key;
+	if (nown <= user_limit())
+		return true;
+	atomic_store(&control_self()->counted_user, 0);
+	return false;
+}
+
+static uint32_t
+user_limit(void)
+{
+	uint32_t	all = control_sizes()->max_connections;
+
+	if (guc_max_connections_per_user > 0)
+		return (uint32_t) guc_max_connections_per_user;
+	return all - all / OTHER_USERS_PART;
+}
+
+/*
+ * IdentityOps.logged_in.  In a reserved slot, or beyond the user's limit, the
+ * next request decides, because only a request shows the user's roles.
+ */
+static void
+on_login(void)
+{
+	if (!stranger.is_reserved && stranger.refusal == ERR_NONE && claim_user_slot())
+		become_known();
+}
+
+static void
+become_known(void)
+{
+	stranger.is_limited = false;
+	requests_report_identity(NULL);
+	outbox_set_room(OUTBOX_MAX_BYTES);
+	atomic_store(&control_self()->claims_identity, true);
+	want_permit(false);
+	close(stranger.bell_fd);
+}
+
+/* Rings the bell if the wish has changed. */
+static void
+want_permit(bool is_wanted)
+{
+	if (atomic_exchange(&control_self()->wants_permit, is_wanted) != is_wanted)
+		(void) eventfd_write(stranger.bell_fd, 1);
+}
+
+static size_t
+heap_bytes(void)
+{
+#ifdef __SANITIZE_ADDRESS__
+	return __sanitizer_get_current_allocated_bytes();
+#else
+	struct mallinfo2 heap = mallinfo2();
+
+	return heap.uordblks + heap.hblkhd;
+#endif
+}

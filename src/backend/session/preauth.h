@@ -1,0 +1,28 @@
+/*
+ * preauth.h
+ *	  The limits of a backend whose client has not proved an identity.
+ */
+#ifndef SESSION_PREAUTH_H
+#define SESSION_PREAUTH_H
+
+#include <stdbool.h>
+
+#include "session/backend.h"
+
+/* before the session is made; has_user: by a certificate or a host rule */
+extern void stranger_begin(const BackendStart *start, bool has_user);
+/* a client of the console has logged in: it is not evicted any more */
+extern void stranger_end(void);
+/* do the limits on memory still apply? */
+extern bool stranger_is_limited(void);
+/* a limit on connections has refused the client: end the session */
+extern bool stranger_is_turned_away(void);
+
+/* measure the memory, after input or output; the next two give the result */
+extern void stranger_weigh(void);
+/* read no input now; the backend is woken when that may have changed */
+extern bool stranger_must_wait(void);
+/* close the connection */
+extern bool stranger_holds_too_much(void);
+
+#endif							/* SESSION_PREAUTH_H */

@@ -1,0 +1,227 @@
+/*
+ * sandbox.c
+ *	  Forbids a backend all system calls that serving does not need.
+ *
+ * The filter makes the protection of shared memory final (control_seal()):
+ * without mprotect() nobody can take it back.  It also keeps a backend that was
+ * taken over from opening files and sockets, running programs, and touching
+ * other processes.  A call that is not allowed fails with EPERM.
+ *
+ * libseccomp compiles the filter once, at the start; a backend only hands it to
+ * the kernel.  That is done with prctl() and not with seccomp(), which
+ * systemd's group @system-service lacks.
+ *
+ * Allowed calls with conditions:
+ *	ioctl     is the log a terminal?
+ *	read      signals.  An eventfd that others wait for must not be read.
+ *	mmap      private memory without a file, not executable: for malloc()
+ *	mremap    fails, and then glibc's realloc() copies.  It could reach neighbouring
+ *	          pages of shared memory.
+ */
+#include "server.h"
+
+/* system */
+#include <fcntl.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <sys/ioctl.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+/* libraries */
+#include <seccomp.h>
+
+/* lib and utils */
+#include "lib/errtext.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/runchild.h"
+
+/* this layer and below */
+#include "session/sandbox.h"
+
+#define MAX_INSTRUCTIONS 256
+/* of processor time; the compiler needs milliseconds */
+#define COMPILE_MAX_SECONDS 2
+/* stands for the descriptor that read() may use, until sandbox_enter() */
+#define READABLE_FD 0x7ac0ffeeu
+
+/*
+ * Added to the inherited oom_score_adj, in thousandths of the machine's memory.
+ * The raft worker's own score counts the whole store.
+ */
+#define BACKEND_OOM_STEP 900
+#define CONSOLE_OOM_STEP 1000
+#define OOM_SCORE_MAX 1000
+
+/* made before the first fork, the same in all processes */
+static struct sock_filter instructions[MAX_INSTRUCTIONS];
+static struct sock_fprog filter = {.filter = instructions};
+
+static bool is_possible(void);
+static bool make_filter(char *error, size_t error_size);
+static bool compile(const void *arg, char *error, size_t error_size);
+static bool install(struct sock_filter *program);
+static bool try_filter(const void *unused, char *error, size_t error_size);
+
+bool
+sandbox_prepare(char *error, size_t error_size)
+{
+	char		why[128];
+
+	if (!guc_backend_sandbox || !is_possible())
+		return true;
+	if (!make_filter(why, sizeof(why)))
+		return errtext_fail(error, error_size, "could not make the filter for system calls: %s", why);
+	if (errand_run(try_filter, NULL, error, error_size))
+		return true;
+	filter.len = 0;
+	return false;
+}
+
+/* Raising the score needs no privilege.  Without /proc, size alone decides. */
+void
+sandbox_raise_oom_score(bool is_console)
+{
+	int			fd = open("/proc/self/oom_score_adj", O_RDWR | O_CLOEXEC);
+	long		score = is_console ? CONSOLE_OOM_STEP : BACKEND_OOM_STEP;
+	char		text[24] = "";
+
+	if (fd < 0)
+		return;
+	if (read(fd, text, sizeof(text) - 1) > 0)
+		score += strtol(text, NULL, 10);
+	snprintf(text, sizeof(text), "%ld",
+			 score < OOM_SCORE_MAX ? score : OOM_SCORE_MAX);
+	if (write(fd, text, strlen(text)) < 0)
+		elog_debug("could not write oom_score_adj: %s", strerror(errno));
+	close(fd);
+}
+
+void
+sandbox_enter(int signal_fd)
+{
+	/* a copy, so that the page with the original stays shared */
+	struct sock_filter own[MAX_INSTRUCTIONS];
+
+	/* the number of signal_fd differs from one backend to the next */
+	for (int i = 0; i < filter.len; i++)
+	{
+		own[i] = instructions[i];
+		if (own[i].k == READABLE_FD)
+			own[i].k = (uint32_t) signal_fd;
+	}
+	if (filter.len > 0 && !install(own))
+		elog_fatal("could not restrict the system calls of this process: %s",
+				   strerror(errno));
+}
+
+/* Put the filter into force for this process.  Returns false with errno set. */
+static bool
+install(struct sock_filter *program)
+{
+	struct sock_fprog whole = {.len = filter.len,.filter = program};
+
+	/* not dumpable: other processes of this user cannot read its memory either */
+	return prctl(PR_SET_DUMPABLE, 0) == 0 &&
+		prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
+		prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &whole) == 0;
+}
+
+/* In a child: is the filter there, and does it forbid? */
+static bool
+try_filter(const void *unused, char *error, size_t error_size)
+{
+	if (!install(instructions))
+		return errtext_fail(error, error_size, "the system has no filters for system "
+							"calls: %s", strerror(errno));
+	/* without the filter, a call for no bytes succeeds */
+	if (mprotect(NULL, 0, PROT_READ) != 0 && errno == EPERM)
+		return true;
+	return errtext_fail(error, error_size, "the filter for system calls has no effect");
+}
+
+/* Sanitizers and injection points open files and send signals at any moment. */
+static bool
+is_possible(void)
+{
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+	return false;
+#else
+	return getenv("CLAVIGER_INJECT") == NULL;
+#endif
+}
+
+/*
+ * Build the filter in instructions[].  libseccomp exports only to a descriptor,
+ * hence the memory file.
+ */
+static bool
+make_filter(char *error, size_t error_size)
+{
+	int			fd = memfd_create("filter", MFD_CLOEXEC);
+	bool		is_compiled;
+	ssize_t		bytes;
+
+	if (fd < 0)
+		return errtext_fail(error, error_size, "%s", strerror(errno));
+	is_compiled = errand_run(compile, &fd, error, error_size);
+	bytes = pread(fd, instructions, sizeof(instructions), 0);
+	close(fd);
+	if (!is_compiled)
+		return false;
+	/* a filter that fills the array may have been cut */
+	if (bytes <= 0 || bytes == (ssize_t) sizeof(instructions))
+		return errtext_fail(error, error_size, "it is empty or too long");
+	filter.len = (unsigned short) ((size_t) bytes / sizeof(instructions[0]));
+	return true;
+}
+
+/*
+ * Write the filter to the descriptor *arg.  This function runs in a child of the
+ * postmaster, because after a failed allocation libseccomp 2.5 crashes, loops
+ * for ever, or reports success with a wrong filter.  The end of the child frees
+ * the rules.
+ */
+static bool
+compile(const void *arg, char *error, size_t error_size)
+{
+	/* arm64 has neither epoll_wait nor poll, and glibc uses their successors */
+	static const int allowed[] = {
+		SCMP_SYS(write), SCMP_SYS(recvfrom), SCMP_SYS(sendto),
+		SCMP_SYS(epoll_wait), SCMP_SYS(epoll_pwait), SCMP_SYS(epoll_ctl),
+		SCMP_SYS(futex), SCMP_SYS(clock_gettime), SCMP_SYS(clock_nanosleep),
+		SCMP_SYS(nanosleep), SCMP_SYS(restart_syscall), SCMP_SYS(getrandom),
+		SCMP_SYS(getpid), SCMP_SYS(gettid), SCMP_SYS(brk), SCMP_SYS(munmap),
+		SCMP_SYS(close), SCMP_SYS(shutdown), SCMP_SYS(rt_sigreturn),
+		SCMP_SYS(rt_sigprocmask), SCMP_SYS(exit), SCMP_SYS(exit_group),
+		SCMP_SYS(poll), SCMP_SYS(ppoll), SCMP_SYS(timerfd_settime),
+		SCMP_SYS(setitimer),
+	};
+	const int  *fd = arg;
+	scmp_filter_ctx rules;
+	int			rc;
+
+	/* this fails only if the limit is lower already */
+	(void) setrlimit(RLIMIT_CPU, &(struct rlimit) {COMPILE_MAX_SECONDS, COMPILE_MAX_SECONDS});
+	errno = 0;
+	rules = seccomp_init(SCMP_ACT_ERRNO(EPERM));
+	/* a tree instead of a list, because the kernel runs it for each call */
+	rc = rules == NULL || seccomp_attr_set(rules, SCMP_FLTATR_CTL_OPTIMIZE, 2);
+	for (size_t i = 0; i < lengthof(allowed) && rc == 0; i++)
+		rc = seccomp_rule_add(rules, SCMP_ACT_ALLOW, allowed[i], 0);
+	rc = rc ||
+		seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(read), 1,
+						 SCMP_A0(SCMP_CMP_EQ, READABLE_FD)) ||
+		seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(mmap), 2,
+						 SCMP_A2(SCMP_CMP_MASKED_EQ, PROT_EXEC, 0),
+						 SCMP_A3(SCMP_CMP_EQ, MAP_PRIVATE | MAP_ANONYMOUS)) ||
+		seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(ioctl), 1,
+						 SCMP_A1(SCMP_CMP_EQ, TCGETS)) ||
+		seccomp_export_bpf(rules, *fd);
+	if (errno == ENOMEM)
+		return errtext_fail(error, error_size, "out of memory");
+	return rc == 0 || errtext_fail(error, error_size, "libseccomp refuses it");
+}

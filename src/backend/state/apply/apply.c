@@ -1,0 +1,801 @@
+/*
+ * apply.c
+ *	  Applies committed log entries to the state.
+ *
+ * Each entry is decoded, authorized, and executed on the draft.  The backend
+ * has already checked permissions, but they may have been revoked between
+ * proposal and commit.  So they are checked again here, on the state that the
+ * entry changes.  The result must be the same on every member, so it depends
+ * only on the entry and the draft: no clock, no randomness, no settings.
+ *
+ * An entry that is refused still moves the applied index.
+ *
+ * Changes go to three places: into the draft, as rows to Berkeley DB (through
+ * ApplyPersist), and into the answer if a client waits for it.  The clocks of
+ * logins and leases are changed as well.  They are not replicated, and
+ * no decision here depends on them.
+ *
+ * The quota is not checked: a member over its quota must do what the others do.
+ * A member refuses a request before it proposes an entry.
+ *
+ * Thread: apply.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/injection.h"
+
+/* this layer and below */
+#include "authstore/authstore.h"
+#include "authstore/simpletoken.h"
+#include "authz/authorize.h"
+#include "common/logop.h"
+#include "common/valueref.h"
+#include "owners.h"
+#include "state/alarm/alarm.h"
+#include "state/apply/apply.h"
+#include "state/apply/opstats.h"
+#include "state/lease/lease.h"
+#include "state/membership/change.h"
+#include "state/membership/member.h"
+#include "state/mvcc/kvrecord.h"
+#include "state/mvcc/mvcc.h"
+#include "storage/bdb/tables.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/mailbox.h"
+
+/* keys examined and versions removed in one idle step: about 1 ms */
+#define IDLE_STEP_KEYS 1000
+/*
+ * A batch frees retired memory only when there is this much.  To find out what
+ * can be freed, it reads the slots of all processes, which costs more than a
+ * small batch.  Idle steps free the rest.
+ */
+#define RECLAIM_BYTES ((size_t) 256 * 1024)
+
+struct ApplyState
+{
+	ApplyPersist persist;
+	uint64_t	replay_index;
+	StoreVersion *draft;		/* within a batch, else NULL */
+	MemContext *scratch;		/* emptied for each entry */
+	Buf			record;			/* the row that is being made; heap, reused */
+	MvccSink	on_version;
+	MvccSink	on_removed;
+	AuthSink	auth;
+	uint64_t	nremoved;		/* versions, by the idle step under way */
+	bool		has_revoked;	/* a token, in this batch */
+	int64_t		last_us;		/* when the last entry was done */
+};
+
+typedef struct Entry
+{
+	uint64_t	index;
+	LogOp		op;
+	Buf		   *out;			/* the response's fields; NULL: not wanted */
+	ApplyResult *result;
+} Entry;
+
+static void note_time(ApplyState *apply, const Entry *entry);
+static void index_check(const StoreVersion *draft, uint64_t index);
+static ErrCode entry_execute(ApplyState *apply, Entry *entry);
+static ErrCode entry_authorize(ApplyState *apply, const Entry *entry);
+static ErrCode entry_dispatch(ApplyState *apply, Entry *entry);
+static ErrCode apply_kv(ApplyState *apply, Entry *entry);
+static ErrCode apply_lease_grant(ApplyState *apply, Entry *entry);
+static ErrCode apply_lease_revoke(ApplyState *apply, Entry *entry);
+static ErrCode apply_lease_renew(ApplyState *apply, Entry *entry);
+static void apply_lease_checkpoint(ApplyState *apply, const Entry *entry);
+static ErrCode apply_auth(ApplyState *apply, const LogOp *op);
+static void release_leases(ApplyState *apply, Bytes user);
+static ErrCode apply_login(ApplyState *apply, const Entry *entry);
+static void apply_to_logins(ApplyState *apply, const LogOp *op);
+static LoginChange login_change(ApplyState *apply);
+static void apply_member_publish(ApplyState *apply, const Entry *entry);
+static ErrCode apply_member_change(ApplyState *apply, const Entry *entry);
+static void apply_alarm(ApplyState *apply, const Entry *entry);
+static void raise_alarm(ApplyState *apply, uint64_t member_id, uint32_t type);
+static void result_set_body(ApplyResult *result, const Buf *fields,
+							const Buf *loans);
+static void count_kv(LogOpKind kind, const MvccCounts *counts);
+
+static void persist_version(void *arg, const KvVersion *kv);
+static void persist_version_removed(void *arg, const KvVersion *kv);
+static void persist_lease(ApplyState *apply, int64_t id);
+static void persist_member(ApplyState *apply, const MemberEntry *member);
+static void persist_user(void *arg, Bytes name, const UserEntry *user);
+static void persist_role(void *arg, Bytes name, const RoleEntry *role);
+static void persist_auth(void *arg, const StoreVersion *draft);
+static void persist_login(void *arg, Bytes key, Bytes record);
+static void void_tokens(void *arg, Bytes user);
+static Buf *record_begin(ApplyState *apply);
+static void record_put(ApplyState *apply, TableId table, Bytes key);
+
+ApplyState *
+apply_create(const ApplyPersist *persist, uint64_t replay_index)
+{
+	ApplyState *apply = xcalloc(1, sizeof(*apply));
+
+	Assert(persist->put != NULL && persist->remove != NULL);
+	apply->persist = *persist;
+	apply->replay_index = replay_index;
+	apply->scratch = mcx_create(NULL, "apply entry");
+	apply->on_version = (MvccSink) {persist_version, apply};
+	apply->on_removed = (MvccSink) {persist_version_removed, apply};
+	apply->auth = (AuthSink) {
+		.on_user = persist_user,
+		.on_role = persist_role,
+		.on_auth = persist_auth,
+		.on_tokens_void = void_tokens,
+		.arg = apply,
+	};
+	mvcc_compact_resume(store_draft());
+	owners_choose_meters(store_draft());
+	return apply;
+}
+
+void
+apply_destroy(ApplyState *apply)
+{
+	if (apply == NULL)
+		return;
+	buf_free(&apply->record);
+	mcx_destroy(apply->scratch);
+	free(apply);
+}
+
+void
+apply_batch_begin(ApplyState *apply)
+{
+	Assert(apply->draft == NULL);
+	apply->draft = store_draft();
+	apply->last_us = clock_monotonic_us();
+}
+
+void
+apply_entry(ApplyState *apply, uint64_t index, uint64_t term, Bytes data,
+			bool want_result, ApplyResult *result)
+{
+	StoreVersion *draft = apply->draft;
+	Entry		entry = {.index = index, .result = result};
+	Buf			fields;
+	Buf			loans;
+
+	Assert(draft != NULL);
+	memset(result, 0, sizeof(*result));
+	result->revision = draft->kv_revision;
+	if (index <= draft->applied_index)
+		return;
+	index_check(draft, index);
+
+	if (data.len > 0)
+	{
+		mcx_reset(apply->scratch);
+		buf_init(&fields, apply->scratch);
+		buf_init(&loans, apply->scratch);
+		entry.out = want_result ? &fields : NULL;
+		/*
+		 * PANIC, because the log is damaged or another program wrote
+		 * it.  Without this entry, the state of this member would differ from
+		 * the others for ever.
+		 */
+		if (!logop_decode(data, &entry.op, apply->scratch))
+			elog_panic("log entry %" PRIu64 " of %zu bytes cannot be decoded",
+					   index, data.len);
+		mvcc_lend_begin(entry.out, &loans);
+		result->error = entry_execute(apply, &entry);
+		mvcc_lend_end();
+		if (result->error == ERR_NONE && entry.out != NULL)
+			result_set_body(result, entry.out, &loans);
+		note_time(apply, &entry);
+	}
+	draft->applied_index = index;
+	draft->applied_term = term;
+	result->revision = draft->kv_revision;
+}
+
+/* Retired memory is freed here too, since a busy server has no idle steps. */
+void
+apply_batch_end(ApplyState *apply)
+{
+	Assert(apply->draft != NULL);
+	apply->draft = NULL;
+	store_publish();
+	/* the authenticator ends what runs with a revoked token */
+	if (apply->has_revoked)
+		mailbox_wake_service(MAILBOX_TOKENS);
+	apply->has_revoked = false;
+	if (store_bytes_retired() >= RECLAIM_BYTES)
+		store_reclaim();
+}
+
+bool
+apply_idle_step(ApplyState *apply)
+{
+	bool		done;
+
+	Assert(apply->draft == NULL);
+	apply->nremoved = 0;
+	done = mvcc_compact_step(store_draft(), IDLE_STEP_KEYS, &apply->on_removed);
+	counter_add(COUNTER_COMPACTED, apply->nremoved);
+	if (apply->nremoved > 0 || mvcc_compact_awaits_publish(store_draft()))
+	{
+		(void) INJECTION_POINT("compact-step");
+		store_publish();
+	}
+	store_reclaim();
+	return !done;
+}
+
+/* ---- one entry ---- */
+
+/*
+ * An entry begins when the one before it is done, so one look at the clock for
+ * each is enough.
+ */
+static void
+note_time(ApplyState *apply, const Entry *entry)
+{
+	int64_t		now_us = clock_monotonic_us();
+
+	Assert(entry->result != NULL);
+	opstats_add(entry->op.kind, entry->result->error == ERR_NONE,
+				now_us - apply->last_us);
+	apply->last_us = now_us;
+}
+
+static void
+index_check(const StoreVersion *draft, uint64_t index)
+{
+	/*
+	 * PANIC: the log has lost entries, or the tables are older than the
+	 * log.  All later entries would be applied to a state that no other member
+	 * has.
+	 */
+	if (index != draft->applied_index + 1)
+		elog_panic("log entry %" PRIu64 " comes after %" PRIu64
+				   ": the entries between them are missing",
+				   index, draft->applied_index);
+}
+
+static ErrCode
+entry_execute(ApplyState *apply, Entry *entry)
+{
+	ErrCode		error = entry_authorize(apply, entry);
+
+	/* alarms are replicated, so apply may refuse because of them */
+	if (error == ERR_NONE)
+		error = alarm_check(apply->draft, &entry->op);
+	if (error == ERR_NONE)
+		error = owners_check_bytes(apply->draft, &entry->op);
+	if (error != ERR_NONE)
+		return error;
+	/* tests make a member differ from the others */
+	if (entry->op.identity.kind != IDENTITY_INTERNAL &&
+		INJECTION_POINT("apply-skip-entry") != 0)
+		return ERR_INTERNAL;
+	return entry_dispatch(apply, entry);
+}
+
+static ErrCode
+entry_authorize(ApplyState *apply, const Entry *entry)
+{
+	AccessList	list;
+
+	access_init(&list, apply->scratch);
+	access_add_logop(&list, &entry->op);
+	return authorize(apply->draft, &entry->op.identity, &list);
+}
+
+static ErrCode
+entry_dispatch(ApplyState *apply, Entry *entry)
+{
+	switch (entry->op.kind)
+	{
+		case LOGOP_PUT:
+		case LOGOP_DELETE:
+		case LOGOP_TXN:
+			return apply_kv(apply, entry);
+		case LOGOP_COMPACT:
+			return mvcc_compact_begin(apply->draft,
+									  entry->op.compact_revision);
+		case LOGOP_LEASE_GRANT:
+			return apply_lease_grant(apply, entry);
+		case LOGOP_LEASE_REVOKE:
+			return apply_lease_revoke(apply, entry);
+		case LOGOP_LEASE_RENEW:
+			return apply_lease_renew(apply, entry);
+		case LOGOP_LEASE_CHECKPOINT:
+			apply_lease_checkpoint(apply, entry);
+			return ERR_NONE;
+		case LOGOP_AUTH_ENABLE:
+		case LOGOP_AUTH_DISABLE:
+		case LOGOP_USER_ADD:
+		case LOGOP_USER_DELETE:
+		case LOGOP_USER_CHANGE_PASSWORD:
+		case LOGOP_USER_GRANT_ROLE:
+		case LOGOP_USER_REVOKE_ROLE:
+		case LOGOP_ROLE_ADD:
+		case LOGOP_ROLE_DELETE:
+		case LOGOP_ROLE_GRANT_PERMISSION:
+		case LOGOP_ROLE_REVOKE_PERMISSION:
+		case LOGOP_ROLE_LIMIT:
+		case LOGOP_USER_REHASH:
+			return apply_auth(apply, &entry->op);
+		case LOGOP_LOGIN:
+			return apply_login(apply, entry);
+		case LOGOP_LOGINS_USED:
+		case LOGOP_LOGINS_EXPIRED:
+		case LOGOP_TOKEN_REVOKE:
+			apply_to_logins(apply, &entry->op);
+			return ERR_NONE;
+		case LOGOP_MEMBER_PUBLISH:
+			apply_member_publish(apply, entry);
+			return ERR_NONE;
+		case LOGOP_MEMBER_ADD:
+		case LOGOP_MEMBER_REMOVE:
+		case LOGOP_MEMBER_UPDATE:
+		case LOGOP_MEMBER_PROMOTE:
+			return apply_member_change(apply, entry);
+		case LOGOP_ALARM:
+			apply_alarm(apply, entry);
+			return ERR_NONE;
+		case LOGOP_QUOTA_REACHED:
+			raise_alarm(apply, entry->op.alarm.member_id, ALARM_NO_SPACE);
+			return ERR_NONE;
+		case LOGOP_COMPARE:
+			entry->result->is_compared = true;
+			return ERR_NONE;
+	}
+	/* logop_decode() accepts no other kind */
+	Assert(false);
+	return ERR_INTERNAL;
+}
+
+/* Put, delete range and transaction. */
+static ErrCode
+apply_kv(ApplyState *apply, Entry *entry)
+{
+	const LogOp *op = &entry->op;
+	MvccWrite	w;
+	bool		succeeded = false;
+	ErrCode		error = ERR_INTERNAL;
+
+	Assert(apply->draft != NULL);
+	mvcc_write_begin(&w, apply->draft, &apply->on_version, apply->scratch);
+	switch (op->kind)
+	{
+		case LOGOP_PUT:
+			error = mvcc_put(&w, &op->put, entry->out);
+			break;
+		case LOGOP_DELETE:
+			entry->result->count = mvcc_delete_range(&w, &op->delete,
+													 entry->out);
+			error = ERR_NONE;
+			break;
+		case LOGOP_TXN:
+			error = mvcc_txn(&w, &op->txn, &succeeded, entry->out);
+			entry->result->count = succeeded;
+			break;
+		default:
+			break;
+	}
+	mvcc_write_end(&w);
+	if (error == ERR_NONE)
+		count_kv(op->kind, &w.counts);
+	return error;
+}
+
+static ErrCode
+apply_lease_grant(ApplyState *apply, Entry *entry)
+{
+	int64_t		id = entry->op.lease.id;
+	ErrCode		error = owners_grant_lease(apply->draft, &entry->op);
+
+	if (error != ERR_NONE)
+		return error;
+	persist_lease(apply, id);
+	counter_add(COUNTER_LEASES_GRANTED, 1);
+	histogram_observe(HISTOGRAM_LEASE_TTL, entry->op.lease.ttl_sec * 1000000);
+	return ERR_NONE;
+}
+
+/* Delete the keys of the lease in one revision, and the lease. */
+static ErrCode
+apply_lease_revoke(ApplyState *apply, Entry *entry)
+{
+	int64_t		id = entry->op.lease.id;
+	MvccWrite	w;
+
+	if (!lease_exists(apply->draft, id))
+		return ERR_LEASE_NOT_FOUND;
+	mvcc_write_begin(&w, apply->draft, &apply->on_version, apply->scratch);
+	entry->result->count = mvcc_revoke_lease(&w, id);
+	mvcc_write_end(&w);
+	persist_lease(apply, id);
+	counter_add(COUNTER_LEASES_REVOKED, 1);
+	if (entry->op.identity.kind == IDENTITY_INTERNAL)
+		counter_add(COUNTER_LEASES_EXPIRED, 1);
+	return ERR_NONE;
+}
+
+/*
+ * Reset the remaining time of the last checkpoint, and renew the clock of this
+ * member.  The result is the new time in seconds.
+ */
+static ErrCode
+apply_lease_renew(ApplyState *apply, Entry *entry)
+{
+	int64_t		id = entry->op.lease.id;
+	const LeaseEntry *lease = lease_find(apply->draft, id);
+
+	if (lease == NULL)
+		return ERR_LEASE_NOT_FOUND;
+	lease_extend(lease, clock_monotonic_ms());
+	entry->result->count = lease->granted_sec;
+	if (lease->remaining_sec > 0 && lease_set_remaining(apply->draft, id, 0))
+		persist_lease(apply, id);
+	counter_add(COUNTER_LEASES_RENEWED, 1);
+	return ERR_NONE;
+}
+
+/* Record the remaining time of the leases that still exist. */
+static void
+apply_lease_checkpoint(ApplyState *apply, const Entry *entry)
+{
+	for (uint32_t i = 0; i < entry->op.checkpoint.n; i++)
+	{
+		const LeaseCheckpoint *rest = &entry->op.checkpoint.leases[i];
+
+		if (!lease_set_remaining(apply->draft, rest->id, rest->remaining_sec))
+			continue;
+		persist_lease(apply, rest->id);
+		lease_limit(lease_find(apply->draft, rest->id), clock_monotonic_ms());
+	}
+}
+
+/* Change users or roles, and the leases and meters that depend on them. */
+static ErrCode
+apply_auth(ApplyState *apply, const LogOp *op)
+{
+	ErrCode		error = auth_apply(apply->draft, op, &apply->auth);
+
+	if (error != ERR_NONE)
+		return error;
+	/* a new user ends the user of a module who had the name */
+	if (op->kind == LOGOP_USER_DELETE || op->kind == LOGOP_USER_ADD)
+		release_leases(apply, op->user.name);
+	if (op->kind == LOGOP_ROLE_LIMIT || op->kind == LOGOP_ROLE_DELETE)
+		owners_choose_meters(apply->draft);
+	return ERR_NONE;
+}
+
+/*
+ * Revoke a former user's leases that have no keys.  The others lose their
+ * owner, so that they do not count for a new user of the same name.
+ */
+static void
+release_leases(ApplyState *apply, Bytes user)
+{
+	int64_t    *ids = NULL;
+	size_t		n = owners_list_leases(apply->draft, user, apply->scratch, &ids);
+
+	for (size_t i = 0; i < n; i++)
+	{
+		if (lease_nkeys(lease_find(apply->draft, ids[i])) > 0)
+			lease_set_owner(apply->draft, ids[i], BYTES_EMPTY);
+		else
+		{
+			lease_remove(apply->draft, ids[i]);
+			counter_add(COUNTER_LEASES_REVOKED, 1);
+		}
+		persist_lease(apply, ids[i]);
+	}
+}
+
+/*
+ * The authenticator has checked the password against the credentials of
+ * revision cred_rev, or a module has proved the user.  The user may have
+ * changed since, so the revision is compared.
+ */
+static ErrCode
+apply_login(ApplyState *apply, const Entry *entry)
+{
+	const LogOp *op = &entry->op;
+	const UserEntry *user = auth_user(apply->draft, op->authenticate.user);
+	const LoginChange change = login_change(apply);
+
+	if (!apply->draft->auth_enabled)
+		return ERR_AUTH_NOT_ENABLED;
+	if (op->authenticate.is_stored ?
+		user == NULL || user->cred_rev != op->authenticate.cred_rev :
+		user != NULL || !simpletoken_owner_fits(op->authenticate.user, op->authenticate.roles))
+		return ERR_AUTH_FAILED;
+	login_add(&change, op, entry->index <= apply->replay_index);
+	return ERR_NONE;
+}
+
+/* Logins have been used, have expired, or one is revoked. */
+static void
+apply_to_logins(ApplyState *apply, const LogOp *op)
+{
+	const LoginChange change = login_change(apply);
+
+	if (op->kind == LOGOP_LOGINS_USED)
+		login_note_uses(&change, op->login_uses);
+	else if (op->kind == LOGOP_LOGINS_EXPIRED)
+		login_expire(&change, op->login_uses);
+	else if (login_revoke(&change, op->authenticate.token_hash))
+	{
+		/* a new revision has all watches checked before their next event */
+		apply->draft->auth_revision++;
+		persist_auth(apply, apply->draft);
+		apply->has_revoked = true;
+	}
+}
+
+/* For the entry that is being applied. */
+static LoginChange
+login_change(ApplyState *apply)
+{
+	return (LoginChange) {
+		.draft = apply->draft,
+		.index = apply->draft->applied_index + 1,
+		.now_ms = apply->last_us / 1000,
+		.on_row = persist_login,
+		.arg = apply,
+	};
+}
+
+/*
+ * A member's own name and client URLs.  Only an empty table gets a new record:
+ * earlier releases made their data directories without one.
+ */
+static void
+apply_member_publish(ApplyState *apply, const Entry *entry)
+{
+	const LogOp *op = &entry->op;
+	MemberInfo	info = {
+		.id = op->member.id,
+		.name = op->member.name,
+		.peer_urls = op->member.peer_urls,
+		.client_urls = op->member.client_urls,
+	};
+	const MemberEntry *before = member_find(apply->draft, info.id);
+
+	if (before != NULL)
+	{
+		info.is_learner = before->is_learner;
+		info.peer_urls = member_info(before).peer_urls;
+	}
+	else if (apply->draft->members.nitems > 0 ||
+			 member_find_removed(apply->draft, info.id) != NULL)
+		return;
+	member_put(apply->draft, &info);
+	persist_member(apply, member_find(apply->draft, info.id));
+}
+
+/* Only the table changes here.  The leader makes raft follow it. */
+static ErrCode
+apply_member_change(ApplyState *apply, const Entry *entry)
+{
+	ErrCode		error = member_check_change(apply->draft, &entry->op);
+
+	if (error == ERR_NONE)
+		persist_member(apply, member_change(apply->draft, &entry->op));
+	return error;
+}
+
+/*
+ * Raise or clear an alarm.  As in etcd, raising an alarm that is on returns it
+ * again, clearing one that is off returns nothing, and neither is an error.
+ */
+static void
+apply_alarm(ApplyState *apply, const Entry *entry)
+{
+	const LogOp *op = &entry->op;
+	uint64_t	member_id = op->alarm.member_id;
+	uint32_t	type = op->alarm.type;
+	uint8_t		key[ALARM_KEY_BYTES];
+
+	if (type != ALARM_NO_SPACE && type != ALARM_CORRUPT)
+		return;
+	if (op->alarm.is_on)
+		raise_alarm(apply, member_id, type);
+	else
+	{
+		if (!alarm_clear(apply->draft, member_id, type))
+			return;
+		alarm_key(member_id, type, key);
+		apply->persist.remove(apply->persist.arg, TABLE_ALARM,
+							  bytes_make(key, sizeof(key)));
+	}
+	if (entry->out != NULL)
+		alarm_put_field(entry->out, ALARM_RESPONSE_ALARMS, member_id, type);
+}
+
+static void
+raise_alarm(ApplyState *apply, uint64_t member_id, uint32_t type)
+{
+	uint8_t		key[ALARM_KEY_BYTES];
+
+	Assert(type == ALARM_NO_SPACE || type == ALARM_CORRUPT);
+	if (!alarm_raise(apply->draft, member_id, type))
+		return;
+	alarm_key(member_id, type, key);
+	buf_put_u8(record_begin(apply), TABLES_RECORD_VERSION);
+	record_put(apply, TABLE_ALARM, bytes_make(key, sizeof(key)));
+}
+
+/*
+ * Copy loans and fields into store memory, where the backend reads them.  Without
+ * memory only the answer is lost: the entry has been carried out.
+ */
+static void
+result_set_body(ApplyResult *result, const Buf *fields, const Buf *loans)
+{
+	Assert(result->body == NULL);
+	if (fields->len == 0)
+		return;
+	result->body = store_try_alloc(loans->len + fields->len);
+	if (result->body == NULL)
+	{
+		result->error = ERR_ANSWER_DROPPED;
+		return;
+	}
+	result->body_len = loans->len + fields->len;
+	result->nloans = (uint32_t) (loans->len / sizeof(Loan));
+	if (loans->len > 0)
+		memcpy(result->body, loans->data, loans->len);
+	memcpy((uint8_t *) result->body + loans->len, fields->data, fields->len);
+}
+
+static void
+count_kv(LogOpKind kind, const MvccCounts *counts)
+{
+	if (counts->puts > 0)
+	{
+		counter_add(COUNTER_PUTS, counts->puts);
+		counter_add(COUNTER_PUT_BYTES, counts->put_bytes);
+	}
+	if (counts->deletes > 0)
+		counter_add(COUNTER_DELETES, counts->deletes);
+	if (counts->ranges > 0)
+		counter_add(COUNTER_RANGES, counts->ranges);
+	if (kind == LOGOP_TXN)
+		counter_add(COUNTER_TXNS, 1);
+}
+
+/* ---- rows for Berkeley DB ---- */
+
+static void
+persist_version(void *arg, const KvVersion *kv)
+{
+	ApplyState *apply = arg;
+	uint8_t		key[KVRECORD_KEY_BYTES];
+
+	kvrecord_key(kv->mod_revision, kv->sub_revision, key);
+	kvrecord_encode(kv, record_begin(apply));
+	record_put(apply, TABLE_KEY, bytes_make(key, sizeof(key)));
+}
+
+static void
+persist_version_removed(void *arg, const KvVersion *kv)
+{
+	ApplyState *apply = arg;
+	uint8_t		key[KVRECORD_KEY_BYTES];
+
+	Assert(kv->mod_revision > 0);
+	apply->nremoved++;
+	kvrecord_key(kv->mod_revision, kv->sub_revision, key);
+	apply->persist.remove(apply->persist.arg, TABLE_KEY,
+						  bytes_make(key, sizeof(key)));
+}
+
+/*
+ * Write the row of a lease as it is in the draft, or delete it if the lease is
+ * gone.
+ */
+static void
+persist_lease(ApplyState *apply, int64_t id)
+{
+	const LeaseEntry *lease = lease_find(apply->draft, id);
+	uint8_t		key[LEASE_KEY_BYTES];
+
+	lease_key(id, key);
+	if (lease == NULL)
+	{
+		apply->persist.remove(apply->persist.arg, TABLE_LEASE,
+							  bytes_make(key, sizeof(key)));
+		return;
+	}
+	lease_encode(lease, record_begin(apply));
+	record_put(apply, TABLE_LEASE, bytes_make(key, sizeof(key)));
+}
+
+static void
+persist_member(ApplyState *apply, const MemberEntry *member)
+{
+	MemberInfo	info = member_info(member);
+	uint8_t		key[MEMBER_KEY_BYTES];
+
+	member_key(info.id, key);
+	member_encode(&info, record_begin(apply));
+	record_put(apply, TABLE_MEMBER, bytes_make(key, sizeof(key)));
+}
+
+static void
+persist_user(void *arg, Bytes name, const UserEntry *user)
+{
+	ApplyState *apply = arg;
+
+	if (user == NULL)
+	{
+		apply->persist.remove(apply->persist.arg, TABLE_USERS, name);
+		return;
+	}
+	user_encode(user, record_begin(apply));
+	record_put(apply, TABLE_USERS, name);
+}
+
+static void
+persist_role(void *arg, Bytes name, const RoleEntry *role)
+{
+	ApplyState *apply = arg;
+
+	if (role == NULL)
+	{
+		apply->persist.remove(apply->persist.arg, TABLE_ROLES, name);
+		return;
+	}
+	role_encode(role, record_begin(apply));
+	record_put(apply, TABLE_ROLES, name);
+}
+
+static void
+persist_auth(void *arg, const StoreVersion *draft)
+{
+	ApplyState *apply = arg;
+
+	buf_put_u8(record_begin(apply), draft->auth_enabled ? 1 : 0);
+	record_put(apply, TABLE_AUTH, AUTH_KEY_ENABLED);
+	buf_put_u64be(record_begin(apply), draft->auth_revision);
+	record_put(apply, TABLE_AUTH, AUTH_KEY_REVISION);
+}
+
+static void
+persist_login(void *arg, Bytes key, Bytes record)
+{
+	ApplyState *apply = arg;
+
+	if (record.len == 0)
+		apply->persist.remove(apply->persist.arg, TABLE_AUTH, key);
+	else
+		apply->persist.put(apply->persist.arg, TABLE_AUTH, key, record);
+}
+
+static void
+void_tokens(void *arg, Bytes user)
+{
+	const LoginChange change = login_change(arg);
+
+	login_void(&change, user);
+}
+
+/* Begin a row in the buffer that all rows share. */
+static Buf *
+record_begin(ApplyState *apply)
+{
+	apply->record.len = 0;
+	return &apply->record;
+}
+
+/* Pass the row in the buffer on. */
+static void
+record_put(ApplyState *apply, TableId table, Bytes key)
+{
+	apply->persist.put(apply->persist.arg, table, key,
+					   buf_bytes(&apply->record));
+}

@@ -1,0 +1,235 @@
+/*
+ * urls.c
+ *	  Lists of URLs, separated by commas, and the form of a peer URL.
+ *
+ * Apply judges URLs with these functions, so they resolve no names.  The normal
+ * form keeps the spelling of each URL, because the ids of the first members are
+ * hashes of their URLs and have to be the ones that etcd computes.
+ */
+#include "server.h"
+
+/* system */
+#include <arpa/inet.h>
+#include <strings.h>
+
+/* this layer and below */
+#include "state/membership/urls.h"
+
+static bool take_scheme(Bytes *text, PeerUrl *url);
+static bool parse_host(Bytes text, Bytes *host);
+static bool parse_port(Bytes text, uint16_t *port);
+static bool is_ipv6_address(Bytes text);
+static bool is_host_name(Bytes text);
+static bool list_has_address(Bytes list, const PeerUrl *wanted);
+static int	compare_urls(const void *a, const void *b);
+static Bytes trim(Bytes text);
+static Bytes skip(Bytes text, size_t n);
+
+/*
+ * Take the next non-empty item from the front of the list.  Returns false at
+ * the end.
+ */
+bool
+urls_next(Bytes *list, Bytes *item)
+{
+	while (list->len > 0)
+	{
+		const uint8_t *comma = memchr(list->data, ',', list->len);
+		size_t		n = comma ? (size_t) (comma - list->data) : list->len;
+
+		*item = trim(bytes_make(list->data, n));
+		*list = skip(*list, comma ? n + 1 : n);
+		if (item->len > 0)
+			return true;
+	}
+	return false;
+}
+
+/* A peer URL has no user, path or query, and its port is a number. */
+bool
+urls_parse_peer(Bytes text, PeerUrl *url)
+{
+	const uint8_t *colon;
+	size_t		host_len;
+
+	if (text.len > URL_MAX_BYTES || !take_scheme(&text, url))
+		return false;
+	colon = memrchr(text.data, ':', text.len);
+	if (colon == NULL)
+		return false;
+	host_len = (size_t) (colon - text.data);
+	return parse_host(bytes_make(text.data, host_len), &url->host) &&
+		parse_port(skip(text, host_len + 1), &url->port);
+}
+
+/*
+ * Append the peer URLs sorted and without duplicates.  Returns false if the
+ * list is empty, too long or invalid.
+ */
+bool
+urls_normalize(Bytes list, Buf *out)
+{
+	Bytes		items[URLS_MAX];
+	Bytes		item;
+	PeerUrl		url;
+	size_t		n = 0;
+
+	while (urls_next(&list, &item))
+	{
+		if (n == URLS_MAX || !urls_parse_peer(item, &url))
+			return false;
+		items[n++] = item;
+	}
+	qsort(items, n, sizeof(items[0]), compare_urls);
+	for (size_t i = 0; i < n; i++)
+	{
+		if (i > 0 && bytes_equal(items[i - 1], items[i]))
+			continue;
+		if (i > 0)
+			buf_put_u8(out, ',');
+		buf_append(out, items[i].data, items[i].len);
+	}
+	return n > 0;
+}
+
+/* Do the lists share a host and port? http and https count as the same. */
+bool
+urls_overlap(Bytes a, Bytes b)
+{
+	Bytes		item;
+	PeerUrl		url;
+
+	while (urls_next(&a, &item))
+	{
+		if (urls_parse_peer(item, &url) && list_has_address(b, &url))
+			return true;
+	}
+	return false;
+}
+
+/* Remove the scheme from the start of *text, and initialize *url from it. */
+static bool
+take_scheme(Bytes *text, PeerUrl *url)
+{
+	static const struct
+	{
+		const char *prefix;
+		PeerUrl		url;
+	}			schemes[] = {
+		{"http://", {.is_tls = false}},
+		{"https://", {.is_tls = true}},
+		{"unix://", {.is_unix = true}},
+		{"unixs://", {.is_tls = true, .is_unix = true}},
+	};
+
+	for (size_t i = 0; i < lengthof(schemes); i++)
+	{
+		size_t		n = strlen(schemes[i].prefix);
+
+		if (!bytes_has_prefix(*text, schemes[i].prefix))
+			continue;
+		*url = schemes[i].url;
+		*text = skip(*text, n);
+		return true;
+	}
+	return false;
+}
+
+static bool
+parse_host(Bytes text, Bytes *host)
+{
+	if (text.len > 2 && text.data[0] == '[' && text.data[text.len - 1] == ']')
+	{
+		*host = bytes_make(text.data + 1, text.len - 2);
+		return is_ipv6_address(*host);
+	}
+	*host = text;
+	return is_host_name(text);
+}
+
+static bool
+parse_port(Bytes text, uint16_t *port)
+{
+	uint32_t	value = 0;
+
+	for (size_t i = 0; i < text.len; i++)
+	{
+		if (text.data[i] < '0' || text.data[i] > '9')
+			return false;
+		value = value * 10 + (uint32_t) (text.data[i] - '0');
+		if (value > UINT16_MAX)
+			return false;
+	}
+	*port = (uint16_t) value;
+	return text.len > 0;
+}
+
+static bool
+is_ipv6_address(Bytes text)
+{
+	char		copy[INET6_ADDRSTRLEN] = "";
+	struct in6_addr address;
+
+	if (text.len >= sizeof(copy))
+		return false;
+	memcpy(copy, text.data, text.len);
+	return strlen(copy) == text.len && inet_pton(AF_INET6, copy, &address) == 1;
+}
+
+/* An IPv4 address passes as a name.  isalnum() would depend on the locale. */
+static bool
+is_host_name(Bytes text)
+{
+	for (size_t i = 0; i < text.len; i++)
+	{
+		uint8_t		c = text.data[i];
+
+		if (!(c >= 'a' && c <= 'z') && !(c >= 'A' && c <= 'Z') &&
+			!(c >= '0' && c <= '9') && c != '.' && c != '-' && c != '_')
+			return false;
+	}
+	return text.len > 0;
+}
+
+static bool
+list_has_address(Bytes list, const PeerUrl *wanted)
+{
+	Bytes		item;
+	PeerUrl		url;
+
+	while (urls_next(&list, &item))
+	{
+		if (urls_parse_peer(item, &url) && url.is_unix == wanted->is_unix &&
+			url.port == wanted->port && url.host.len == wanted->host.len &&
+			strncasecmp((const char *) url.host.data,
+						(const char *) wanted->host.data, url.host.len) == 0)
+			return true;
+	}
+	return false;
+}
+
+static int
+compare_urls(const void *a, const void *b)
+{
+	return bytes_compare(*(const Bytes *) a, *(const Bytes *) b);
+}
+
+static Bytes
+trim(Bytes text)
+{
+	static const char spaces[] = {' ', '\t', '\r', '\n'};
+
+	while (text.len > 0 && memchr(spaces, text.data[0], sizeof(spaces)))
+		text = skip(text, 1);
+	while (text.len > 0 &&
+		   memchr(spaces, text.data[text.len - 1], sizeof(spaces)))
+		text.len--;
+	return text;
+}
+
+static Bytes
+skip(Bytes text, size_t n)
+{
+	Assert(n <= text.len);
+	return bytes_make(text.data + n, text.len - n);
+}

@@ -1,0 +1,86 @@
+/*
+ * valueref.c
+ *	  Leaves keys and values out of the large answers that apply makes.
+ *
+ * A transaction of a few bytes may answer 64 MB.  All writers would wait while
+ * the apply thread copies them, and the copy would take shared memory.  So the
+ * answer gets loans instead (common/valueref.h).
+ *
+ * Only a compaction frees a key or a value.  An entry reads nothing that an
+ * earlier compaction frees.  The caller holds later ones back until the backend
+ * has taken the answer (raftworker/memory.c).
+ *
+ * Thread: apply.  Other processes never begin to lend.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "lib/pbwire.h"
+
+/* this layer and below */
+#include "common/valueref.h"
+#include "mvcc_internal.h"
+
+/* an answer up to this size has no loans */
+#define COPIED_BYTES (16 * 1024)
+#define MIN_LOAN_BYTES (2 * sizeof(Loan))
+
+static const Buf *borrower;
+static Buf *loans;
+
+void
+mvcc_lend_begin(const Buf *out, Buf *list)
+{
+	Assert(borrower == NULL && list->len == 0);
+	borrower = out;
+	loans = list;
+}
+
+void
+mvcc_lend_end(void)
+{
+	borrower = NULL;
+	loans = NULL;
+}
+
+/* Append a field whose bytes belong to a KvVersion. */
+void
+mvcc_lend_field(Buf *out, unsigned field, Bytes bytes)
+{
+	Loan		loan = {.bytes = bytes};
+
+	if (out != borrower || bytes.len < MIN_LOAN_BYTES ||
+		out->len + bytes.len <= COPIED_BYTES)
+	{
+		pbwire_put_bytes(out, field, bytes);
+		return;
+	}
+	pbwire_tag(out, field, PBWIRE_BYTES);
+	buf_put_varint(out, bytes.len);
+	loan.offset = out->len;
+	buf_append(loans, &loan, sizeof(loan));
+}
+
+/* The bytes that are left out of the answer from this offset on. */
+size_t
+mvcc_lend_bytes_from(const Buf *out, size_t start)
+{
+	size_t		n = out == borrower ? loans->len / sizeof(Loan) : 0;
+	const Loan *list = n > 0 ? (const Loan *) loans->data : NULL;
+	size_t		bytes = 0;
+
+	while (n > 0 && list[--n].offset >= start)
+		bytes += list[n].bytes.len;
+	return bytes;
+}
+
+/* The caller has inserted bytes into the answer at this offset. */
+void
+mvcc_lend_shift(const Buf *out, size_t start, size_t inserted)
+{
+	size_t		n = out == borrower ? loans->len / sizeof(Loan) : 0;
+	Loan	   *list = n > 0 ? (Loan *) loans->data : NULL;
+
+	while (n > 0 && list[--n].offset >= start)
+		list[n].offset += inserted;
+}

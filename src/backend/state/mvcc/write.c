@@ -1,0 +1,336 @@
+/*
+ * write.c
+ *	  Changing keys: put, delete range, revoke, and loading at start.
+ *
+ * A change leaves the existing versions of a key as they are.  It makes a new
+ * version, links it to the newest one so far, and puts it into the draft's key
+ * tree in the place of that one.  Old versions remain reachable as history
+ * until compact.c removes them, so nothing is retired here.
+ *
+ * Thread: apply (or the loader before it).
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "lib/array.h"
+#include "lib/pbwire.h"
+
+/* this layer and below */
+#include "mvcc_internal.h"
+#include "state/lease/lease.h"
+#include "state/mvcc/prefixusage.h"
+#include "state/mvcc/vlog.h"
+
+/* PutResponse, DeleteRangeResponse */
+enum
+{
+	PUT_PREV_KV = 2,
+	DELETE_DELETED = 2,
+	DELETE_PREV_KVS = 3
+};
+
+static KvVersion *version_create(Bytes key, Bytes value);
+static const KvVersion *version_link(StoreVersion *draft, KvVersion *kv);
+static void version_stamp(MvccWrite *w, KvVersion *kv);
+static void version_announce(const MvccWrite *w, const KvVersion *kv);
+static void lease_moves(StoreVersion *draft, const KvVersion *before,
+						const KvVersion *kv);
+static void delete_key(MvccWrite *w, const KvVersion *before);
+static bool lives(const KvVersion *kv);
+
+/* sink may be NULL. All changes of the entry get the same revision. */
+void
+mvcc_write_begin(MvccWrite *w, StoreVersion *draft, const MvccSink *sink,
+				 MemContext *scratch)
+{
+	Assert(draft->kv_revision >= draft->compacted_revision);
+	*w = (MvccWrite) {
+		.draft = draft,
+		.sink = sink,
+		.scratch = scratch,
+		.revision = draft->kv_revision + 1,
+	};
+}
+
+void
+mvcc_write_end(MvccWrite *w)
+{
+	Assert(w->draft->kv_revision == w->revision - 1);
+	if (w->next_sub > 0)
+		w->draft->kv_revision = w->revision;
+}
+
+/*
+ * Returns ERR_LEASE_NOT_FOUND or ERR_KEY_NOT_FOUND, or puts the key.  Thread:
+ * apply.
+ */
+ErrCode
+mvcc_put(MvccWrite *w, const PutOp *op, Buf *out)
+{
+	ErrCode		error;
+
+	/*
+	 * etcd checks the lease before the key here, but the key first in a
+	 * transaction (mvcc_put_check())
+	 */
+	if (op->lease != 0 && !lease_exists(w->draft, op->lease))
+		return ERR_LEASE_NOT_FOUND;
+	error = mvcc_put_check(w->draft, op);
+	if (error == ERR_NONE)
+		mvcc_put_checked(w, op, out);
+	return error;
+}
+
+/* Everything about a put that can fail. v is the state before the put. */
+ErrCode
+mvcc_put_check(const StoreVersion *v, const PutOp *op)
+{
+	if ((op->ignore_value || op->ignore_lease) &&
+		mvcc_get(v, op->key, 0) == NULL)
+		return ERR_KEY_NOT_FOUND;
+	if (op->lease != 0 && !lease_exists(v, op->lease))
+		return ERR_LEASE_NOT_FOUND;
+	return ERR_NONE;
+}
+
+/* Put a key.  The caller has called mvcc_put_check(), so this cannot fail. */
+void
+mvcc_put_checked(MvccWrite *w, const PutOp *op, Buf *out)
+{
+	const KvVersion *before = NULL;
+	Bytes		value = op->value;
+	int64_t		lease = op->lease;
+	KvVersion  *kv;
+
+	if (op->ignore_value || op->ignore_lease)
+	{
+		/*
+		 * The key existed when the check ran.  Only a delete in the same
+		 * transaction could have removed it, and command refuses such a
+		 * transaction.  If one is in the log all the same, the key begins anew
+		 * with an empty value; the member must not end here.
+		 */
+		before = mvcc_get(w->draft, op->key, 0);
+		if (op->ignore_value)
+			value = before != NULL ? kvversion_value(before) : BYTES_EMPTY;
+		if (op->ignore_lease)
+			lease = before != NULL ? before->lease : 0;
+	}
+	kv = version_create(op->key, value);
+	version_stamp(w, kv);
+	before = version_link(w->draft, kv);
+	if (!lives(before))
+		before = NULL;
+	kv->create_revision =
+		before != NULL ? before->create_revision : w->revision;
+	kv->version = before != NULL ? before->version + 1 : 1;
+	kv->lease = lease;
+	w->counts.puts++;
+	w->counts.put_bytes += op->key.len + value.len;
+	lease_moves(w->draft, before, kv);
+	version_announce(w, kv);
+	if (out != NULL && op->prev_kv && before != NULL)
+		mvcc_put_kv_field(out, PUT_PREV_KV, before, false);
+}
+
+/*
+ * Delete the living keys of a range, each with a tombstone.  Returns their
+ * number.
+ */
+int64_t
+mvcc_delete_range(MvccWrite *w, const DeleteOp *op, Buf *out)
+{
+	ReadBudget	unlimited = {0};
+	RangeScan	scan;
+	const KvVersion *kv;
+	const KvVersion **victims = NULL;
+	size_t		n = 0;
+	uint32_t	cap = 0;
+
+	w->counts.deletes++;
+	/*
+	 * list the keys first: a cursor becomes invalid when its tree is changed
+	 */
+	mvcc_scan_begin(&scan, w->draft, &op->range, 0, &unlimited);
+	while ((kv = mvcc_scan_next(&scan)) != NULL)
+	{
+		array_reserve(w->scratch, victims, cap, n + 1);
+		victims[n++] = kv;
+	}
+	for (size_t i = 0; i < n; i++)
+	{
+		if (victims[i]->lease != 0)
+			lease_detach(w->draft, victims[i]->lease,
+						 kvversion_key(victims[i]));
+		delete_key(w, victims[i]);
+	}
+
+	if (out != NULL)
+		pbwire_put_int(out, DELETE_DELETED, (int64_t) n);
+	for (size_t i = 0; out != NULL && op->prev_kv && i < n; i++)
+		mvcc_put_kv_field(out, DELETE_PREV_KVS, victims[i], false);
+	return (int64_t) n;
+}
+
+/* The caller has checked that the lease exists. */
+int64_t
+mvcc_revoke_lease(MvccWrite *w, int64_t id)
+{
+	const LeaseEntry *lease = lease_find(w->draft, id);
+	LeaseKeyCursor cursor;
+	const KvVersion *kv;
+	int64_t		n = 0;
+
+	Assert(lease != NULL);
+	/*
+	 * delete_key() leaves the keys attached, so the cursor over them stays
+	 * valid
+	 */
+	for (kv = lease_keys_seek(lease, &cursor, BYTES_EMPTY); kv != NULL;
+		 kv = lease_keys_next(&cursor))
+	{
+		delete_key(w, kv);
+		n++;
+	}
+	lease_remove(w->draft, id);
+	return n;
+}
+
+/*
+ * Add a version from the table of versions. kv_revision of the draft follows.
+ */
+void
+mvcc_load_version(StoreVersion *draft, const KvRecord *record)
+{
+	KvVersion  *kv = version_create(record->key, record->value);
+
+	kv->item.is_tombstone = record->version == 0;
+	kv->mod_revision = record->mod_revision;
+	kv->sub_revision = record->sub_revision;
+	kv->create_revision = record->create_revision;
+	kv->version = record->version;
+	kv->lease = record->lease;
+	version_link(draft, kv);
+	vlog_append(&draft->log, kv);
+	if (draft->kv_revision < kv->mod_revision)
+		draft->kv_revision = kv->mod_revision;
+}
+
+const char *
+mvcc_load(StoreVersion *draft, Bytes key, Bytes record)
+{
+	const VersionLog *log = &draft->log;
+	const KvVersion *last;
+	KvRecord	kv;
+	const char *reason = kvrecord_read(key, record, draft->kv_revision, &kv);
+
+	if (reason != NULL)
+		return reason;
+	last = log->end > log->first ? vlog_get(log, log->end - 1) : NULL;
+	if (last != NULL && (kv.mod_revision < last->mod_revision ||
+						 (kv.mod_revision == last->mod_revision &&
+						  kv.sub_revision <= last->sub_revision)))
+		return "an earlier record has a later revision";
+	mvcc_load_version(draft, &kv);
+	return NULL;
+}
+
+/* ---- one version ---- */
+
+/* A version with key and value; the other fields are 0. */
+static KvVersion *
+version_create(Bytes key, Bytes value)
+{
+	KvVersion  *kv = store_alloc(sizeof(*kv) + key.len + value.len);
+
+	Assert(key.len <= UINT32_MAX && value.len <= UINT32_MAX);
+	memset(kv, 0, sizeof(*kv));
+	kv->item.key_len = (uint32_t) key.len;
+	kv->item.key_offset = offsetof(KvVersion, bytes);
+	kv->value_len = (uint32_t) value.len;
+	if (key.len > 0)
+		memcpy(kv->bytes, key.data, key.len);
+	if (value.len > 0)
+		memcpy(kv->bytes + key.len, value.data, value.len);
+	return kv;
+}
+
+/*
+ * Make a version the newest of its key.  Returns the newest one before, or
+ * NULL.
+ *
+ * The caller may fill in other fields afterwards, since no reader sees the
+ * draft.  So one descent into the tree is enough for a put that depends on the
+ * version before.
+ */
+static const KvVersion *
+version_link(StoreVersion *draft, KvVersion *kv)
+{
+	const CowItem *former = cowtree_put(&draft->keys, &kv->item);
+	const KvVersion *before =
+		former != NULL ? kvversion_from_item(former) : NULL;
+
+	atomic_init(&kv->prev, before);
+	draft->live_bytes += kvversion_size(kv);
+	if (!kv->item.is_tombstone)
+		draft->tombstones_due += sizeof(*kv) + kv->item.key_len;
+	if (lives(before))
+		draft->tombstones_due -= sizeof(*kv) + kv->item.key_len;
+	if (draft->longest_key < kv->item.key_len)
+		draft->longest_key = kv->item.key_len;
+	return before;
+}
+
+/* Give a version its place in the order of all versions. */
+static void
+version_stamp(MvccWrite *w, KvVersion *kv)
+{
+	kv->mod_revision = w->revision;
+	kv->sub_revision = w->next_sub++;
+}
+
+/* Append a complete version to the version log, and tell the sink. */
+static void
+version_announce(const MvccWrite *w, const KvVersion *kv)
+{
+	Assert(kv->mod_revision == w->revision);
+	vlog_append(&w->draft->log, kv);
+	if (unlikely(w->draft->meters.nitems > 0))
+		meter_add(w->draft, kv);
+	if (w->sink != NULL && w->sink->on_version != NULL)
+		w->sink->on_version(w->sink->arg, kv);
+}
+
+/*
+ * Detach the key from the lease it had, and attach it to its new one. before:
+ * the version that lived until now, or NULL.
+ */
+static void
+lease_moves(StoreVersion *draft, const KvVersion *before, const KvVersion *kv)
+{
+	if (before != NULL && before->lease != 0 && before->lease != kv->lease)
+		lease_detach(draft, before->lease, kvversion_key(kv));
+	/* mvcc_put_check() has found the lease */
+	if (kv->lease != 0)
+		(void) lease_attach(draft, kv);
+}
+
+/* Add a tombstone.  The caller detaches the key from its lease. */
+static void
+delete_key(MvccWrite *w, const KvVersion *before)
+{
+	KvVersion  *tombstone = version_create(kvversion_key(before), BYTES_EMPTY);
+
+	Assert(lives(before));
+	tombstone->item.is_tombstone = true;
+	version_stamp(w, tombstone);
+	version_link(w->draft, tombstone);
+	version_announce(w, tombstone);
+}
+
+/* True for a version that is not NULL and not a tombstone. */
+static bool
+lives(const KvVersion *kv)
+{
+	return kv != NULL && !kvversion_is_tombstone(kv);
+}

@@ -1,0 +1,71 @@
+/*
+ * snapcheck.c
+ *	  Judges a record of a snapshot before it is written to the tables.
+ *
+ * A record that is not sound stops the start of the server.  So clav_restore,
+ * and a member that fetches a state, decode each record as the loader will.
+ */
+#include "server.h"
+
+/* this layer and below */
+#include "authstore/authstore.h"
+#include "authstore/simpletoken.h"
+#include "state/alarm/alarm.h"
+#include "state/lease/lease.h"
+#include "state/membership/member.h"
+#include "state/mvcc/kvrecord.h"
+#include "state/snapshot/snapcheck.h"
+
+/*
+ * Returns NULL if the record is well formed, otherwise the reason.  Changes
+ * nothing.
+ */
+const char *
+snapshot_check_record(const SnapRecord *record, const SnapMeta *meta)
+{
+	Bytes		key = record->key;
+	Bytes		value = record->value;
+	KvRecord	kv;
+	LeaseRecord lease;
+
+	switch (record->table)
+	{
+		case SNAP_AUTH:
+			if (login_owns_row(key))
+				return login_check_row(key, value, meta->applied_index);
+			return auth_load(&(StoreVersion) {0}, key, value);
+		case SNAP_ROLES:
+			return role_load(NULL, key, value) ? NULL :
+				"the record is not a role";
+		case SNAP_USERS:
+			return user_load(NULL, key, value) ? NULL :
+				"the record is not a user";
+		case SNAP_LEASES:
+			return lease_decode(key, value, &lease) ? NULL :
+				"the record is not a lease";
+		case SNAP_KEYS:
+			return kvrecord_read(key, value, meta->revision, &kv);
+		case SNAP_MEMBERS:
+			return member_load(NULL, key, value);
+		case SNAP_ALARMS:
+			return alarm_load(NULL, key, value);
+	}
+	return "this version knows no such records";
+}
+
+TableId
+snapshot_table_id(SnapTable table)
+{
+	static const TableId ids[] = {
+		[SNAP_AUTH] = TABLE_AUTH,
+		[SNAP_ROLES] = TABLE_ROLES,
+		[SNAP_USERS] = TABLE_USERS,
+		[SNAP_LEASES] = TABLE_LEASE,
+		[SNAP_KEYS] = TABLE_KEY,
+		[SNAP_MEMBERS] = TABLE_MEMBER,
+		[SNAP_ALARMS] = TABLE_ALARM,
+	};
+
+	Assert(table >= SNAP_AUTH && table < lengthof(ids));
+	return ids[table];
+}

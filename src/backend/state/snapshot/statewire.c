@@ -1,0 +1,125 @@
+/*
+ * statewire.c
+ *	  Encodes and decodes the frames of a state; the format is in the header.
+ *
+ * Each frame has a checksum of its own, so that a transfer can resume behind
+ * any frame.
+ */
+#include "server.h"
+
+/* libraries */
+#include <isa-l/crc.h>
+
+/* this layer and below */
+#include "state/snapshot/statewire.h"
+
+#define CRC_BYTES 4
+
+/* in their order on the wire */
+static const size_t numbers[] = {
+	offsetof(StateFrame, cluster_id),
+	offsetof(StateFrame, leader_id),
+	offsetof(StateFrame, ticket),
+	offsetof(StateFrame, position),
+	offsetof(StateFrame, index),
+	offsetof(StateFrame, term),
+	offsetof(StateFrame, revision),
+	offsetof(StateFrame, compacted_revision),
+	offsetof(StateFrame, configuration_index),
+	offsetof(StateFrame, nrecords),
+};
+
+static bool head_is_sound(const StateFrame *head);
+static uint32_t checksum(Bytes bytes);
+
+void
+statewire_begin(const StateFrame *frame, Buf *out)
+{
+	out->len = 0;
+	buf_put_u8(out, (uint8_t) frame->kind);
+	for (size_t i = 0; i < lengthof(numbers); i++)
+	{
+		uint64_t	number;
+
+		memcpy(&number, (const char *) frame + numbers[i], sizeof(number));
+		buf_put_varint(out, number);
+	}
+	buf_append(out, frame->body.data, frame->body.len);
+}
+
+void
+statewire_put_record(const SnapRecord *record, Buf *out)
+{
+	buf_put_u8(out, (uint8_t) record->table);
+	buf_put_bytes(out, record->key);
+	buf_put_bytes(out, record->value);
+}
+
+Bytes
+statewire_end(Buf *out)
+{
+	buf_put_u32(out, checksum(buf_bytes(out)));
+	return buf_bytes(out);
+}
+
+/* Verify the checksum and decode a frame.  The body borrows from `encoded`. */
+bool
+statewire_decode(Bytes encoded, StateFrame *frame)
+{
+	Cursor		cur = cursor_make(encoded);
+	Bytes		covered;
+	uint32_t	crc;
+	uint8_t		kind;
+
+	if (encoded.len < CRC_BYTES || encoded.len > INT_MAX ||
+		!cursor_get_raw(&cur, encoded.len - CRC_BYTES, &covered) ||
+		!cursor_get_u32(&cur, &crc) || crc != checksum(covered))
+		return false;
+	cur = cursor_make(covered);
+	if (!cursor_get_u8(&cur, &kind) || kind < STATE_ASK_MEMBERS ||
+		kind > STATE_REFUSED)
+		return false;
+	frame->kind = (StateFrameKind) kind;
+	for (size_t i = 0; i < lengthof(numbers); i++)
+	{
+		uint64_t	number;
+
+		if (!cursor_get_short_varint(&cur, &number))
+			return false;
+		memcpy((char *) frame + numbers[i], &number, sizeof(number));
+	}
+	frame->body = bytes_make(cur.pos, cursor_left(&cur));
+	return kind != STATE_HEAD || head_is_sound(frame);
+}
+
+bool
+statewire_get_record(Cursor *body, SnapRecord *record)
+{
+	uint8_t		table;
+
+	if (!cursor_get_u8(body, &table))
+		return false;
+	record->table = (SnapTable) table;
+	return cursor_get_bytes(body, &record->key) &&
+		cursor_get_bytes(body, &record->value);
+}
+
+/* Tables with other numbers in "meta" could not be loaded. */
+static bool
+head_is_sound(const StateFrame *head)
+{
+	return head->configuration_index >= 1 &&
+		head->configuration_index <= head->index && head->index <= INT64_MAX &&
+		head->term >= 1 && head->term <= INT64_MAX &&
+		head->revision >= 1 && head->revision <= INT64_MAX &&
+		head->compacted_revision <= head->revision;
+}
+
+static uint32_t
+checksum(Bytes bytes)
+{
+	Assert(bytes.len <= INT_MAX);
+	/* the library takes a pointer to non-const data, but only reads */
+	return ~crc32_iscsi((uint8_t *) (uintptr_t) bytes.data, (int) bytes.len,
+						UINT32_MAX);
+}

@@ -1,0 +1,507 @@
+/*
+ * registry.c
+ *	  Which backend watches which ranges: kept by the apply thread.
+ *
+ * The registry is a tree of ranges, each with the backends that watch it, and a
+ * list of ranges for each process slot.  It is private memory of the apply
+ * thread.  If a backend watches too many ranges, the registry keeps one range
+ * of all keys for it.  That backend is woken too often, but misses nothing.
+ *
+ * When a backend dies, its ranges stay behind.  The generation of its process
+ * slot has changed then; registry_sweep() finds them.
+ *
+ * Taking 100 000 ranges out of the tree would stop all writers for 0.2 s.  So the
+ * ranges of a slot are only retired together: they stay in the tree without
+ * effect until registry_sweep() or a new range frees them.
+ *
+ * Thread: apply.
+ */
+#include "server.h"
+
+/* system */
+#include <sys/queue.h>
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "state/mvcc/vlog.h"
+#include "state/watch/registry.h"
+#include "state/watch/watchtree.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
+#include "storage/ipc/ring.h"
+
+/* a backend beyond either limit is registered for all keys */
+#define SLOT_MAX_RANGES 100000
+#define SLOT_MAX_BYTES ((size_t) 16 * 1024 * 1024)
+/* a backend is also registered for all keys if more of its ranges hold one key */
+#define SLOT_MAX_MATCHES 32
+/* steps of one notification, a few ms; beyond them all backends are woken */
+#define NOTIFY_MAX_STEPS 100000
+/* a matching range takes one step, and one more for so many bytes of the key */
+#define KEY_BYTES_PER_STEP 256
+#define SWEEP_MS 1000
+/* one call of registry_sweep() frees this much: up to 2000 ranges, a few ms */
+#define SWEEP_BYTES ((size_t) 256 * 1024)
+/* a compaction waits at most this long for late watches */
+#define GATE_MS 1000
+
+typedef struct RangeItem
+{
+	WatchItem	item;			/* first */
+	uint32_t	slot;
+	uint64_t	epoch;			/* retired if not that of the slot */
+	TAILQ_ENTRY(RangeItem) link;	/* ranges of the slot, or retired ones */
+} RangeItem;
+
+typedef struct SlotRanges
+{
+	uint64_t	generation;		/* of the backend that owns them */
+	uint64_t	epoch;			/* counts calls of drop_slot() */
+	TAILQ_HEAD(, RangeItem) items;
+	uint64_t	n;
+	size_t		bytes;
+	bool		is_all;
+	uint64_t	told;			/* the last registry_notify() that woke it */
+	uint64_t	matched;		/* position of the last version in its ranges */
+	uint32_t	nmatches;		/* ranges that hold that version's key */
+} SlotRanges;
+
+/* the search for the ranges that contain the keys of new versions */
+typedef struct Search
+{
+	uint64_t	position;
+	uint64_t	match_steps;	/* for each range that holds this key */
+	uint64_t	steps;
+	int			crowded_slot;	/* beyond SLOT_MAX_MATCHES; -1: none */
+	bool		is_over;
+} Search;
+
+static struct
+{
+	WatchTree	tree;
+	SlotRanges *slots;
+	uint32_t	nslots;
+	uint64_t	nranges;		/* without the retired ones */
+	TAILQ_HEAD(, RangeItem) retired;
+	uint64_t	notified;		/* position */
+	uint64_t	auth_stamp;
+	uint64_t	turn;			/* counts notifications */
+	bool		has_told;
+	int64_t		swept_ms;
+	int64_t		gate_revision;	/* that a compaction waits for; 0: none */
+	int64_t		gate_ms;		/* when it opens anyway */
+} registry;
+
+static bool get_op(Cursor *cur, RegistryOpKind *kind, KeyRange *range);
+static void follow_generation(uint32_t slot, uint64_t generation);
+static void add(uint32_t slot, const KeyRange *range);
+static void remove_range(uint32_t slot, const KeyRange *range);
+static void take_all(uint32_t slot);
+static void drop(RangeItem *item);
+static void drop_slot(uint32_t slot);
+static bool free_retired(size_t bytes);
+static size_t item_destroy(RangeItem *item);
+static bool is_retired(const RangeItem *item);
+static bool is_alive(uint32_t slot);
+static void tell_from(const VersionLog *log, uint64_t position);
+static void tell_item(WatchItem *item, void *arg);
+static void tell(uint32_t slot, uint64_t position);
+static void tell_everybody(uint64_t position);
+
+/* ---- backends write it, the worker reads it ---- */
+
+void
+registry_put_op(Buf *out, RegistryOpKind kind, const KeyRange *range)
+{
+	Assert(kind == REGISTRY_ALL || !keyrange_is_empty(range));
+	buf_put_u8(out, (uint8_t) kind);
+	if (kind == REGISTRY_ALL)
+		return;
+	buf_put_u8(out, (uint8_t) range->kind);
+	buf_put_bytes(out, range->begin);
+	if (range->kind == KEYRANGE_SPAN)
+		buf_put_bytes(out, range->end);
+}
+
+/*
+ * Decode one operation of a backend.  Returns false if it is malformed or its
+ * range is empty.
+ */
+static bool
+get_op(Cursor *cur, RegistryOpKind *kind, KeyRange *range)
+{
+	uint8_t		byte;
+
+	*range = (KeyRange) {.kind = KEYRANGE_FROM};
+	if (!cursor_get_u8(cur, &byte) || byte < REGISTRY_ADD ||
+		byte > REGISTRY_ALL)
+		return false;
+	*kind = (RegistryOpKind) byte;
+	if (*kind == REGISTRY_ALL)
+		return true;
+	if (!cursor_get_u8(cur, &byte) || byte > KEYRANGE_FROM)
+		return false;
+	range->kind = (KeyRangeKind) byte;
+	if (!cursor_get_bytes(cur, &range->begin))
+		return false;
+	if (range->kind == KEYRANGE_SPAN && !cursor_get_bytes(cur, &range->end))
+		return false;
+	return !keyrange_is_empty(range);
+}
+
+/* ---- Thread: apply ---- */
+
+void
+registry_init(const StoreVersion *v)
+{
+	Assert(registry.slots == NULL);
+	registry.nslots = control_sizes()->nslots;
+	registry.slots = xcalloc(registry.nslots, sizeof(*registry.slots));
+	for (uint32_t i = 0; i < registry.nslots; i++)
+		TAILQ_INIT(&registry.slots[i].items);
+	TAILQ_INIT(&registry.retired);
+	registry.notified = v->log.end;
+	registry.auth_stamp = store_auth_stamp(v);
+	atomic_store(&store_raft_status()->watch_notified, v->log.end);
+}
+
+void
+registry_fini(void)
+{
+	for (uint32_t i = 0; i < registry.nslots; i++)
+		drop_slot(i);
+	(void) free_retired(SIZE_MAX);
+	free(registry.slots);
+	memset(&registry, 0, sizeof(registry));
+}
+
+bool
+registry_take(uint32_t slot, uint64_t generation, Bytes ops)
+{
+	Cursor		cur = cursor_make(ops);
+	RegistryOpKind kind;
+	KeyRange	range;
+
+	follow_generation(slot, generation);
+	while (cursor_left(&cur) > 0)
+	{
+		if (!get_op(&cur, &kind, &range))
+			return false;
+		if (kind == REGISTRY_ADD)
+			add(slot, &range);
+		else if (kind == REGISTRY_REMOVE)
+			remove_range(slot, &range);
+		else
+			take_all(slot);
+	}
+	return true;
+}
+
+bool
+registry_notify(const StoreVersion *v)
+{
+	uint64_t	position = registry.notified;
+
+	Assert(position <= v->log.end);
+	registry.turn++;
+	registry.has_told = false;
+	if (registry.nranges > 0)
+	{
+		/*
+		 * the log was trimmed before this call only after a start, when there
+		 * are no watches
+		 */
+		if (position < v->log.first)
+			position = v->log.first;
+		tell_from(&v->log, position);
+		if (store_auth_stamp(v) != registry.auth_stamp)
+			tell_everybody(v->log.end);
+	}
+	registry.notified = v->log.end;
+	registry.auth_stamp = store_auth_stamp(v);
+	atomic_store(&store_raft_status()->watch_notified, v->log.end);
+	return registry.has_told;
+}
+
+/*
+ * The first call for a revision wakes all backends, because one whose keys do
+ * not change may not have read for a long time.
+ */
+bool
+registry_gate(int64_t revision)
+{
+	const VersionLog *log = &store_draft()->log;
+	uint64_t	position = vlog_seek(log, revision);
+	int64_t		now_ms = clock_monotonic_ms();
+	bool		is_open = true;
+
+	if (revision != registry.gate_revision)
+	{
+		registry.gate_revision = revision;
+		registry.gate_ms = now_ms + GATE_MS;
+		registry.turn++;
+		tell_everybody(log->end);
+		ring_flush_completions();
+	}
+	for (uint32_t i = 0; i < registry.nslots && is_open; i++)
+		is_open = registry.slots[i].n == 0 || !is_alive(i) ||
+			atomic_load(&control_slot((int) i)->watch_read) >= position;
+	return is_open || now_ms >= registry.gate_ms;
+}
+
+bool
+registry_sweep(void)
+{
+	if (registry.nranges > 0 &&
+		clock_monotonic_ms() >= registry.swept_ms + SWEEP_MS)
+	{
+		registry.swept_ms = clock_monotonic_ms();
+		for (uint32_t i = 0; i < registry.nslots; i++)
+			if (registry.slots[i].n > 0 && !is_alive(i))
+				drop_slot(i);
+	}
+	return free_retired(SWEEP_BYTES);
+}
+
+const char *
+registry_check(void)
+{
+	return watchtree_check(&registry.tree);
+}
+
+/* ---- ranges of a slot ---- */
+
+/* Remove the ranges of an earlier owner of the slot. */
+static void
+follow_generation(uint32_t slot, uint64_t generation)
+{
+	Assert(slot < registry.nslots);
+	if (registry.slots[slot].generation == generation)
+		return;
+	drop_slot(slot);
+	registry.slots[slot].generation = generation;
+}
+
+/* Add a range, or register the slot for all keys if it has too many. */
+static void
+add(uint32_t slot, const KeyRange *range)
+{
+	SlotRanges *ranges = &registry.slots[slot];
+	size_t		bytes = sizeof(RangeItem) + watchtree_range_bytes(range);
+	RangeItem  *item;
+
+	if (ranges->is_all)
+		return;
+	if (ranges->n >= SLOT_MAX_RANGES || ranges->bytes + bytes > SLOT_MAX_BYTES)
+	{
+		take_all(slot);
+		return;
+	}
+	/* the tree does not grow while it has retired ranges */
+	(void) free_retired(bytes);
+	item = xcalloc(1, sizeof(*item));
+	item->slot = slot;
+	item->epoch = ranges->epoch;
+	(void) watchtree_add(&registry.tree, range, &item->item);
+	TAILQ_INSERT_HEAD(&ranges->items, item, link);
+	ranges->n++;
+	ranges->bytes += bytes;
+	registry.nranges++;
+	atomic_store(&store_raft_status()->watch_ranges, registry.nranges);
+}
+
+/* Harmless if the slot does not have the range. */
+static void
+remove_range(uint32_t slot, const KeyRange *range)
+{
+	WatchNode  *node = watchtree_lookup(&registry.tree, range);
+	WatchItem  *item;
+
+	if (node == NULL || registry.slots[slot].is_all)
+		return;
+	LIST_FOREACH(item, &node->items, link)
+	{
+		if (((RangeItem *) item)->slot == slot && !is_retired((RangeItem *) item))
+		{
+			drop((RangeItem *) item);
+			return;
+		}
+	}
+}
+
+/* Replace the ranges of a slot by one of all keys. */
+static void
+take_all(uint32_t slot)
+{
+	KeyRange	all = {.kind = KEYRANGE_FROM};
+	uint64_t	generation = registry.slots[slot].generation;
+
+	if (registry.slots[slot].is_all)
+		return;
+	drop_slot(slot);
+	registry.slots[slot].generation = generation;
+	add(slot, &all);
+	registry.slots[slot].is_all = true;
+}
+
+/* Remove one range of a slot. */
+static void
+drop(RangeItem *item)
+{
+	SlotRanges *ranges = &registry.slots[item->slot];
+
+	Assert(ranges->n > 0 && registry.nranges > 0);
+	TAILQ_REMOVE(&ranges->items, item, link);
+	ranges->n--;
+	ranges->bytes -= item_destroy(item);
+	registry.nranges--;
+	atomic_store(&store_raft_status()->watch_ranges, registry.nranges);
+}
+
+/* Retire all ranges of a slot, in constant time. */
+static void
+drop_slot(uint32_t slot)
+{
+	SlotRanges *ranges = &registry.slots[slot];
+
+	TAILQ_CONCAT(&registry.retired, &ranges->items, link);
+	registry.nranges -= ranges->n;
+	atomic_store(&store_raft_status()->watch_ranges, registry.nranges);
+	*ranges = (SlotRanges) {.epoch = ranges->epoch + 1};
+	TAILQ_INIT(&ranges->items);
+}
+
+/* Free retired ranges of at least this size.  Returns true if some are left. */
+static bool
+free_retired(size_t bytes)
+{
+	RangeItem  *item;
+	size_t		freed = 0;
+
+	while ((item = TAILQ_FIRST(&registry.retired)) != NULL && freed < bytes)
+	{
+		TAILQ_REMOVE(&registry.retired, item, link);
+		freed += item_destroy(item);
+	}
+	return item != NULL;
+}
+
+/* Take the item out of the tree.  Returns the bytes that it counted for. */
+static size_t
+item_destroy(RangeItem *item)
+{
+	size_t		bytes = sizeof(*item) + watchtree_range_bytes(&item->item.node->range);
+
+	(void) watchtree_remove(&registry.tree, &item->item);
+	free(item);
+	return bytes;
+}
+
+static bool
+is_retired(const RangeItem *item)
+{
+	return item->epoch != registry.slots[item->slot].epoch;
+}
+
+/* Does the slot still belong to the backend that sent its ranges? */
+static bool
+is_alive(uint32_t slot)
+{
+	Assert(slot < registry.nslots);
+	return control_generation((int) slot) ==
+		registry.slots[slot].generation;
+}
+
+/* ---- telling ---- */
+
+/*
+ * Tell of all versions from this position on.  One client can make each key
+ * match thousands of ranges, while all writers wait.  So after NOTIFY_MAX_STEPS
+ * the backends search the remaining versions themselves.  The same happens when a
+ * backend exceeds SLOT_MAX_MATCHES, which it can do only once.
+ */
+static void
+tell_from(const VersionLog *log, uint64_t position)
+{
+	Search		search = {.crowded_slot = -1};
+
+	for (; position < log->end && !search.is_over; position++)
+	{
+		Bytes		key = kvversion_key(vlog_get(log, position));
+
+		search.position = position;
+		search.match_steps = 1 + key.len / KEY_BYTES_PER_STEP;
+		watchtree_find_until(&registry.tree, key, tell_item, &search,
+							 &search.is_over);
+	}
+	if (search.is_over)
+		tell_everybody(search.position);
+	if (search.crowded_slot >= 0)
+		take_all((uint32_t) search.crowded_slot);
+}
+
+static void
+tell_item(WatchItem *item, void *arg)
+{
+	Search	   *search = arg;
+	uint32_t	slot = ((RangeItem *) item)->slot;
+	SlotRanges *ranges = &registry.slots[slot];
+
+	search->steps += search->match_steps;
+	if (search->steps >= NOTIFY_MAX_STEPS)
+		search->is_over = true;
+	if (is_retired((RangeItem *) item))
+		return;
+	if (ranges->matched != search->position)
+		ranges->nmatches = 0;
+	ranges->matched = search->position;
+	if (++ranges->nmatches > SLOT_MAX_MATCHES)
+	{
+		search->crowded_slot = (int) slot;
+		search->is_over = true;
+	}
+	tell(slot, search->position);
+}
+
+/*
+ * Tell a backend that a version at this position concerns it.  Only the first
+ * position of a notification counts.
+ */
+static void
+tell(uint32_t slot, uint64_t position)
+{
+	ProcSlot   *proc = control_slot((int) slot);
+	uint64_t	nothing = 0;
+
+	Assert(slot < registry.nslots);
+	if (registry.slots[slot].told == registry.turn)
+		return;
+	registry.slots[slot].told = registry.turn;
+	/*
+	 * the slot may have a new owner, which did not ask for this;
+	 * registry_sweep() removes the ranges
+	 */
+	if (!is_alive(slot))
+		return;
+	/*
+	 * a backend that has not taken the last position yet is about to read
+	 * anyway
+	 */
+	if (atomic_compare_exchange_strong(&proc->watch_from, &nothing,
+									   position + 1))
+	{
+		ring_notify(slot);
+		registry.has_told = true;
+	}
+}
+
+static void
+tell_everybody(uint64_t position)
+{
+	for (uint32_t i = 0; i < registry.nslots; i++)
+		if (registry.slots[i].n > 0)
+			tell(i, position);
+}

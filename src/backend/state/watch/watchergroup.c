@@ -1,0 +1,685 @@
+/*
+ * watchergroup.c
+ *	  The watches of a backend: reads the version log and calls their callbacks.
+ *
+ * The event loop calls watch_turn().  A turn pins one StoreVersion and has
+ * three steps:
+ *
+ *	check_rights	if permissions have changed, check each watch again
+ *	follow			read the new part of the log for the watches that are synced
+ *	catch_up		read on for the watches that are behind, a limited part
+ *
+ * A synced watch has read everything up to the last turn.  All synced watches
+ * share one position (hub.synced), so a watch whose keys do not change costs
+ * nothing.  A watch is behind, with a position of its own, while it reads old
+ * revisions, or when it could not take more events.
+ *
+ * follow and catch_up both call scan(), which reads a part of the log.  For
+ * each version, an interval tree finds the watches of its key, and note() adds
+ * the version to their batches.  flush() delivers the batches at the end, or
+ * earlier when they are large.
+ *
+ * Where follow begins.  `woken` is the position of the first new version that
+ * concerns this backend, and `notified` the position up to which the worker has
+ * woken all backends (state/watch/registry.h).  If the backend was woken, it can skip
+ * what is before woken, else what is before notified.  Everything behind that
+ * is read, so after a turn the watches have got all of the pinned StoreVersion.
+ * The backend loads notified first, then takes woken, then pins.  If the worker
+ * notifies in between, it sets the word again, and another turn follows.
+ *
+ * The worker has to confirm the range of a new watch.  Until then the watch is
+ * behind and nothing is read for it.
+ *
+ * watch/README proves that no watch gets an event that its user may not read.
+ *
+ * Callbacks may stop any watch.  So watches are taken from lists that
+ * watch_stop() maintains, and no other pointer to a watch is kept across a
+ * callback.
+ */
+#include "server.h"
+
+/* system */
+#include <sys/queue.h>
+
+/* lib and utils */
+#include "lib/array.h"
+#include "utils/elog.h"
+#include "utils/injection.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "state/mvcc/vlog.h"
+#include "state/watch/registry.h"
+#include "state/watch/watch.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
+
+/* versions read in one turn for watches that are behind */
+#define CATCH_UP_VERSIONS 20000
+/* if there are more new versions, all watches fall behind */
+#define FOLLOW_VERSIONS 100000
+/* batches are delivered when they hold this much */
+#define BATCH_BYTES ((size_t) 1024 * 1024)
+#define BATCH_EVENT_BYTES 64
+/*
+ * size of a record of registrations (RING_PAYLOAD_SLACK), and how many may
+ * wait
+ */
+#define RECORD_BYTES ((size_t) 48 * 1024)
+#define RECORDS_MAX 64
+
+typedef struct OpsRecord
+{
+	TAILQ_ENTRY(OpsRecord) link;
+	Buf			ops;			/* heap */
+	uint64_t	last_op;
+} OpsRecord;
+
+typedef TAILQ_HEAD(OpsQueue, OpsRecord) OpsQueue;
+
+static struct
+{
+	WatchTree	tree;
+	LIST_HEAD(, Watch) all;
+	TAILQ_HEAD(, Watch) behind;
+	LIST_HEAD(, Watch) touched; /* those with a batch in this scan */
+	bool		is_following;	/* true: scan for synced watches; false: for
+								 * those behind */
+	uint32_t	nscanning;		/* how many watches behind the scan still
+								 * reads for */
+	Watch	   *cursor;			/* next watch of check_rights(); see
+								 * watch_stop() */
+	void		(*turn_end) (const StoreVersion *v);
+	MemContext *scratch;		/* batches of a scan */
+	size_t		batch_bytes;
+
+	uint64_t	synced;			/* synced watches have read up to here */
+	int64_t		revision;		/* of the last turn's version */
+	uint64_t	auth_stamp;		/* for which permissions were last checked */
+	uint64_t	nperm_changes;	/* the same */
+	bool		is_due;
+
+	/*
+	 * Registration: records that are not yet sent.  Operations are
+	 * numbered.  A range is registered when `confirmed` has reached the number
+	 * of the operation that added it (WatchNode.tag), or of the one that added
+	 * all keys (all_op).
+	 */
+	OpsQueue	records;
+	uint32_t	nrecords;
+	uint64_t	next_op;		/* number of the next; from 1 */
+	uint64_t	sent;			/* of the last one in the ring */
+	uint64_t	confirmed;
+	uint64_t	all_op;			/* of REGISTRY_ALL; 0: none */
+	bool		is_sending;
+} hub = {
+	.behind = TAILQ_HEAD_INITIALIZER(hub.behind),
+	.records = TAILQ_HEAD_INITIALIZER(hub.records),
+	.next_op = 1,
+};
+
+static void follow(const StoreVersion *v, uint64_t woken, uint64_t notified);
+static void catch_up(const StoreVersion *v);
+static bool catch_up_from(const StoreVersion *v, Watch *leader,
+						  uint64_t *budget);
+static void check_rights(const StoreVersion *v);
+static void scan(const StoreVersion *v, uint64_t from, uint64_t to);
+static void note(WatchItem *item, void *arg);
+static void flush(const StoreVersion *v);
+static void tell(Watch *watch, const StoreVersion *v);
+static void end(Watch *watch, const StoreVersion *v, ErrCode error);
+static bool is_eligible(Watch *watch);
+static void fall_behind(Watch *watch, uint64_t position);
+static void leave_behind(Watch *watch);
+static void all_fall_behind(uint64_t position);
+static void untouch(Watch *watch);
+static void tell_how_far(void);
+static bool is_registered(const WatchNode *node);
+static void add_op(RegistryOpKind kind, const KeyRange *range);
+static void drop_first_record(void);
+static void send_ops(void);
+
+typedef struct ScanAt
+{
+	uint64_t	position;
+	const KvVersion *kv;
+} ScanAt;
+
+/*
+ * A new watch is behind at the position of its start revision, even if that is
+ * the next one.  The next turns bring it forward.
+ */
+void
+watch_start(Watch *watch, const StoreVersion *v)
+{
+	Assert(!keyrange_is_empty(&watch->range));
+	Assert(watch->ops->events != NULL && watch->ops->ended != NULL);
+	Assert(!watch_is_started(watch));
+	if (watchtree_add(&hub.tree, &watch->range, &watch->item))
+	{
+		watch->item.node->tag = hub.next_op;
+		add_op(REGISTRY_ADD, &watch->range);
+	}
+	LIST_INSERT_HEAD(&hub.all, watch, link);
+	watch->checked_changes = v->nperm_changes;
+	watch->is_stalled = watch->is_scanning = false;
+	watch->batch = NULL;
+	watch->nbatch = watch->batch_cap = 0;
+	watch->is_behind = false;
+	/*
+	 * the log may still hold older entries, but only for watches that started
+	 * earlier
+	 */
+	watch->is_lost = watch->start_revision < v->compacted_revision;
+	fall_behind(watch, vlog_seek(&v->log, watch->start_revision));
+	/*
+	 * if another watch has the same range, no answer from the worker will
+	 * start a turn
+	 */
+	hub.is_due = true;
+	(void) INJECTION_POINT("watch-registered");
+	send_ops();
+}
+
+void
+watch_stop(Watch *watch)
+{
+	KeyRange	range = watch->range;
+
+	if (!watch_is_started(watch))
+		return;
+	untouch(watch);
+	leave_behind(watch);
+	if (hub.cursor == watch)
+		hub.cursor = LIST_NEXT(watch, link);
+	LIST_REMOVE(watch, link);
+	if (watchtree_remove(&hub.tree, &watch->item))
+		add_op(REGISTRY_REMOVE, &range);
+}
+
+void
+watch_go_on(const void *owner)
+{
+	Watch	   *watch;
+
+	TAILQ_FOREACH(watch, &hub.behind, behind_link)
+	{
+		if (watch->owner != owner || !watch->is_stalled)
+			continue;
+		watch->is_stalled = false;
+		hub.is_due = true;
+	}
+}
+
+bool
+watch_is_synced(const Watch *watch)
+{
+	return watch_is_started(watch) && !watch->is_behind;
+}
+
+void
+watch_ask_turn(void)
+{
+	hub.is_due = true;
+}
+
+void
+watch_set_turn_end(void (*fn) (const StoreVersion *v))
+{
+	Assert(hub.turn_end == NULL || hub.turn_end == fn);
+	hub.turn_end = fn;
+}
+
+bool
+watch_is_due(void)
+{
+	return hub.is_due || atomic_load(&control_self()->watch_from) != 0;
+}
+
+/*
+ * One turn works on one pinned version, and checks the rights before it sends
+ * events.
+ */
+void
+watch_turn(void)
+{
+	uint64_t	notified = atomic_load(&store_raft_status()->watch_notified);
+	uint64_t	woken = 0;
+	const StoreVersion *v;
+
+	/* try again what did not fit into the ring */
+	send_ops();
+	if (!watch_is_due())
+		return;
+	woken = atomic_exchange(&control_self()->watch_from, 0);
+	hub.is_due = false;
+	if (LIST_EMPTY(&hub.all) && hub.turn_end == NULL)
+		return;
+	/* a progress request may ask for a turn before the first watch */
+	if (hub.scratch == NULL)
+		hub.scratch = mcx_create(NULL, "watch scan");
+	v = store_pin();
+	hub.revision = v->kv_revision;
+	check_rights(v);
+	(void) INJECTION_POINT("watch-pinned");
+	follow(v, woken, notified);
+	catch_up(v);
+	if (hub.turn_end != NULL)
+		hub.turn_end(v);
+	store_unpin();
+	tell_how_far();
+	send_ops();
+}
+
+/*
+ * The raft worker has confirmed the ranges that were sent last: send the next
+ * ones.
+ */
+void
+watch_registered(const Completion *done)
+{
+	Assert(hub.is_sending);
+	/*
+	 * the worker refuses only what it cannot decode; the watches would wait
+	 * for ever
+	 */
+	if (done->error != ERR_NONE)
+		elog_fatal("the raft worker does not take what this backend watches");
+	hub.confirmed = hub.sent;
+	hub.is_sending = false;
+	hub.is_due = true;
+	send_ops();
+}
+
+void
+watch_forget_all(void)
+{
+	Assert(LIST_EMPTY(&hub.all));
+	while (!TAILQ_EMPTY(&hub.records))
+		drop_first_record();
+	mcx_destroy(hub.scratch);
+	memset(&hub, 0, sizeof(hub));
+	TAILQ_INIT(&hub.behind);
+	TAILQ_INIT(&hub.records);
+	hub.next_op = 1;
+}
+
+/* ---- a turn ---- */
+
+/*
+ * Ask authorize() for every watch if permissions have changed since the last
+ * turn, and end the watches that are refused.  The stamp alone would miss that
+ * authentication was enabled and disabled again.
+ */
+static void
+check_rights(const StoreVersion *v)
+{
+	if (store_auth_stamp(v) == hub.auth_stamp && v->nperm_changes == hub.nperm_changes)
+		return;
+	hub.auth_stamp = store_auth_stamp(v);
+	hub.nperm_changes = v->nperm_changes;
+	for (hub.cursor = LIST_FIRST(&hub.all); hub.cursor != NULL;)
+	{
+		Watch	   *watch = hub.cursor;
+		ErrCode		error = ERR_NONE;
+
+		hub.cursor = LIST_NEXT(watch, link);
+		if (watch->ops->authorize != NULL)
+			error = watch->ops->authorize(watch, v);
+		watch->checked_changes = v->nperm_changes;
+		if (error != ERR_NONE)
+			end(watch, v, error);
+	}
+}
+
+/*
+ * Read for the synced watches up to the end of the log. woken and notified:
+ * see the head of this file.
+ */
+static void
+follow(const StoreVersion *v, uint64_t woken, uint64_t notified)
+{
+	uint64_t	from = woken != 0 ? woken - 1 : notified;
+
+	if (from < hub.synced)
+		from = hub.synced;
+	if (from > v->log.end)
+		from = v->log.end;
+	hub.synced = v->log.end;
+	/* the log was trimmed meanwhile, or there is very much to read */
+	if (from < v->log.first || v->log.end - from > FOLLOW_VERSIONS)
+		all_fall_behind(from);
+	else
+	{
+		hub.is_following = true;
+		scan(v, from, v->log.end);
+		hub.is_following = false;
+	}
+}
+
+/*
+ * Read for the watches that are behind, one after the other, until the budget
+ * of the turn is spent.
+ */
+static void
+catch_up(const StoreVersion *v)
+{
+	uint64_t	budget = CATCH_UP_VERSIONS;
+	Watch	   *leader;
+
+	for (;;)
+	{
+		TAILQ_FOREACH(leader, &hub.behind, behind_link)
+			if (is_eligible(leader))
+				break;
+		if (leader == NULL)
+			return;
+		if (!catch_up_from(v, leader, &budget))
+		{
+			hub.is_due = true;
+			return;
+		}
+	}
+}
+
+/*
+ * Read from the position of `leader`, also for all other watches whose
+ * position is in the part that is read.  Returns false when the budget is
+ * spent.
+ */
+static bool
+catch_up_from(const StoreVersion *v, Watch *leader, uint64_t *budget)
+{
+	uint64_t	from;
+	uint64_t	to = v->log.end;
+	Watch	   *w;
+	Watch	   *next;
+
+	Assert(leader->is_behind);
+	/*
+	 * the log was trimmed only before the start revision, so nothing is
+	 * missing
+	 */
+	if (leader->position < v->log.first &&
+		leader->start_revision >= v->log.kept_revision)
+		leader->position = v->log.first;
+	from = leader->position;
+	if (leader->is_lost || from < v->log.first)
+	{
+		end(leader, v, ERR_COMPACTED);
+		return true;
+	}
+	if (to - from > *budget)
+	{
+		/* end between two revisions */
+		to = from + *budget;
+		while (to > from && to < v->log.end &&
+			   vlog_get(&v->log, to)->mod_revision ==
+			   vlog_get(&v->log, to - 1)->mod_revision)
+			to++;
+	}
+	*budget -= to - from < *budget ? to - from : *budget;
+	Assert(hub.nscanning == 0);
+	TAILQ_FOREACH(w, &hub.behind, behind_link)
+	{
+		w->is_scanning = w->position >= from && w->position <= to &&
+			!w->is_lost && is_eligible(w);
+		hub.nscanning += w->is_scanning;
+	}
+	scan(v, from, to);
+	/* no callback runs from here on, so the list changes only here */
+	for (w = TAILQ_FIRST(&hub.behind); w != NULL; w = next)
+	{
+		next = TAILQ_NEXT(w, behind_link);
+		if (!w->is_scanning)
+			continue;
+		leave_behind(w);
+		/* at the end of the list, so that other watches come first */
+		if (to < v->log.end)
+			fall_behind(w, to);
+	}
+	return *budget > 0;
+}
+
+/* ---- reading ---- */
+
+/*
+ * Read the positions [from, to) of the log, and deliver them to the watches.
+ */
+static void
+scan(const StoreVersion *v, uint64_t from, uint64_t to)
+{
+	ScanAt		at;
+	int64_t		revision = 0;
+
+	Assert(from <= to && to <= v->log.end);
+	Assert(LIST_EMPTY(&hub.touched));
+	for (at.position = from; at.position < to; at.position++)
+	{
+		/* no watch of this scan can take more */
+		if (!hub.is_following && hub.nscanning == 0)
+			break;
+		at.kv = vlog_get(&v->log, at.position);
+		/*
+		 * only between two revisions: all changes of a revision are one call
+		 */
+		if (at.kv->mod_revision != revision && hub.batch_bytes > BATCH_BYTES)
+			flush(v);
+		revision = at.kv->mod_revision;
+		watchtree_find(&hub.tree, kvversion_key(at.kv), note, &at);
+	}
+	flush(v);
+}
+
+/*
+ * Add a version to the batch of a watch whose range has its key, unless the
+ * scan is not for this watch.
+ */
+static void
+note(WatchItem *item, void *arg)
+{
+	Watch	   *watch = (Watch *) ((char *) item - offsetof(Watch, item));
+	const ScanAt *at = arg;
+
+	if (hub.is_following == watch->is_behind)
+		return;
+	if (watch->is_behind &&
+		(!watch->is_scanning || at->position < watch->position))
+		return;
+	if (at->kv->mod_revision < watch->start_revision)
+		return;
+	if (watch->nbatch == 0)
+	{
+		watch->batch_position = at->position;
+		LIST_INSERT_HEAD(&hub.touched, watch, touched_link);
+	}
+	array_reserve(hub.scratch, watch->batch, watch->batch_cap,
+				  watch->nbatch + 1);
+	watch->batch[watch->nbatch++] = at->kv;
+	hub.batch_bytes += BATCH_EVENT_BYTES + at->kv->item.key_len +
+		at->kv->value_len;
+}
+
+/*
+ * Deliver all batches.  A callback may stop other watches and so remove their
+ * batches.
+ */
+static void
+flush(const StoreVersion *v)
+{
+	while (!LIST_EMPTY(&hub.touched))
+		tell(LIST_FIRST(&hub.touched), v);
+	hub.batch_bytes = 0;
+	mcx_reset(hub.scratch);
+}
+
+/* Deliver a batch, or let the watch fall behind if it cannot take it. */
+static void
+tell(Watch *watch, const StoreVersion *v)
+{
+	const KvVersion **batch = watch->batch;
+	size_t		n = watch->nbatch;
+
+	Assert(n > 0);
+	untouch(watch);
+	if (watch->ops->may_take == NULL || watch->ops->may_take(watch))
+	{
+		watch->ops->events(watch, v, batch, n);
+		(void) INJECTION_POINT("watch-told");
+		return;
+	}
+	leave_behind(watch);
+	fall_behind(watch, watch->batch_position);
+	watch->is_stalled = true;
+}
+
+static void
+end(Watch *watch, const StoreVersion *v, ErrCode error)
+{
+	Assert(error != ERR_NONE);
+	watch_stop(watch);
+	watch->ops->ended(watch, v, error);
+}
+
+/* ---- who stands where ---- */
+
+/* Can a scan read for this watch, which is behind? */
+static bool
+is_eligible(Watch *watch)
+{
+	if (watch->is_stalled || !is_registered(watch->item.node))
+		return false;
+	if (watch->ops->may_take == NULL || watch->ops->may_take(watch))
+		return true;
+	watch->is_stalled = true;
+	return false;
+}
+
+/* Give a watch its own position, and put it at the end of the list. */
+static void
+fall_behind(Watch *watch, uint64_t position)
+{
+	Assert(!watch->is_behind);
+	watch->position = position;
+	watch->is_stalled = false;
+	watch->is_behind = true;
+	TAILQ_INSERT_TAIL(&hub.behind, watch, behind_link);
+}
+
+/* Harmless if the watch is not behind. */
+static void
+leave_behind(Watch *watch)
+{
+	Assert(!watch->is_behind || !TAILQ_EMPTY(&hub.behind));
+	if (!watch->is_behind)
+		return;
+	TAILQ_REMOVE(&hub.behind, watch, behind_link);
+	watch->is_behind = false;
+	hub.nscanning -= watch->is_scanning;
+	watch->is_scanning = false;
+}
+
+/* Let each watch that was up to date catch up from this position of the log. */
+static void
+all_fall_behind(uint64_t position)
+{
+	Watch	   *watch;
+
+	LIST_FOREACH(watch, &hub.all, link)
+		if (!watch->is_behind)
+			fall_behind(watch, position);
+	hub.is_due = true;
+}
+
+/* Remove the batch of a watch, if it has one. */
+static void
+untouch(Watch *watch)
+{
+	if (watch->nbatch == 0)
+		return;
+	LIST_REMOVE(watch, touched_link);
+	watch->batch = NULL;
+	watch->nbatch = watch->batch_cap = 0;
+}
+
+/* Tell the worker how far all watches have read, for registry_gate(). */
+static void
+tell_how_far(void)
+{
+	uint64_t	position = hub.synced;
+	Watch	   *watch;
+
+	TAILQ_FOREACH(watch, &hub.behind, behind_link)
+		if (watch->position < position)
+			position = watch->position;
+	atomic_store(&control_self()->watch_read, position);
+}
+
+/* ---- registration ---- */
+
+/* Has the worker confirmed the range, or all keys? */
+static bool
+is_registered(const WatchNode *node)
+{
+	return hub.confirmed >= (hub.all_op != 0 ? hub.all_op : node->tag);
+}
+
+/*
+ * Add an operation to the record that is sent next.  If too many records wait,
+ * or the range is too long for one, register for all keys instead.
+ */
+static void
+add_op(RegistryOpKind kind, const KeyRange *range)
+{
+	OpsRecord  *record = TAILQ_LAST(&hub.records, OpsQueue);
+
+	hub.next_op++;
+	if (hub.all_op != 0)
+		return;
+	if (hub.nrecords > RECORDS_MAX ||
+		range->begin.len + range->end.len > RECORD_BYTES / 2)
+	{
+		/* ranges that are not sent yet are part of all keys */
+		hub.all_op = hub.next_op - 1;
+		kind = REGISTRY_ALL;
+	}
+	if (record == NULL || record->ops.len > RECORD_BYTES / 2)
+	{
+		record = xcalloc(1, sizeof(*record));
+		TAILQ_INSERT_TAIL(&hub.records, record, link);
+		hub.nrecords++;
+	}
+	registry_put_op(&record->ops, kind, range);
+	record->last_op = hub.next_op - 1;
+}
+
+/* Remove a record that has been sent. */
+static void
+drop_first_record(void)
+{
+	OpsRecord  *record = TAILQ_FIRST(&hub.records);
+
+	Assert(record != NULL && hub.nrecords > 0);
+	TAILQ_REMOVE(&hub.records, record, link);
+	hub.nrecords--;
+	buf_free(&record->ops);
+	free(record);
+}
+
+/*
+ * Send the next record, one at a time.  If the ring is full, the next turn
+ * tries again; the answer to an earlier request brings one.
+ */
+static void
+send_ops(void)
+{
+	OpsRecord  *record = TAILQ_FIRST(&hub.records);
+
+	if (hub.is_sending || record == NULL ||
+		!ring_submit(SUBMIT_WATCH, WATCH_RING_ID, buf_bytes(&record->ops)))
+		return;
+	(void) INJECTION_POINT("watch-submitted");
+	hub.is_sending = true;
+	hub.sent = record->last_op;
+	drop_first_record();
+}

@@ -1,0 +1,276 @@
+/*
+ * auxprocess.c
+ *	  What all auxiliary processes share: start, waiting, proposals, end.
+ *
+ * An auxiliary process has the same rings as a backend, and sleeps by the same
+ * rule: arm the wakeup, look for completions, wait.
+ *
+ * Each proposal has a number and a place in a table, number % PLACES.  The
+ * numbers increase by one, so a place that is still taken means that as many
+ * proposals are outstanding as the table holds; then auxiliary_propose()
+ * returns false.
+ *
+ * The postmaster sends CONTROL_STOP_SIGNAL when no client is left and before it
+ * stops the raft worker, so that the raft worker still carries out last
+ * proposals.  SIGQUIT ends the process at once.  SIGINT from a terminal and
+ * SIGTERM from systemd reach all processes; only the postmaster acts on them.
+ */
+#include "server.h"
+
+/* system */
+#include <pthread.h>
+#include <signal.h>
+#include <sys/signalfd.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/proctitle.h"
+#include "lib/waitset.h"
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/injection.h"
+
+/* this layer and below */
+#include "storage/ipc/auxprocess.h"
+#include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
+#include "storage/ipc/takesettings.h"
+#include "storage/ipc/wakeup.h"
+
+#define PLACES RING_MAX_OUTSTANDING
+
+typedef struct Proposal
+{
+	uint64_t	id;				/* 0: the place is free */
+	AuxiliaryDoneFn done;
+	void	   *arg;
+} Proposal;
+
+static int	waitset = -1;
+static int	signal_fd = -1;
+static int	death_fd = -1;
+static bool is_stopping;
+static uint64_t reload_generation;
+static Proposal proposals[PLACES];
+static uint64_t last_id;
+static uint32_t noutstanding;
+static Buf	entry;
+
+static bool submit(SubmitKind kind, Bytes payload, AuxiliaryDoneFn done,
+				   void *arg);
+static void set_signals(void);
+static void sleep_until(int64_t until_ms);
+static void read_signals(void);
+static void deliver(void);
+static void reload_if_asked(void);
+
+/* Called once, before any other function of this file. */
+void
+auxiliary_begin(const AuxiliaryStart *start, const char *name)
+{
+	Assert(waitset < 0);
+	elog_set_process_name(name);
+	proctitle_set(name);
+	set_signals();
+	death_fd = start->death_fd;
+	control_attach_slot(start->slot);
+	reload_generation = control_reload_generation();
+	ring_attach_backend();
+	/* without a client there is no handshake to wait for */
+	atomic_store(&control_self()->state, SLOT_ACTIVE);
+	waitset_watch(waitset, ring_completion_fd(), EPOLLIN | EPOLLET);
+	if (death_fd >= 0)
+		waitset_watch(waitset, death_fd, 0);	/* epoll always reports EPOLLHUP */
+	(void) INJECTION_POINT("auxiliary-attached");
+}
+
+void
+auxiliary_watch(int fd)
+{
+	waitset_watch(waitset, fd, EPOLLIN);
+}
+
+/*
+ * Sleep once.  Results may arrive before and during the sleep, so look twice.
+ */
+bool
+auxiliary_wait(int64_t timeout_ms)
+{
+	Assert(waitset >= 0);
+	deliver();
+	if (!is_stopping)
+		sleep_until(timeout_ms < 0 ? -1 : clock_monotonic_ms() + timeout_ms);
+	deliver();
+	reload_if_asked();
+	return !is_stopping;
+}
+
+bool
+auxiliary_wait_outstanding(int64_t timeout_ms)
+{
+	int64_t		until_ms = clock_monotonic_ms() + timeout_ms;
+
+	Assert(timeout_ms >= 0);
+	deliver();
+	while (noutstanding > 0 && clock_monotonic_ms() < until_ms)
+	{
+		sleep_until(until_ms);
+		deliver();
+	}
+	return noutstanding == 0;
+}
+
+/* The id of a proposal, modulo PLACES, is its place in the table. */
+bool
+auxiliary_propose(LogOp *op, AuxiliaryDoneFn done, void *arg)
+{
+	op->identity = (Identity) {.kind = IDENTITY_INTERNAL};
+	entry.len = 0;
+	logop_encode(op, &entry);
+	return entry.len <= (uint64_t) guc_max_request_bytes &&
+		submit(SUBMIT_LOGOP, buf_bytes(&entry), done, arg);
+}
+
+bool
+auxiliary_read_barrier(AuxiliaryDoneFn done, void *arg)
+{
+	return submit(SUBMIT_READ, BYTES_EMPTY, done, arg);
+}
+
+bool
+auxiliary_is_leader(void)
+{
+	const RaftStatus *status = store_raft_status();
+
+	return atomic_load(&status->is_ready) &&
+		atomic_load(&status->leader_id) == atomic_load(&status->member_id);
+}
+
+void
+auxiliary_end(void)
+{
+	elog_debug("ends");
+	_exit(0);
+}
+
+static bool
+submit(SubmitKind kind, Bytes payload, AuxiliaryDoneFn done, void *arg)
+{
+	Proposal   *place = &proposals[(last_id + 1) % PLACES];
+
+	Assert(noutstanding <= PLACES);
+	if (place->id != 0 || !ring_submit(kind, last_id + 1, payload))
+		return false;
+	*place = (Proposal) {.id = ++last_id,.done = done,.arg = arg};
+	noutstanding++;
+	return true;
+}
+
+/* ---- waiting ---- */
+
+/* SIGHUP and CONTROL_STOP_SIGNAL arrive through signal_fd. */
+static void
+set_signals(void)
+{
+	sigset_t	signals;
+
+	signal(SIGPIPE, SIG_IGN);
+	signal(SIGINT, SIG_IGN);
+	signal(SIGTERM, SIG_IGN);
+	signal(SIGQUIT, SIG_DFL);
+	sigemptyset(&signals);
+	sigaddset(&signals, CONTROL_STOP_SIGNAL);
+	sigaddset(&signals, SIGHUP);
+	sigprocmask(SIG_BLOCK, &signals, NULL);
+	waitset = waitset_open();
+	signal_fd = waitset_watch_signals(waitset, &signals);
+}
+
+/*
+ * Sleep at most once, until the moment until_ms or, if it is -1, until an
+ * event.
+ */
+static void
+sleep_until(int64_t until_ms)
+{
+	int			ready[WAITSET_READY];
+	int64_t		timeout = -1;
+	int			n;
+
+	if (until_ms >= 0)
+	{
+		timeout = until_ms - clock_monotonic_ms();
+		if (timeout < 0)
+			timeout = 0;
+	}
+	if (!ring_arm_completions())
+		timeout = 0;
+	n = waitset_wait(waitset, timeout, ready);
+	for (int i = 0; i < n; i++)
+	{
+		if (ready[i] == death_fd)
+			_exit(0);
+		if (ready[i] == signal_fd)
+			read_signals();
+		if (ready[i] == ring_completion_fd())
+			wakeup_clear(control_own_slot());
+	}
+	(void) INJECTION_POINT("auxiliary-loop");
+}
+
+static void
+read_signals(void)
+{
+	struct signalfd_siginfo info;
+
+	while (read(signal_fd, &info, sizeof(info)) == (ssize_t) sizeof(info))
+	{
+		/*
+		 * SIGHUP only wakes the process: reload_if_asked() compares generations
+		 */
+		if (info.ssi_signo == CONTROL_STOP_SIGNAL)
+			is_stopping = true;
+	}
+}
+
+/* Hand each completion to the callback of its proposal. */
+static void
+deliver(void)
+{
+	Completion	done;
+
+	while (ring_completion_next(&done))
+	{
+		Proposal   *place = &proposals[done.request_id % PLACES];
+		Proposal	proposal = *place;
+
+		/* free the place first, because the callback may propose again */
+		if (proposal.id == done.request_id)
+		{
+			Assert(noutstanding > 0);
+			place->id = 0;
+			noutstanding--;
+			if (proposal.done != NULL)
+				proposal.done(proposal.arg, &done);
+		}
+		ring_completion_done();
+	}
+}
+
+/*
+ * Open the log files again and take the settings over if the postmaster has asked
+ * for it since the last look.
+ */
+static void
+reload_if_asked(void)
+{
+	uint64_t	generation = control_reload_generation();
+
+	if (generation == reload_generation)
+		return;
+	reload_generation = generation;
+	/* the postmaster reports a log file that cannot be opened */
+	(void) elog_reopen();
+	published_take_settings();
+}

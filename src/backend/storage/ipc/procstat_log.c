@@ -1,0 +1,59 @@
+/*
+ * procstat_log.c
+ *	  The last log lines of each process, for the console.
+ *
+ * Debug lines are not kept: they would push out the others.
+ */
+#include "server.h"
+
+/* system */
+#include <stdatomic.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "storage/ipc/procstat.h"
+#include "storage/ipc/procstat_log.h"
+
+static void keep(LogLevel level, int64_t at_ms, const char *process, const char *message);
+
+void
+logboard_begin(void)
+{
+	elog_set_observer(keep);
+}
+
+void
+logboard_end(void)
+{
+	elog_set_observer(NULL);
+}
+
+bool
+logboard_next(uint32_t *position, LogboardLine *line)
+{
+	int			slot;
+	bool		is_current;
+
+	if (!board_next(BOARD_LOG, position, line, sizeof(*line), &slot, &is_current))
+		return false;
+	line->process[sizeof(line->process) - 1] = '\0';
+	line->message[sizeof(line->message) - 1] = '\0';
+	return true;
+}
+
+/* Any thread.  Two of them write to different places. */
+static void
+keep(LogLevel level, int64_t at_ms, const char *process, const char *message)
+{
+	static _Atomic uint32_t place;
+	LogboardLine line = {.at_ms = at_ms,.pid = getpid(),.level = (int32_t) level};
+
+	if (level == LOG_LEVEL_DEBUG)
+		return;
+	snprintf(line.process, sizeof(line.process), "%s", process);
+	snprintf(line.message, sizeof(line.message), "%s", message);
+	board_put(BOARD_LOG, atomic_fetch_add(&place, 1), &line, sizeof(line));
+}

@@ -1,0 +1,59 @@
+/*
+ * runchild.c
+ *	  Work of the postmaster that leaves nothing in its memory.
+ *
+ * Backends inherit what the postmaster has in memory, freed pieces included.
+ * So a private key is read and made in a child that ends with the work.
+ */
+#include "server.h"
+
+/* system */
+#include <fcntl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/errtext.h"
+#include "lib/proctitle.h"
+#include "utils/runchild.h"
+
+/* The child sends its error through a pipe, and its result as exit status. */
+bool
+errand_run(ErrandFn work, const void *arg, char *error, size_t error_size)
+{
+	int			errors[2];
+	int			status = -1;
+	ssize_t		n;
+	pid_t		pid;
+
+	Assert(error_size > 0);
+	if (pipe2(errors, O_CLOEXEC | O_NONBLOCK) != 0)
+		return errtext_fail(error, error_size, "could not create a pipe: %s",
+							strerror(errno));
+	pid = fork();
+	if (pid == 0)
+	{
+		proctitle_set("errand");
+		if (work(arg, error, error_size))
+			_exit(0);
+		/* the pipe has room for it: nobody reads before this process ends */
+		n = write(errors[1], error, strlen(error));
+		_exit(n < 0 ? 2 : 1);
+	}
+	if (pid < 0)
+		snprintf(error, error_size, "could not fork: %s", strerror(errno));
+	while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR)
+		continue;
+	if (pid > 0 && status != 0)
+	{
+		n = read(errors[0], error, error_size - 1);
+		if (n > 0)
+			error[n] = '\0';
+		else
+			snprintf(error, error_size,
+					 "a child of the postmaster ended with status %d", status);
+	}
+	close(errors[0]);
+	close(errors[1]);
+	return pid > 0 && status == 0;
+}

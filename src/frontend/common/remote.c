@@ -1,0 +1,283 @@
+/*
+ * remote.c
+ *	  Blocking gRPC calls for tools, one at a time.
+ *
+ * The socket is read only when the caller asks for a message that is not there
+ * yet.  So a slow caller slows the server down, and the memory needed does not
+ * depend on the length of a stream.
+ */
+#include "server.h"
+
+/* system */
+#include <stdarg.h>
+
+/* lib and utils */
+#include "lib/buf.h"
+#include "lib/pbwire.h"
+#include "utils/elog.h"
+#include "utils/mmgr.h"
+
+/* this program */
+#include "etcdfile/pbfields.h"
+#include "remote.h"
+
+/* of AuthenticateResponse */
+#define FIELD_TOKEN 2
+
+struct Remote
+{
+	const RemoteOptions *options;
+	Client	   *client;			/* NULL: not connected */
+	char		token[4096];
+
+	/* the current call */
+	const char *path;
+	Buf			messages;		/* received, as buf_put_bytes() writes them */
+	Cursor		unread;			/* in messages */
+	bool		is_over;
+	int			status;			/* gRPC code; -1: none seen */
+	char		text[256];
+
+	char		error[1024];
+};
+
+static bool make_ready(Remote *remote);
+static void disconnect(Remote *remote);
+static bool log_in(Remote *remote);
+static bool exchange(Remote *remote, const char *path, Bytes request,
+					 Bytes *answer);
+static void submit(Remote *remote, CallKind kind, const char *path,
+				   const Bytes *requests, size_t nrequests);
+static bool check_status(Remote *remote);
+static bool on_response(void *arg, const ClientResponse *response);
+
+Remote *
+remote_create(const RemoteOptions *options)
+{
+	Remote	   *remote = xcalloc(1, sizeof(Remote));
+
+	remote->options = options;
+	buf_init(&remote->messages, NULL);
+	return remote;
+}
+
+void
+remote_destroy(Remote *remote)
+{
+	disconnect(remote);
+	buf_free(&remote->messages);
+	free(remote);
+}
+
+/*
+ * If the server refuses the token, the call is repeated once after a new login.
+ * No other failure is repeated, because the request may have been executed.
+ */
+bool
+remote_call(Remote *remote, const char *path, Bytes request, Bytes *answer)
+{
+	if (!make_ready(remote))
+		return false;
+	if (exchange(remote, path, request, answer))
+		return true;
+	return remote->status == REMOTE_UNAUTHENTICATED && make_ready(remote) &&
+		exchange(remote, path, request, answer);
+}
+
+/* The requests are all that the client sends in this call. */
+bool
+remote_begin(Remote *remote, const char *path, const Bytes *requests,
+			 size_t nrequests)
+{
+	if (!make_ready(remote))
+		return false;
+	submit(remote, CALL_STREAM, path, requests, nrequests);
+	return true;
+}
+
+/* Messages that arrived before a failure are returned first. */
+RemoteEvent
+remote_next(Remote *remote, int timeout_ms, Bytes *answer)
+{
+	while (!cursor_get_bytes(&remote->unread, answer))
+	{
+		if (remote->is_over)
+			return check_status(remote) ? REMOTE_END : REMOTE_FAILED;
+		if (remote->client == NULL)
+			return REMOTE_FAILED;
+		if (client_error(remote->client) != NULL)
+		{
+			(void) remote_fail(remote, "%s", client_error(remote->client));
+			return REMOTE_FAILED;
+		}
+		remote->messages.len = 0;
+		if (!client_wait(remote->client, timeout_ms))
+		{
+			snprintf(remote->error, sizeof(remote->error),
+					 "\"%s\" does not answer", remote->options->endpoint);
+			return REMOTE_SILENT;
+		}
+	}
+	return REMOTE_MESSAGE;
+}
+
+const char *
+remote_token(Remote *remote)
+{
+	return make_ready(remote) ? remote->token : NULL;
+}
+
+bool
+remote_fail(Remote *remote, const char *fmt,...)
+{
+	char		reason[512];
+	va_list		args;
+
+	va_start(args, fmt);
+	vsnprintf(reason, sizeof(reason), fmt, args);
+	va_end(args);
+	snprintf(remote->error, sizeof(remote->error), "\"%s\": %s",
+			 remote->options->endpoint, reason);
+	disconnect(remote);
+	remote->status = REMOTE_UNAVAILABLE;
+	return false;
+}
+
+int
+remote_code(const Remote *remote)
+{
+	return remote->status > 0 ? remote->status : REMOTE_UNAVAILABLE;
+}
+
+const char *
+remote_error(const Remote *remote)
+{
+	return remote->error;
+}
+
+/*
+ * Connect and log in, as far as needed.  An unfinished call is given up.  Each
+ * connection reads the TLS files again, because they may have been renewed.
+ */
+static bool
+make_ready(Remote *remote)
+{
+	if (!remote->is_over ||
+		(remote->client != NULL && client_error(remote->client) != NULL))
+		disconnect(remote);
+	if (remote->client == NULL)
+	{
+		SSL_CTX    *tls = client_make_tls(remote->options);
+
+		remote->client = client_open(remote->options->endpoint, tls,
+									 remote->token, on_response, remote);
+		SSL_CTX_free(tls);
+		if (client_error(remote->client) != NULL)
+			return remote_fail(remote, "%s", client_error(remote->client));
+	}
+	return remote->options->user == NULL || remote->token[0] != '\0' ||
+		log_in(remote);
+}
+
+static void
+disconnect(Remote *remote)
+{
+	if (remote->client != NULL)
+		client_close(remote->client);
+	remote->client = NULL;
+	secret_wipe(remote->token, sizeof(remote->token));
+}
+
+/* Call Authenticate, and keep the token for the next calls. */
+static bool
+log_in(Remote *remote)
+{
+	const char *user = remote->options->user;
+	const char *colon = strchr(user, ':');
+	Buf			message;
+	Bytes		answer;
+	Bytes		token;
+	Cursor		fields;
+	bool		is_answered;
+
+	if (colon == NULL)
+		elog_fatal("--user must be name:password");
+	buf_init(&message, NULL);
+	pbwire_put_bytes(&message, 1, bytes_make(user, (size_t) (colon - user)));
+	pbwire_put_bytes(&message, 2, bytes_from_cstr(colon + 1));
+	is_answered = exchange(remote, "/etcdserverpb.Auth/Authenticate",
+						   buf_bytes(&message), &answer);
+	secret_wipe(message.data, message.len);
+	buf_free(&message);
+	if (!is_answered)
+		return false;
+	fields = cursor_make(answer);
+	if (!pbfields_next_of(&fields, FIELD_TOKEN, &token) || token.len == 0 ||
+		token.len >= sizeof(remote->token))
+		return remote_fail(remote, "the server gave no token");
+	memcpy(remote->token, token.data, token.len);
+	remote->token[token.len] = '\0';
+	return true;
+}
+
+/* Send one request, and wait for its answer and the end of the call. */
+static bool
+exchange(Remote *remote, const char *path, Bytes request, Bytes *answer)
+{
+	submit(remote, CALL_UNARY, path, &request, 1);
+	return remote_next(remote, REMOTE_TIMEOUT_MS, answer) == REMOTE_MESSAGE;
+}
+
+static void
+submit(Remote *remote, CallKind kind, const char *path, const Bytes *requests,
+	   size_t nrequests)
+{
+	remote->path = path;
+	remote->messages.len = 0;
+	remote->unread = cursor_make(BYTES_EMPTY);
+	remote->is_over = false;
+	remote->status = -1;
+	client_call(remote->client, kind, path, requests, nrequests);
+	client_flush(remote->client);
+}
+
+/* Whether the call that is over has succeeded.  Forgets a refused token. */
+static bool
+check_status(Remote *remote)
+{
+	if (remote->status == 0)
+		return true;
+	if (remote->status < 0)
+		return remote_fail(remote, "%s", remote->text);
+	snprintf(remote->error, sizeof(remote->error), "\"%s\" answered %s: %s",
+			 remote->options->endpoint, strrchr(remote->path, '/') + 1, remote->text);
+
+	/* etcd refuses a JWT with one of these texts after any change of rights. */
+	if (strstr(remote->text, "revision of auth store is old") != NULL ||
+		strstr(remote->text, "revision in header is old") != NULL)
+		remote->status = REMOTE_UNAUTHENTICATED;
+	if (remote->status == REMOTE_UNAUTHENTICATED)
+		secret_wipe(remote->token, sizeof(remote->token));
+	return false;
+}
+
+/* Keep a response.  remote_next() waits only when it has read all messages. */
+static bool
+on_response(void *arg, const ClientResponse *response)
+{
+	Remote	   *remote = arg;
+
+	if (!response->is_last ||
+		(response->kind == CALL_UNARY && response->status == 0))
+	{
+		buf_put_bytes(&remote->messages, response->message);
+		remote->unread = cursor_make(buf_bytes(&remote->messages));
+	}
+	if (response->is_last)
+	{
+		remote->is_over = true;
+		remote->status = response->status;
+		snprintf(remote->text, sizeof(remote->text), "%s", response->error);
+	}
+	return false;
+}

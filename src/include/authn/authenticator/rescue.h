@@ -1,0 +1,25 @@
+/*
+ * rescue.h
+ *	  Carries out what `clav_ctl rescue` has left in the data directory.
+ */
+#ifndef AUTHN_AUTHENTICATOR_RESCUE_H
+#define AUTHN_AUTHENTICATOR_RESCUE_H
+
+#include <stdint.h>
+
+/* first line: the new hash of root's password; second line: who asked for it */
+#define RESCUE_FILE "claviger.rescue"
+
+/*
+ * Read the file, if it is there.  Called once, at the start of the
+ * authenticator.
+ */
+extern void rescue_begin(void);
+
+/*
+ * Do the next step.  Returns how long to sleep at most; -1: there is nothing to
+ * do.
+ */
+extern int64_t rescue_work(void);
+
+#endif							/* AUTHN_AUTHENTICATOR_RESCUE_H */

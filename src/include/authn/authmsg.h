@@ -1,0 +1,93 @@
+/*
+ * authmsg.h
+ *	  Inquiries of backends to the authenticator, and its verdicts.
+ *
+ * Both travel as bytes through a mailbox (storage/ipc/mailbox.h).  The
+ * authenticator decodes an inquiry like input from outside, because an attacker
+ * may control the backend.
+ */
+#ifndef AUTHN_AUTHMSG_H
+#define AUTHN_AUTHMSG_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/identity.h"
+#include "lib/buf.h"
+#include "utils/errcodes.h"
+
+typedef enum InquiryKind
+{
+	INQUIRY_LOGIN = 1,			/* is this the user's password?  gives a token */
+	INQUIRY_HASH = 2,			/* hash this new password */
+	INQUIRY_TOKEN = 3,			/* whose token is this? */
+	INQUIRY_STORED_HASHES = 4,	/* decrypt the password hashes of users, for a snapshot */
+	INQUIRY_AUDIT = 5,			/* keep these events */
+	INQUIRY_USAGE = 6,			/* the user has read or written these keys (authz/keyusage.h) */
+
+	/* to the steward (bgworker/adminworker.c); the process id is a decimal number */
+	INQUIRY_CANCEL = 7,			/* end the statement of this console session; user: process id, secret: its key */
+	INQUIRY_KILL = 8,			/* end this client's connection; user: process id */
+	INQUIRY_SET = 9,			/* user: name of a setting, secret: its value; place 1: take it back */
+	INQUIRY_RELOAD = 10,		/* read settings, rules and certificates again */
+
+	INQUIRY_LIST_TOKENS = 11,	/* to the authenticator, for administrators: see authn/tokenlist.h;
+								 * secret: only say whether there is a token with this hash */
+	INQUIRY_TOKEN_IF_KNOWN = 12,	/* as TOKEN, but ERR_NOT_CHECKED unless it is a valid one of the server */
+	INQUIRY_CONNECTION_USER = 13	/* as TOKEN, for a client without a token;
+									 * secret: the connection's user */
+} InquiryKind;
+
+/* user and secret together: a token of 32 kB, and a name beside it */
+#define INQUIRY_MAX_BYTES (34 * 1024)
+/*
+ * events in one inquiry; with the longest names, they fit into a packet for a
+ * module
+ */
+#define AUDIT_MAX_BATCH 8
+
+typedef struct Inquiry
+{
+	InquiryKind kind;
+	Bytes		user;			/* LOGIN, HASH; AUDIT, USAGE: identity_encode() */
+	Bytes		secret;			/* a password or a token; STORED_HASHES: a list made with
+								 * hashcipher_list_add(); AUDIT: for each event
+								 * a line with the members of a JSON object;
+								 * USAGE:
+								 * a UsageItem */
+	uint32_t	place;			/* TOKEN: where authn/sessionauth.h records its user */
+} Inquiry;
+
+/*
+ * If error is set, all other fields are empty, but for the text of
+ * ERR_PASSWORD_REFUSED: the reason for the client.
+ */
+typedef struct Verdict
+{
+	ErrCode		error;
+	Bytes		text;			/* LOGIN: the token; HASH: a PHC string; of the steward: a SQLSTATE and
+								 * a message;
+								 * STORED_HASHES: a list of PHC
+								 * strings, each with its length (buf_put_bytes()); LIST_TOKENS: a list */
+	int64_t		revision;		/* LOGIN: key revision for the answer's header */
+	Identity	identity;		/* TOKEN: what it proves; LOGIN: only the user */
+	int64_t		good_ms;		/* TOKEN: how long the backend may use this verdict */
+	bool		is_revocable;	/* TOKEN: running watches end with it; see authn/sessionauth.h */
+	/* this stays in the authenticator */
+	int64_t		expires_s;		/* TOKEN: end of the grant, since 1970; 0: none */
+} Verdict;
+
+extern void inquiry_encode(const Inquiry *inquiry, Buf *out);
+/* Returns false if the text is malformed.  The inquiry borrows from it. */
+extern bool inquiry_decode(Bytes text, Inquiry *inquiry);
+
+/*
+ * The name of a failed login as logs may show it.  is_stored: a user has this
+ * name.  The result borrows from name, or is in mcx.
+ */
+extern Bytes inquiry_loggable_name(MemContext *mcx, Bytes name, bool is_stored);
+
+extern void verdict_encode(const Verdict *verdict, Buf *out);
+extern bool verdict_decode(Bytes text, Verdict *verdict);
+
+#endif							/* AUTHN_AUTHMSG_H */

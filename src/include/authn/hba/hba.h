@@ -1,0 +1,133 @@
+/*
+ * hba.h
+ *	  Host rules: which user may connect from where, and with which proof.
+ *
+ * The rules are those of claviger_hba.conf, as in PostgreSQL's pg_hba.conf.
+ * The first rule that fits connection, user and address decides.  Rules with a
+ * map use claviger_ident.conf.
+ *
+ * Without the file there are no rules (a NULL Hba), and the server behaves like
+ * etcd.
+ *
+ * The texts come from the files; nothing here opens a file or looks at the
+ * store, so that every process can use the rules.
+ */
+#ifndef AUTHN_HBA_HBA_H
+#define AUTHN_HBA_HBA_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lib/buf.h"
+#include "lib/bytes.h"
+#include "utils/mmgr.h"
+
+#define HBA_FILE "claviger_hba.conf"
+#define IDENT_FILE "claviger_ident.conf"
+
+typedef enum HbaMethod
+{
+	HBA_TRUST,					/* any password; without one, the rule's one user */
+	HBA_CERT,					/* the client's certificate */
+	HBA_PASSWORD,				/* the password that is stored in the server, then a token */
+	HBA_TOKEN,					/* a token of the server, but no login */
+	HBA_PEER,					/* the operating system's user behind a Unix socket */
+	HBA_REJECT,
+	HBA_MODULE
+} HbaMethod;
+
+/* Where a connection comes from. */
+typedef struct HbaOrigin
+{
+	bool		is_local;		/* a Unix socket */
+	bool		is_console;		/* a listener of listen_console */
+	bool		is_tls;
+	bool		is_plain;		/* neither: the listener takes both, and the client has not
+								 * begun; then only the type host fits */
+	uint8_t		address[16];	/* IPv6; IPv4 as ::ffff:a.b.c.d */
+} HbaOrigin;
+
+typedef struct HbaRule
+{
+	int			line;
+	int			method_column;
+	Bytes		text;			/* as in the file */
+	HbaMethod	method;
+	const char *module;			/* MODULE */
+	Bytes		settings;		/* MODULE: its options, module_setting_add() */
+	const char *map;			/* CERT, PEER: in claviger_ident.conf; NULL: names are equal */
+} HbaRule;
+
+typedef struct Hba Hba;
+
+/*
+ * Parse the texts of both files.  The result is in mcx and has copies of all it
+ * needs.  NULL with one line in error, which names file, line and column.
+ */
+extern Hba *hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error,
+					  size_t error_size);
+
+/* an entry of the setting `modules` */
+typedef struct HbaModule
+{
+	const char *module;
+	Bytes		settings;		/* module_setting_add() */
+} HbaModule;
+
+/*
+ * Parse the setting `modules`: "NAME OPTION=VALUE ...; NAME ...".  The list is
+ * in mcx.  Returns false with a line in error.
+ */
+extern bool hba_parse_modules(const char *text, MemContext *mcx, HbaModule **list,
+							  uint32_t *n, char *error, size_t error_size);
+
+/* The user whom a rule must fit. */
+typedef struct HbaUser
+{
+	Bytes		name;
+	bool		(*has_role) (const struct HbaUser *user, Bytes role);
+	const void *arg;			/* for has_role */
+} HbaUser;
+
+/*
+ * The first rule behind `after` that fits; NULL if none does: then the user is
+ * refused.  after is NULL for the first of all.  The result is also NULL if a
+ * regular expression on the way reaches a limit.
+ */
+extern const HbaRule *hba_find(const Hba *hba, const HbaOrigin *origin,
+							   const HbaUser *user, const HbaRule *after);
+
+/* The next rule that fits the origin, whatever the user. */
+extern const HbaRule *hba_next(const Hba *hba, const HbaOrigin *origin,
+							   const HbaRule *after);
+
+/* The next of all rules, to show them; after: NULL for the first. */
+extern const HbaRule *hba_next_rule(const Hba *hba, const HbaRule *after);
+
+/* The next rule with a module; after: NULL for the first. */
+extern const HbaRule *hba_next_module(const Hba *hba, const HbaRule *after);
+extern bool hba_has_method(const Hba *hba, HbaMethod method);
+/* Does a rule have a user of the form +role? */
+extern bool hba_names_roles(const Hba *hba);
+/* The same for one role. */
+extern bool hba_names_role(const Hba *hba, Bytes role);
+
+/* The user of a rule for exactly one user, by name; else empty. */
+extern Bytes hba_only_user(const HbaRule *rule);
+
+/*
+ * Add the users that a name is mapped to, as buf_put_bytes() writes them.
+ * system is a name with its kind before it: "CN:alice", "DNS:host.example",
+ * "URI:spiffe://x", "email:a@b", "OS:alice".  Without a map, a CN and a user of
+ * the operating system are themselves.  Returns false if a regular expression
+ * reaches a limit; then the caller must give the connection no user.
+ */
+extern bool hba_map(const Hba *hba, const HbaRule *rule, Bytes system, Buf *users);
+
+extern const char *hba_method_name(const HbaRule *rule);
+
+/* Read an address as in a rule, without a length.  Returns false if it is none. */
+extern bool hba_parse_address(const char *text, uint8_t address[16]);
+extern bool hba_address_is_ipv4(const uint8_t address[16]);
+
+#endif							/* AUTHN_HBA_HBA_H */

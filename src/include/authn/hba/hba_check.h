@@ -1,0 +1,92 @@
+/*
+ * hba_check.h
+ *	  The host rules in force, and what they permit.
+ *
+ *	files --postmaster--> rules_take() --fork--> backends, authenticator
+ *	                  \-- PUBLISHED_RULES --at a reload--> rules_take()
+ *
+ * Without claviger_hba.conf there are no rules, and the server behaves like
+ * etcd: the CN of a certificate counts if client_cert_auth is on, and everybody
+ * may log in from everywhere.
+ */
+#ifndef AUTHN_HBA_HBA_CHECK_H
+#define AUTHN_HBA_HBA_CHECK_H
+
+#include <stdbool.h>
+
+#include "authn/hba/hba.h"
+#include "common/identity.h"
+#include "lib/buf.h"
+#include "storage/cow/store.h"
+
+/*
+ * Make the text that rules_take() reads.  has_rules: claviger_hba.conf exists.
+ * modules: the setting of this name.
+ */
+extern void rules_encode(bool has_rules, Bytes rules, Bytes maps, Bytes modules,
+						 Buf *out);
+
+/*
+ * Put rules into force in this process.  On a mistake returns false with a line
+ * in error, and the old rules stay.  All results of the functions below are
+ * then void.
+ */
+extern bool rules_take(Bytes text, char *error, size_t error_size);
+
+/*
+ * Backend: the rules of this process are those of this reload generation
+ * (storage/ipc/control.h).
+ */
+extern void rules_set_generation(uint64_t reload_generation);
+/* False if they may be older than the last reload. */
+extern bool rules_are_up_to_date(void);
+
+/* NULL: there are none. */
+extern const Hba *rules_current(void);
+
+/* The setting `modules`, as it is in force. */
+extern const char *rules_modules(void);
+
+/* The module at this place of the setting `modules`; NULL: there are no more. */
+extern const HbaModule *rules_hook(uint32_t i);
+
+/*
+ * The first rule behind `after` for a user who comes from there; see
+ * hba_find().  The roles of who are those of the grant, or of the stored user.
+ */
+extern const HbaRule *rules_find(const StoreVersion *v, const HbaOrigin *origin,
+								 const Identity *who, const HbaRule *after);
+
+/*
+ * May the module of this rule let this user in?  No earlier rule may decide
+ * about the user: each one that fits must name a module that was asked as well,
+ * and has answered "not mine".  Asked were those that fit the user `shown`;
+ * NULL: all, because a token shows no name.
+ */
+extern bool rules_permit_grant(const StoreVersion *v, const HbaOrigin *origin,
+							   const Identity *who, const Identity *shown,
+							   const HbaRule *rule);
+
+/* May a client that comes from there use a token of this user? */
+extern bool rules_permit_token(const StoreVersion *v, const HbaOrigin *origin,
+							   const Identity *who);
+
+/*
+ * The user of a connection that shows no token: whom its certificate, the
+ * operating system or a rule with trust names.  names: system names as
+ * hba_map() takes them, written by buf_put_bytes().  The user is appended to
+ * `user`; nothing: there is none.
+ */
+extern void rules_connection_user(const StoreVersion *v, const HbaOrigin *origin,
+								  Bytes names, Buf *user);
+
+/*
+ * Does a rule need the names of certificates, or of the operating system's
+ * users?
+ */
+extern bool rules_need(HbaMethod method);
+
+/* Can a change of roles change which rule decides? */
+extern bool rules_name_roles(void);
+
+#endif							/* AUTHN_HBA_HBA_CHECK_H */

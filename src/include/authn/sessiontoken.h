@@ -1,0 +1,89 @@
+/*
+ * sessiontoken.h
+ *	  The credentials of this connection that the authenticator has accepted.
+ *
+ * This table is the backend's side of the session authorizations
+ * (authn/sessionauth.h): each entry has the same slot number in both.  The backend
+ * keeps the authenticator's reply here, so that later requests need not ask
+ * again.  The caller checks an identity with token_is_valid() for each request.
+ *
+ * An entry is for a token, or for the user of the connection if modules must
+ * add their policy to that user (credentials_need_check()).
+ *
+ * Thread: the event loop.
+ */
+#ifndef AUTHN_SESSIONTOKEN_H
+#define AUTHN_SESSIONTOKEN_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "authn/authmsg.h"
+#include "authn/identity.h"
+
+/*
+ * Ends the running requests with these credentials, because the authenticator
+ * has revoked them or cannot revoke them any more.  It may call the functions
+ * below.
+ */
+typedef void (*SessionTokenEndFn) (const Credentials *credentials);
+
+/* Are both for the same entry?  Compares the texts in constant time. */
+extern bool credentials_equal(const Credentials *a, const Credentials *b);
+
+/*
+ * Returns NULL if the authenticator has not accepted the credentials, or too
+ * long ago.  The identity is valid until the table changes.
+ *
+ * *is_due is true for one caller each time that the authenticator should check
+ * them again in the background.  That check keeps a simple token alive, and
+ * finds out if the key of a JWT was removed.
+ */
+extern const Identity *sessiontoken_find(const Credentials *credentials,
+										 bool *is_due);
+
+/*
+ * The slot for a request to the authenticator, 0 to PROOF_TOKENS - 1.  New
+ * credentials may evict the least recently used ones.
+ */
+extern uint32_t sessiontoken_assign(const Credentials *credentials,
+									SessionTokenEndFn end);
+
+/*
+ * Keep the authenticator's reply.  After an error the credentials are not found
+ * any more.  Returns true if the caller must end the running requests with
+ * them: nobody would revoke these later, or their permissions have changed.
+ */
+extern bool sessiontoken_keep(const Credentials *credentials,
+							  const Verdict *reply);
+
+/* The authenticator has revoked the session authorization in this slot. */
+extern void sessiontoken_revoke(uint32_t slot, SessionTokenEndFn end);
+
+/*
+ * Hits.  A backend that finds a token in shared memory serves the read at once,
+ * and has the authenticator check the token in the background.  Until that
+ * check succeeds, the token is provisional: it has no session authorization, so
+ * the authenticator cannot revoke it, and sessiontoken_find() does not find it.
+ */
+
+/* False if too many checks of other hits are under way. */
+extern bool sessiontoken_may_hit(const Credentials *credentials);
+
+/*
+ * Note a hit, after sessiontoken_may_hit().  Returns true if the caller must
+ * start the check, and call sessiontoken_end_hit() with its result.
+ */
+extern bool sessiontoken_begin_hit(const Credentials *credentials,
+								   const Identity *identity,
+								   SessionTokenEndFn end);
+extern void sessiontoken_end_hit(const Credentials *credentials, uint32_t slot,
+								 bool is_accepted, SessionTokenEndFn end);
+
+extern bool sessiontoken_is_provisional(const Credentials *credentials);
+
+/* End the provisional tokens whose identities do not pass. */
+extern void sessiontoken_review(bool (*passes) (const Identity *identity),
+								SessionTokenEndFn end);
+
+#endif							/* AUTHN_SESSIONTOKEN_H */

@@ -1,0 +1,182 @@
+/*
+ * authstore.h
+ *	  Users and roles in store memory, and the operations that change them.
+ *
+ * Users and roles are immutable items of the trees draft->users and
+ * draft->roles; a change makes a new item and retires the old.  A user holds
+ * role *names*: a grant to a role changes that role's item only.
+ *
+ * Credential revision: each user has the auth revision at which its credentials
+ * were last set (by adding the user or by a new password).  A token has the
+ * credential revision of its user at login, and is refused when they differ.
+ * So when a user is deleted, added again or gets a new password, only the
+ * tokens of this user become invalid, and at once.
+ *
+ * Rules and errors: doc/reference/etcd-auth.md 1, 2, 6, 7.
+ */
+#ifndef AUTHSTORE_AUTHSTORE_H
+#define AUTHSTORE_AUTHSTORE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "authstore/intervaltree.h"
+#include "common/logop.h"
+#include "lib/buf.h"
+#include "storage/cow/store.h"
+#include "utils/errcodes.h"
+
+#define AUTH_ROOT_USER "root"
+#define AUTH_ROOT_ROLE "root"
+
+/*
+ * Predefined roles.  Like root they work by their names, whether or not such a
+ * role was added.  Each permits some calls that otherwise need the role root.
+ */
+#define AUTH_ROLE_SNAPSHOT "clav_snapshot"	/* Snapshot */
+#define AUTH_ROLE_COMPACT "clav_compact"	/* Compact, Defragment */
+#define AUTH_ROLE_CONSOLE "clav_console"	/* using the console */
+#define AUTH_ROLE_STATUS "clav_status"	/* tables about the server; hashes of readable data */
+
+#define AUTH_MAX_NAME_BYTES 1024
+#define AUTH_MAX_PASSWORD_BYTES 1024
+#define AUTH_MAX_PHC_BYTES 255
+#define AUTH_SCHEME_BYTES 48
+
+typedef struct UserEntry
+{
+	CowItem		item;			/* the name */
+	uint64_t	cred_rev;
+	uint32_t	size;			/* of the whole item */
+	uint32_t	nroles;
+	uint64_t	phc_nonce;		/* the hash is encrypted: authstore/hashcipher.h */
+	uint32_t	phc_crc;		/* CRC32C of the plain hash, by which members compare it.
+								 * Tells nothing without the salt. */
+	uint32_t	phc_offset;		/* from the start of the item */
+	uint32_t	phc_len;		/* 0: no password can match */
+	uint32_t	roles_offset;	/* up to the end of the item, nroles times: u32 length,
+								 * bytes; sorted */
+	bool		no_password;
+	bool		is_admin;		/* holds the role root */
+	char		phc_scheme[AUTH_SCHEME_BYTES];	/* what stands before the salt, such as
+												 * "$argon2id$v=19$m=65536,t=3,p=1"; may be cut */
+} UserEntry;
+
+typedef struct RoleEntry
+{
+	CowItem		item;			/* the name */
+	uint32_t	size;
+	CowTree		perms;			/* PermEntry, by (key, range_end) */
+	PermTree	read;			/* intervals that may be read */
+	PermTree	write;
+	CowTree		limits;			/* ByteLimit, by prefix */
+} RoleEntry;
+
+/* The role's users may fill a prefix up to max_bytes (doc/design/owners.md). */
+typedef struct ByteLimit
+{
+	CowItem		item;			/* the prefix; may be empty */
+	int64_t		max_bytes;		/* not negative */
+	uint8_t		prefix[];
+} ByteLimit;
+
+/* ---- looking ---- */
+extern const UserEntry *auth_user(const StoreVersion *v, Bytes name);
+/* root, and the predefined roles above */
+extern bool auth_role_is_predefined(Bytes role);
+/* Can a user get this role?  Those above can be had without being added. */
+extern bool auth_role_is_known(const StoreVersion *v, Bytes name);
+extern const RoleEntry *auth_role(const StoreVersion *v, Bytes name);
+
+/*
+ * The password hash of a user.  out has room for AUTH_MAX_PHC_BYTES.  Not in a
+ * sealed backend, which can only read the encrypted text.
+ */
+extern Bytes user_phc(const UserEntry *user, uint8_t *out);
+extern Bytes user_encrypted_phc(const UserEntry *user);
+
+/* a walk over a sorted list of role names, as in a user and in an Identity */
+typedef struct RoleNameCursor
+{
+	const uint8_t *pos;
+	const uint8_t *end;
+} RoleNameCursor;
+
+/* A cursor at the first of these names.  An empty list may have no data. */
+static inline RoleNameCursor
+role_names_begin(Bytes names)
+{
+	return (RoleNameCursor) {names.data, names.len == 0 ? names.data : names.data + names.len};
+}
+extern RoleNameCursor user_roles(const UserEntry *user);
+extern bool role_names_next(RoleNameCursor *cursor, Bytes *name);
+extern bool role_names_contain(RoleNameCursor names, Bytes role);
+extern bool user_has_role(const UserEntry *user, Bytes role);
+
+/*
+ * Do the limits on leases and bytes bind this identity, which authorize() has
+ * accepted?  Not if it has the role root, or while authentication is off.  If
+ * they do, *roles gets its roles; roles may be NULL.
+ */
+extern bool auth_is_limited(const StoreVersion *v, const Identity *identity,
+							RoleNameCursor *roles);
+
+/*
+ * a walk over a role's permissions as granted, sorted by key, then range_end
+ */
+typedef struct RolePermCursor
+{
+	CowCursor	cursor;
+	const CowItem *item;
+} RolePermCursor;
+extern void role_perms_begin(const RoleEntry *role, RolePermCursor *cursor);
+extern bool role_perms_next(RolePermCursor *cursor, uint32_t *perm_type,
+							KeyRange *range);
+/* The permission for exactly this range, if any.  perm_type may be NULL. */
+extern bool role_find_perm(const RoleEntry *role, const KeyRange *range,
+						   uint32_t *perm_type);
+
+/* ---- changing (Thread: apply) ---- */
+
+/*
+ * Callbacks for each change, so that the tables follow. entry NULL means
+ * deleted. on_auth is called when auth was enabled or disabled, or the
+ * revision has changed.
+ */
+typedef struct AuthSink
+{
+	void		(*on_user) (void *arg, Bytes name, const UserEntry *entry);
+	void		(*on_role) (void *arg, Bytes name, const RoleEntry *entry);
+	void		(*on_auth) (void *arg, const StoreVersion *draft);
+	/* the tokens of this user are void; an empty name means all users */
+	void		(*on_tokens_void) (void *arg, Bytes user);
+	void	   *arg;
+} AuthSink;
+
+/*
+ * Carry out one LOGOP_AUTH_*, LOGOP_USER_* or LOGOP_ROLE_*.  The caller has
+ * authorized it.  Returns the etcd error, and then nothing is changed.
+ */
+extern ErrCode auth_apply(StoreVersion *draft, const LogOp *op,
+						  const AuthSink *sink);
+
+/* ---- records: how tables and the log's snapshots keep a user or a role ---- */
+extern void user_encode(const UserEntry *user, Buf *out);
+/* the same with this text for the password hash */
+extern void user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out);
+extern void role_encode(const RoleEntry *role, Buf *out);
+/*
+ * Add to the draft.  False if the record is not sound; then the server must
+ * not start.  Without a draft the record is only checked.
+ */
+extern bool user_load(StoreVersion *draft, Bytes name, Bytes record);
+extern bool role_load(StoreVersion *draft, Bytes name, Bytes record);
+
+/*
+ * Thread: loader.  Put a record of the table "auth" into the draft: whether
+ * authentication is on, or its revision.  Returns NULL, or why the record is not
+ * sound.
+ */
+extern const char *auth_load(StoreVersion *draft, Bytes key, Bytes record);
+
+#endif							/* AUTHSTORE_AUTHSTORE_H */

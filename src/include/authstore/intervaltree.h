@@ -1,0 +1,68 @@
+/*
+ * intervaltree.h
+ *	  Copy-on-write interval tree: the key ranges that are granted.
+ *
+ * A balanced binary tree in store memory, ordered by (key, range_end).  Each
+ * node knows the greatest end in its subtree.  An insert or delete copies one
+ * path: O(log n).  The tree answers one question: among the ranges that begin
+ * at or before a key, how far does the furthest reach?
+ */
+#ifndef AUTHSTORE_INTERVALTREE_H
+#define AUTHSTORE_INTERVALTREE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/keyrange.h"
+
+typedef struct PermNode PermNode;
+
+typedef struct PermTree
+{
+	const PermNode *root;
+	uint64_t	nnodes;
+} PermTree;
+
+/* how far grants reach: nowhere, up to (not including) end, or without end */
+typedef struct PermReach
+{
+	enum
+	{
+		REACH_NOTHING,
+		REACH_END,
+		REACH_OPEN
+	}			kind;
+	Bytes		end;			/* REACH_END; point grant k ends at k + 0x00 */
+	bool		end_plus_zero;	/* true: the end is `end` followed by 0x00 */
+} PermReach;
+
+/*
+ * Thread: apply.  The tree copies the range's bytes.  A range is in the tree
+ * at most once: inserting it again changes nothing. permtree_delete() returns
+ * false if the range is not there.  Empty ranges must not be inserted.
+ */
+extern void permtree_insert(PermTree *tree, const KeyRange *range);
+extern bool permtree_delete(PermTree *tree, const KeyRange *range);
+extern void permtree_drop(PermTree *tree);
+
+/* Thread: apply.  A new tree of ranges sorted by (key, range_end), in O(n). */
+extern void permtree_build(PermTree *tree, const KeyRange *ranges, size_t n);
+
+/* the greatest end among intervals that begin at or before key */
+extern PermReach permtree_reach(const PermTree *tree, Bytes key,
+								bool key_plus_zero);
+
+/*
+ * Do the ranges of several trees together cover this range without a
+ * gap?  Ranges that touch count together; a grant of the key k reaches to k +
+ * 0x00.  An empty range (begin not before end) is covered if its begin is, as in
+ * etcd (doc/reference/etcd-auth.md 5).
+ */
+extern bool permtree_union_covers(const PermTree *const *trees, uint32_t n,
+								  const KeyRange *range);
+
+/* check order, balance and greatest ends; NULL if sound, else what is wrong */
+extern const char *permtree_check(const PermTree *tree);
+
+#endif							/* AUTHSTORE_INTERVALTREE_H */

@@ -1,0 +1,120 @@
+/*
+ * simpletoken.h
+ *	  The logins behind simple tokens, as replicated state in the store.
+ *
+ * A login is named by the log index of its entry, which is also the second
+ * part of its token (authn/token_simple.h).  It ends in one of three ways:
+ *
+ *	expired, or displaced	it is removed; requests that run with it go on
+ *	revoked					it is removed, and authorize() refuses its index
+ *	void					its user has new credentials, or auth was disabled
+ *
+ * The authenticators measure idle time, and say through the log what has been
+ * used and what has expired (authn/authenticator/token_ttl.c).  doc/design/tokens.md has
+ * the reasons.
+ */
+#ifndef AUTHSTORE_SIMPLETOKEN_H
+#define AUTHSTORE_SIMPLETOKEN_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/logop.h"
+#include "lib/buf.h"
+#include "storage/cow/store.h"
+
+/* revocations that are remembered one by one; part of the state machine */
+#define LOGIN_MAX_REVOKED 1024
+#define LOGIN_ROW_KEY_BYTES 16
+
+typedef struct SimpleToken
+{
+	/* the same on all members */
+	uint64_t	index;
+	uint8_t		hash[TOKEN_HASH_BYTES];
+	Identity	owner;			/* IDENTITY_TOKEN or IDENTITY_GRANT */
+	uint32_t	ttl_sec;		/* time without use after which it expires */
+	int64_t		expires_s;		/* end even if used, since 1970; 0: none */
+	int64_t		issued_ms;		/* since 1970, by the clock of its issuer */
+	int64_t		used_age_ms;	/* its age at the last reported use */
+	uint64_t	used_index;		/* log index of that report, or of the login */
+
+	/* of this member, for its authenticator; apply decides nothing by them */
+	int64_t		born_ms;		/* CLOCK_MONOTONIC: not made later than this */
+	bool		is_inherited;	/* it was on disk when the server started */
+} SimpleToken;
+
+/* ---- looking; results are valid while the version is pinned ---- */
+
+extern const SimpleToken *login_find(const StoreVersion *v, uint64_t index);
+/* The first login with a greater index, or NULL. */
+extern const SimpleToken *login_after(const StoreVersion *v, uint64_t index);
+/* Reads all logins, so it is for administrators only. */
+extern const SimpleToken *login_find_hash(const StoreVersion *v,
+										const uint8_t hash[TOKEN_HASH_BYTES]);
+/* How many logins were made or used after the last use of this one. */
+extern uint64_t login_count_fresher(const StoreVersion *v, const SimpleToken *login);
+/* Must requests that run with this login end?  False for index 0. */
+extern bool login_is_revoked(const StoreVersion *v, uint64_t index);
+
+/* ---- changing (Thread: apply) ---- */
+
+typedef struct LoginChange
+{
+	StoreVersion *draft;
+	uint64_t	index;			/* of the log entry */
+	int64_t		now_ms;			/* CLOCK_MONOTONIC, only for born_ms */
+	/* a row of the table "auth" changes; an empty record removes it */
+	void		(*on_row) (void *arg, Bytes key, Bytes record);
+	void	   *arg;
+} LoginChange;
+
+/*
+ * Add the login of a LOGOP_LOGIN.  Where a limit in the entry is reached, the
+ * least recently used logins give way.
+ */
+extern void login_add(const LoginChange *change, const LogOp *op, bool is_inherited);
+/* LOGOP_LOGINS_USED: record each use that is later than the recorded one. */
+extern void login_note_uses(const LoginChange *change, Bytes uses);
+/* LOGOP_LOGINS_EXPIRED: remove each login, unless a later use is recorded. */
+extern void login_expire(const LoginChange *change, Bytes uses);
+/* Returns false if there is no such login. */
+extern bool login_revoke(const LoginChange *change, const uint8_t hash[TOKEN_HASH_BYTES]);
+/* Remove the logins of a stored user; with an empty name, all logins. */
+extern void login_void(const LoginChange *change, Bytes user);
+
+/* ---- rows of the table "auth" ---- */
+
+/* begins zeroed */
+typedef struct LoginWalk
+{
+	uint32_t	kind;			/* of the rows that are being listed */
+	uint64_t	index;			/* of the last one */
+	uint8_t		key[LOGIN_ROW_KEY_BYTES];
+} LoginWalk;
+
+/*
+ * List the rows, for other members.  The record is appended to the buffer; the
+ * key borrows from the walk.  False at the end.
+ */
+extern bool login_walk_next(LoginWalk *walk, const StoreVersion *v, Bytes *key, Buf *record);
+
+/* Does this key of the table belong to this module? */
+extern bool login_owns_row(Bytes key);
+/* Thread: loader.  Returns NULL, or why the record is not sound. */
+extern const char *login_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms);
+/*
+ * The same answer without a store, for a state at applied_index.  Any thread.
+ */
+extern const char *login_check_row(Bytes key, Bytes record, uint64_t applied_index);
+
+/* the name of a token's user, and the roles that a module has given */
+#define TOKEN_MAX_OWNER_BYTES 1024	/* AUTH_MAX_NAME_BYTES */
+
+static inline bool
+simpletoken_owner_fits(Bytes user, Bytes roles)
+{
+	return user.len > 0 && user.len + roles.len <= TOKEN_MAX_OWNER_BYTES;
+}
+
+#endif							/* AUTHSTORE_SIMPLETOKEN_H */

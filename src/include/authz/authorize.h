@@ -1,0 +1,122 @@
+/*
+ * authorize.h
+ *	  The one function that decides whether a request is permitted.
+ *
+ * The backend calls it before it proposes an operation.  Apply calls it again
+ * with the same list, on the state that the operation changes.  A kind of
+ * request without a row in rpclist.h is refused before it gets here.
+ *
+ * Order of checks: doc/reference/etcd-auth.md 8.
+ */
+#ifndef AUTHZ_AUTHORIZE_H
+#define AUTHZ_AUTHORIZE_H
+
+#include "common/logop.h"
+#include "storage/cow/store.h"
+#include "utils/errcodes.h"
+#include "utils/mmgr.h"
+
+typedef enum AccessNeed
+{
+	NEED_NOBODY,				/* open to every client, also without a user */
+	NEED_ANY_NAME,				/* any user, and a verified certificate whose
+								 * name no user has */
+	NEED_IDENTITY,				/* any user who exists */
+	NEED_ADMIN,
+	NEED_READ,					/* on range */
+	NEED_WRITE,					/* on range */
+	NEED_SELF_OR_ADMIN,			/* name is the caller */
+	NEED_ROLE_OR_ADMIN,			/* the caller holds the role `name` */
+	NEED_LEASE_WRITE,			/* WRITE on every key attached to lease; range
+								 * is the key to attach, if any */
+	NEED_LEASE_READ,
+	NEED_EVERY_LEASE_READ,		/* READ on all keys attached to any lease */
+	NEED_INTERNAL,				/* the server itself, also while auth is off */
+	NEED_REFUSED				/* never permitted: an unknown kind; the
+								 * last one */
+} AccessNeed;
+
+typedef struct AccessOp
+{
+	AccessNeed	need;
+	KeyRange	range;
+	Bytes		name;
+	int64_t		lease;
+} AccessOp;
+
+typedef struct AccessList
+{
+	AccessOp   *ops;
+	uint32_t	n;
+	uint32_t	cap;
+	const LogOp *op;			/* for the audit: what is to be changed; NULL: it only reads */
+	const KeyRange *scan;		/* for the audit: the console reads the permitted keys of
+								 * this range; NULL: none */
+	MemContext *mcx;
+} AccessList;
+
+extern void access_init(AccessList *list, MemContext *mcx);
+extern void access_add(AccessList *list, AccessNeed need);
+extern void access_add_range(AccessList *list, AccessNeed need,
+							 const KeyRange *range);
+extern void access_add_name(AccessList *list, AccessNeed need, Bytes name);
+extern void access_add_lease(AccessList *list, AccessNeed need, int64_t lease);
+
+/*
+ * The rights that a key-value operation needs, nested transactions included.  Never
+ * leaves the list empty; an unknown kind becomes NEED_REFUSED.
+ */
+extern void access_add_kvop(AccessList *list, const KvOp *op);
+/* what a log operation needs; apply uses this, and so does the backend */
+extern void access_add_logop(AccessList *list, const LogOp *op);
+
+/*
+ * Is the identity permitted to do everything in the list, on this
+ * version?  Returns ERR_NONE, or the error of the first check that fails.  The
+ * caller has pinned v (or is apply).
+ *
+ * If token_is_valid() refuses the identity, the
+ * result is ERR_INVALID_AUTH_TOKEN.  IDENTITY_INTERNAL may do everything but
+ * NEED_REFUSED.  An empty list is refused; use NEED_NOBODY for what is open to
+ * every client.
+ */
+extern ErrCode authorize(const StoreVersion *v, const Identity *identity,
+						 const AccessList *list);
+
+/*
+ * v permits the identity to read the range, and so did an earlier version whose
+ * nperm_changes was `since`.  Did all states between them permit it, too?  Never
+ * true if one did not; authstore/permhistory.c says when the result errs the
+ * other way.
+ */
+extern bool authorize_read_since(const StoreVersion *v, uint64_t since,
+								 const Identity *identity,
+								 const KeyRange *range);
+
+/* a permission of a role */
+typedef struct AccessGrant
+{
+	Bytes		role;			/* empty: the need was met without a grant */
+	KeyRange	range;			/* the role root has none: it may do everything */
+} AccessGrant;
+
+typedef struct AccessReport
+{
+	const AccessOp *failed;		/* of the list; NULL: no need has failed */
+	uint32_t	ngrants;		/* needs that were met before that */
+	const AccessGrant *grants;	/* one for each of them */
+} AccessReport;
+
+/*
+ * The same decision, with the reasons.  Where several grants together cover a
+ * range, the report names the one that holds the first key and reaches
+ * furthest; for a lease, the one that holds its first key.
+ *
+ * The report borrows from v and from the list; its array is allocated in
+ * list->mcx.  It walks over all permissions of the user, so it is too slow for
+ * every request.
+ */
+extern ErrCode authorize_report(const StoreVersion *v, const Identity *identity,
+								const AccessList *list, AccessReport *report);
+
+#endif							/* AUTHZ_AUTHORIZE_H */

@@ -1,0 +1,23 @@
+/*
+ * valueref.h
+ *	  An answer that points to keys and values in the store instead of copying them.
+ *
+ *	body   | Loan | Loan | ... | the fields, without the bytes of the loans |
+ *
+ * The apply thread makes such a body (state/mvcc/valueref.c).  The backend that has asked
+ * puts the answer together in its own memory (request/result.c).
+ */
+#ifndef COMMON_VALUEREF_H
+#define COMMON_VALUEREF_H
+
+#include <stddef.h>
+
+#include "lib/bytes.h"
+
+typedef struct Loan
+{
+	size_t		offset;			/* in the fields; ascending */
+	Bytes		bytes;			/* store memory, to be inserted there */
+} Loan;
+
+#endif							/* COMMON_VALUEREF_H */

@@ -1,0 +1,86 @@
+/*
+ * conn.h
+ *	  One connection as a stream of bytes, plain or TLS.
+ *
+ * Never blocks.  Used by a backend, which owns exactly one, and by peer/.
+ */
+#ifndef NET_CONN_H
+#define NET_CONN_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/buf.h"
+#include "lib/bytes.h"
+
+typedef struct TlsContext TlsContext;
+typedef struct Conn Conn;
+
+typedef enum ConnResult
+{
+	CONN_OK,
+	CONN_WANT_READ,				/* call again when readable */
+	CONN_WANT_WRITE,
+	CONN_CLOSED,				/* the peer has closed */
+	CONN_FAILED					/* conn_error() says why */
+} ConnResult;
+
+/*
+ * Takes over fd, which becomes non-blocking. tls is NULL for a connection
+ * without TLS.
+ */
+extern Conn *conn_create(int fd, TlsContext *tls);
+/*
+ * Call before the handshake of a connection with TLS, if its client may also
+ * connect without.  The handshake finds out, and conn_is_tls() tells
+ * afterwards.
+ */
+extern void conn_allow_plain(Conn *conn);
+/*
+ * The same for a client of PostgreSQL's protocol, which may also ask for TLS in
+ * clear (SSLRequest).
+ */
+extern void conn_allow_tls_request(Conn *conn);
+/* Call before the handshake of a dialled connection: the certificate must name this host. */
+extern void conn_expect_host(Conn *conn, const char *host);
+extern void conn_destroy(Conn *conn);	/* sends close_notify if it can */
+extern int	conn_fd(const Conn *conn);
+
+/* CONN_OK at once without TLS */
+extern ConnResult conn_handshake(Conn *conn);
+extern ConnResult conn_read(Conn *conn, void *data, size_t size, size_t *got);
+extern ConnResult conn_write(Conn *conn, const void *data, size_t size,
+							 size_t *sent);
+/* true if OpenSSL holds bytes that epoll does not report */
+extern bool conn_has_pending(const Conn *conn);
+
+extern const char *conn_error(const Conn *conn);
+extern bool conn_is_tls(const Conn *conn);
+/* "h2", "http/1.1" or "" */
+extern const char *conn_alpn(const Conn *conn);
+/*
+ * the CN of the verified client certificate with client_cert_auth, else empty
+ */
+extern Bytes conn_common_name(const Conn *conn);
+/*
+ * Append the names in the client's verified certificate, each written by
+ * buf_put_bytes(): "CN:alice", "DNS:host.example", "URI:spiffe://x",
+ * "email:a@b".
+ */
+extern void conn_certificate_names(const Conn *conn, Buf *names);
+/* true if the client has shown a certificate, even without client_cert_auth */
+extern bool conn_has_certificate(const Conn *conn);
+/* The other side's certificate, borrowed; NULL unless a trusted CA vouches for it. */
+extern struct x509_st *conn_verified_certificate(const Conn *conn);
+/* When the first certificate of its chain expires; INT64_MAX if none was verified. */
+extern int64_t conn_valid_until_s(const Conn *conn);
+/* see tls_session_is_still_good(); always true without TLS */
+extern bool conn_is_still_good(const Conn *conn, TlsContext *now);
+/* "127.0.0.1:5000", "unix" */
+extern const char *conn_peer_name(const Conn *conn);
+
+/* Accept output only while the kernel has less than this to send.  TCP only. */
+extern void conn_limit_unsent(Conn *conn, int bytes);
+
+#endif							/* NET_CONN_H */

@@ -1,0 +1,140 @@
+/*
+ * tls.h
+ *	  The TLS settings of a port as one checked context.
+ *
+ * The postmaster makes the context at start and on reload, before it forks the
+ * backends that use it.  So a backend reads no files.  The context contains no
+ * private key; its handshakes ask the signer (provider.h).  A mistake (missing
+ * file, key that does not fit, bad CRL) is reported with file and reason, and
+ * the earlier context stays in force.
+ *
+ * As in etcd, a client must show a certificate if there is a trusted_ca_file.
+ * Its CN is an identity only with client_cert_auth.  client_cert_auth without a
+ * trusted_ca_file is refused, because any public CA could then issue a
+ * certificate for "root".
+ */
+#ifndef NET_TLS_TLS_H
+#define NET_TLS_TLS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "net/conn.h"
+#include "net/tls/expiry.h"
+#include "net/tls/signing.h"
+
+typedef enum TlsRole
+{
+	TLS_SERVES_CLIENTS,
+	/*
+	 * A context for peers contains its private key.  Without cert_file it gets
+	 * a self-signed certificate that exists only in memory.
+	 */
+	TLS_ACCEPTS_PEERS,
+	TLS_DIALS_PEERS
+} TlsRole;
+
+/* the settings that name the files, for messages */
+typedef struct TlsSettingNames
+{
+	const char *cert;
+	const char *key;
+	const char *ca;
+	const char *crl;
+} TlsSettingNames;
+
+typedef struct TlsOptions
+{
+	TlsRole		role;
+	const TlsSettingNames *names;	/* NULL: those of the client port */
+	const char *cert_file;
+	const char *key_file;
+	const char *trusted_ca_file;
+	const char *crl_file;
+	bool		client_cert_auth;
+	const char *allowed_hostnames;	/* commas; one must match a SAN */
+	const char *cipher_suites;	/* commas; IANA or OpenSSL names */
+	const char *min_version;
+	const char *max_version;
+
+	/* for peers only: tls_context_trust() leaves these out */
+	const char *allowed_common_names;	/* commas; one must be the CN */
+	bool		needs_server_usage; /* even of the side that dials */
+} TlsOptions;
+
+/*
+ * On a mistake returns NULL with one line in error.  Strings may be NULL or
+ * empty.  The context keeps no pointer to options.
+ */
+extern TlsContext *tls_context_create(const TlsOptions *options, char *error,
+									  size_t error_size);
+/* of its certificate's key: see signing.h */
+extern bool tls_key_id(const TlsContext *tls, uint8_t id[SIGNING_ID_BYTES]);
+/*
+ * The private key of the certificate in tls, from key_file; the caller frees
+ * it.  NULL and a line in error when something is wrong.  Not for a process
+ * that talks to clients, nor for the postmaster, from which those inherit their
+ * memory.
+ */
+extern struct evp_pkey_st *tls_load_key(const TlsContext *tls,
+										const TlsOptions *options, char *error,
+										size_t error_size);
+/*
+ * the dates of all loaded certificates and lists; lives as long as the context
+ */
+extern Validity *tls_context_validity(TlsContext *tls);
+/*
+ * The context's criteria for a client's certificate:
+ * client_cert_auth, the allowed names, the trusted CAs and the revocation lists.
+ * Valid as long as the context.
+ */
+extern Bytes tls_context_trust(const TlsContext *tls);
+/*
+ * A context for conn_is_still_good() alone, from such a text.  Opens no file.
+ * NULL and a line in error when the text is not valid.
+ */
+extern TlsContext *tls_trust_create(Bytes trust, char *error, size_t error_size);
+/*
+ * Do two files of CAs have a key in common, or has a CA of one issued a CA of
+ * the other?  False if a file cannot be read.
+ */
+extern bool tls_authorities_overlap(const char *path, const char *other_path);
+/* existing connections continue */
+extern void tls_context_destroy(TlsContext *tls);
+
+/*
+ * Do a first handshake, so that backends inherit what OpenSSL sets up in it
+ * (tlswarm.c).  For the postmaster, after it has made the first context.
+ */
+extern void tls_context_warm(TlsContext *tls);
+
+/* ---- for net/conn.c ---- */
+
+/* a session for a new connection, without a BIO; NULL on failure */
+extern struct ssl_st *tls_session_create(TlsContext *tls);
+
+/*
+ * The last CN of the verified certificate, in UTF-8, as Go's crypto/x509 reads
+ * it.  False if client_cert_auth is off or there is no CN.  The caller frees
+ * *name.
+ */
+extern bool tls_session_common_name(const struct ssl_st *ssl, uint8_t **name,
+									size_t *len);
+
+/* See conn_valid_until_s(). */
+extern int64_t tls_session_valid_until_s(const struct ssl_st *ssl);
+
+/* See conn_certificate_names(). */
+extern void tls_session_names(const struct ssl_st *ssl, Buf *names);
+
+/*
+ * For connections that exist during a reload: would the new settings accept
+ * the client's certificate, and treat its name in the same way?
+ */
+extern bool tls_session_is_still_good(TlsContext *now, const struct ssl_st *ssl);
+
+/* the reason of the last failure as one line; empties OpenSSL's error queue */
+extern void tls_error_text(char *text, size_t size);
+
+#endif							/* NET_TLS_TLS_H */

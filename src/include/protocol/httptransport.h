@@ -1,0 +1,133 @@
+/*
+ * httptransport.h
+ *	  The interface between the two halves of an HTTP exchange.
+ *
+ * A carrier moves one request and its answer over a connection: the HTTP/1.1
+ * session of gateway/, or a stream of HTTP/2 in rpc/.  A handler makes the
+ * answer: protocol/http/route.c.  Both run in one process and one thread.
+ *
+ *	carrier                        handler
+ *	head is complete ------------> begin
+ *	a piece of the body ---------> body      (as often as there are pieces)
+ *	the body is complete --------> end_of_body
+ *	         respond <------------
+ *	         write   <------------           (as often as it likes)
+ *	         end     <------------
+ *	the loop comes round --------> turn
+ *	it is over, or gone ---------> destroy
+ *
+ * The handler may answer from within any of these calls, or later.  After
+ * end() it does not use the carrier again, but may still receive more of the
+ * body.  destroy() comes exactly once, and never while the handler calls the
+ * carrier.  If it comes before end(), nobody waits for the answer any more.
+ */
+#ifndef PROTOCOL_HTTPTRANSPORT_H
+#define PROTOCOL_HTTPTRANSPORT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/bytes.h"
+#include "utils/errcodes.h"
+#include "utils/mmgr.h"
+
+/* of a request, whichever way it came */
+#define HTTP_MAX_HEAD_BYTES 65536
+#define HTTP_MAX_FIELDS 256
+
+typedef struct HttpField
+{
+	Bytes		name;			/* in lower case */
+	Bytes		value;			/* without blanks around it */
+} HttpField;
+
+/* the carrier has checked all of it */
+typedef struct HttpHead
+{
+	Bytes		method;
+	Bytes		target;			/* begins with '/', or is "*" */
+	Bytes		host;			/* as sent, with its port; empty: not sent */
+	HttpField  *fields;			/* without Host and what frames the body */
+	uint32_t	nfields;
+	int64_t		body_bytes;		/* -1: not known before its end */
+	/*
+	 * The request asks for a WebSocket.  If the handler answers with 101, each
+	 * write() is one message, and the messages of the client are the body.  It
+	 * has no end as long as the client keeps the WebSocket open.
+	 */
+	bool		is_websocket;
+} HttpHead;
+
+/* of the connection; set once */
+typedef struct HttpConn
+{
+	Bytes		common_name;	/* of the verified certificate */
+	bool		is_tls;
+	bool		has_certificate;	/* the client showed one, and it was good */
+	bool		is_loopback;	/* the listener has a loopback address */
+	bool		is_for_metrics; /* a listener of listen_metrics_urls */
+	/* not ERR_NONE: answer every request with this */
+	ErrCode		refuse_with;
+} HttpConn;
+
+typedef struct HttpCarrier HttpCarrier;
+
+typedef struct HttpCarrierOps
+{
+	/*
+	 * Status and fields, once; they are copied.  body_bytes -1: not known.
+	 * To a request that would be a WebSocket status may be 101, without fields.
+	 * The carrier adds the fields that describe the length of the body.
+	 */
+	void		(*respond) (HttpCarrier *carrier, int status,
+							const HttpField *fields, uint32_t nfields,
+							int64_t body_bytes);
+	/* some of the body; copied, never refused */
+	void		(*write) (HttpCarrier *carrier, Bytes data);
+	void		(*end) (HttpCarrier *carrier);
+	/*
+	 * end an incomplete answer, so that the client sees that it is incomplete
+	 */
+	void		(*abort) (HttpCarrier *carrier);
+	/* unsent bytes; SIZE_MAX if the connection has no room for more */
+	size_t		(*backlog) (const HttpCarrier *carrier);
+	/* ask for a call of turn(); it comes later, not from within */
+	void		(*wake) (HttpCarrier *carrier);
+} HttpCarrierOps;
+
+struct HttpCarrier
+{
+	const HttpCarrierOps *ops;
+	const HttpConn *conn;
+	MemContext *mcx;			/* for exchanges; outlives the carrier */
+};
+
+typedef struct HttpExchange HttpExchange;
+
+typedef struct HttpHandlerOps
+{
+	/*
+	 * head is valid until destroy().  This only creates the exchange, and
+	 * start() follows, because the carrier must know the exchange before it is
+	 * answered.
+	 */
+	HttpExchange *(*create) (HttpCarrier *carrier, const HttpHead *head);
+	void		(*start) (HttpExchange *exchange);
+	/* may body() be called?  If not, the carrier keeps the bytes */
+	bool		(*wants_body) (const HttpExchange *exchange);
+	void		(*body) (HttpExchange *exchange, Bytes data);
+	void		(*end_of_body) (HttpExchange *exchange);
+	/* the client may have taken some of the answer, or wake() was called */
+	void		(*turn) (HttpExchange *exchange);
+	/* the server stops: end an answer that would never end by itself */
+	void		(*stop) (HttpExchange *exchange);
+	/* CLOCK_MONOTONIC ms, -1: none */
+	int64_t		(*next_timer_ms) (const HttpExchange *exchange);
+	void		(*on_timer) (HttpExchange *exchange, int64_t now_ms);
+	/* memory for parts of the body */
+	size_t		(*held_bytes) (const HttpExchange *exchange);
+	void		(*destroy) (HttpExchange *exchange);
+} HttpHandlerOps;
+
+#endif							/* PROTOCOL_HTTPTRANSPORT_H */

@@ -1,0 +1,25 @@
+/*
+ * archiver.h
+ *	  Archives the entries that the raft worker applies.
+ *
+ * Without the setting archive_directory, these functions return at once.
+ */
+#ifndef RAFTWORKER_ARCHIVE_ARCHIVER_H
+#define RAFTWORKER_ARCHIVE_ARCHIVER_H
+
+#include "raft/log.h"
+#include "state/apply/apply.h"
+
+/* after the tables are loaded, before an entry is applied */
+extern void archiver_start(const PersistMeta *meta);
+/* after the last entry was applied */
+extern void archiver_stop(void);
+
+/* Thread: apply.  Right after apply_entry(). */
+extern void spool_add(const LogEntry *entry, const ApplyResult *result);
+/* Thread: apply.  Before a batch is answered or given to the tables. */
+extern void spool_end_batch(void);
+/* Thread: persist.  PersistOptions.before_write. */
+extern void spool_sync(void);
+
+#endif							/* RAFTWORKER_ARCHIVE_ARCHIVER_H */

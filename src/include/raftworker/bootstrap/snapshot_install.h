@@ -1,0 +1,28 @@
+/*
+ * snapshot_install.h
+ *	  Puts fetched tables in the place of a member's own.
+ */
+#ifndef RAFTWORKER_BOOTSTRAP_SNAPSHOT_INSTALL_H
+#define RAFTWORKER_BOOTSTRAP_SNAPSHOT_INSTALL_H
+
+#include "raft/log.h"
+#include "storage/bdb/persist.h"
+
+/* ---- while a state is fetched; results are 0 or an errno ---- */
+
+/* Make an empty directory for new tables; its path has PATH_MAX bytes. */
+extern int	swap_begin(const char *data_dir, char *dir);
+/* The files in it are durable: the next start of the worker takes them. */
+extern int	swap_commit(const char *data_dir);
+/* Remove that directory, unless it was committed. */
+extern void swap_abandon(const char *data_dir);
+
+/* ---- at each start of the worker; FATAL on errors ---- */
+
+/* before the tables are opened */
+extern void swap_tables(const char *data_dir);
+/* after they were loaded, and before log and vote are */
+extern void swap_fit_log(const char *data_dir, const LogOptions *options,
+						 const PersistMeta *meta);
+
+#endif							/* RAFTWORKER_BOOTSTRAP_SNAPSHOT_INSTALL_H */

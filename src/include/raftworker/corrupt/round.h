@@ -1,0 +1,88 @@
+/*
+ * round.h
+ *	  One comparison: the digests of the members at one index, and the verdict.
+ */
+#ifndef RAFTWORKER_CORRUPT_ROUND_H
+#define RAFTWORKER_CORRUPT_ROUND_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lib/buf.h"
+#include "raftworker/corrupt/digest.h"
+#include "storage/ipc/raftstatus.h"
+
+typedef enum Standing
+{
+	STANDING_MISSING,			/* no report has come */
+	STANDING_OTHER_RELEASE,		/* the member hashes by another definition */
+	STANDING_UNDECIDED,			/* no majority to hold the digest against */
+	STANDING_EQUAL,				/* to the majority */
+	STANDING_DIFFERS			/* from the majority */
+} Standing;
+
+typedef enum Verdict
+{
+	VERDICT_OPEN,				/* too few voters have reported; they agree */
+	VERDICT_EQUAL,				/* a majority agrees, and no report differs */
+	VERDICT_MINORITY,			/* a majority agrees, and other reports differ */
+	VERDICT_DISPUTED,			/* voters differ; missing ones could decide */
+	VERDICT_SPLIT				/* voters differ; no majority is possible */
+} Verdict;
+
+typedef struct RoundMember
+{
+	uint64_t	id;
+	bool		is_voter;
+	Standing	standing;
+	Digest		digest;			/* if round_has_digest() */
+} RoundMember;
+
+/* Has no pointers, so a copy is complete.  Only round.c changes it. */
+typedef struct Round
+{
+	uint64_t	index;			/* of the log entry; 0: no round */
+	int64_t		at_ms;			/* since 1970, for display */
+	Verdict		verdict;
+	uint32_t	nmembers;
+	RoundMember members[STATUS_MAX_MEMBERS];
+} Round;
+
+typedef enum RoundNews
+{
+	ROUND_MALFORMED,
+	ROUND_NOTHING_NEW,
+	ROUND_CHANGED
+} RoundNews;
+
+extern void round_begin(Round *round, uint64_t index, int64_t at_ms);
+/* All members are added before the first report. */
+extern void round_add_member(Round *round, uint64_t id, bool is_voter);
+/* False if the round has no such member, or has its digest already. */
+extern bool round_report(Round *round, uint64_t id, const Digest *digest);
+
+/* a PEER_FRAME_HASH with all digests that the round has */
+extern void round_encode(const Round *round, Buf *out);
+extern RoundNews round_receive(Round *round, uint64_t from, Bytes frame);
+
+/* NULL: the round has no such member */
+extern const RoundMember *round_member(const Round *round, uint64_t id);
+extern Standing round_table_standing(const Round *round,
+									 const RoundMember *member,
+									 DigestTable table);
+/* the digest of a majority of the voters, or NULL */
+extern const Digest *round_majority(const Round *round);
+
+static inline bool
+round_has_digest(const RoundMember *member)
+{
+	return member->standing >= STANDING_UNDECIDED;
+}
+
+static inline bool
+round_has_difference(const Round *round)
+{
+	return round->verdict >= VERDICT_MINORITY;
+}
+
+#endif							/* RAFTWORKER_CORRUPT_ROUND_H */

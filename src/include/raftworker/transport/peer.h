@@ -1,0 +1,145 @@
+/*
+ * peer.h
+ *	  Connections between the members of a cluster.
+ *
+ * Two members have a stream each way, and each dials the one that it writes to.
+ * A stream carries frames in order.  When it breaks, the frames that it still
+ * held are lost, and it is dialled again.
+ *
+ * A call is a connection of its own for one question with a long answer, such
+ * as a snapshot.  So a call delays no heartbeat.
+ *
+ * Threads of this station accept, dial, and do the handshakes.  The
+ * consensus thread gets a stream only after both sides have proved who they are
+ * and that they belong to one cluster.
+ */
+#ifndef RAFTWORKER_TRANSPORT_PEER_H
+#define RAFTWORKER_TRANSPORT_PEER_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/buf.h"
+#include "lib/bytes.h"
+
+/* A certificate with the URI claviger-peer://HOST:PORT is for that peer URL only. */
+#define PEER_URI_SCHEME "claviger-peer"
+
+/* these numbers stand on the wire */
+typedef enum PeerFrameKind
+{
+	PEER_FRAME_RAFT = 1,		/* engine_message_encode() */
+	PEER_FRAME_PROGRESS = 2,	/* how far the leader has brought each member */
+	PEER_FRAME_HASH = 3,		/* hashes of the sender's state */
+	PEER_FRAME_MATCH = 4		/* the last entry that the receiver has acknowledged */
+} PeerFrameKind;
+
+/* the stream to a member, or why there is none */
+typedef enum PeerState
+{
+	PEER_UNREACHABLE,
+	PEER_CONNECTED,
+	PEER_OTHER_CLUSTER,			/* a member of another cluster has its URL */
+	PEER_SAYS_REMOVED			/* it says that this member was removed */
+} PeerState;
+
+typedef struct PeerAddress
+{
+	uint64_t	id;
+	Bytes		urls;			/* separated by commas */
+	bool		is_removed;
+} PeerAddress;
+
+typedef struct PeerCall PeerCall;
+
+typedef struct PeerOps
+{
+	/*
+	 * A frame has come; it is valid during the call.  False ends the stream.
+	 * The callback may send and pause, but not call peer_set_members().
+	 * Thread: consensus.
+	 */
+	bool		(*on_frame) (uint64_t from, PeerFrameKind kind, Bytes frame);
+
+	/*
+	 * A stream to or from this member is new, so earlier frames may have been
+	 * lost.  Thread: consensus.
+	 */
+	void		(*on_connected) (uint64_t id);
+
+	/*
+	 * Answer a call; it is closed afterwards.  from is 0 if the caller is no
+	 * member yet.  Thread: one for each call.
+	 */
+	void		(*on_call) (PeerCall *call, uint64_t from);
+} PeerOps;
+
+/* ---- streams.  Thread: consensus.  None of these functions waits. ---- */
+
+/* Opens no socket and starts no thread.  *ops must stay. */
+extern void peer_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops);
+
+/*
+ * Listen on listen_peer_urls and begin to dial, unless that has been done.
+ * has_peers: the cluster has other members, or is about to get one.  False with
+ * one line in error if the settings do not allow that.  Without has_peers the
+ * member listens only if listen_peer_urls is set, and a problem is a warning.
+ */
+extern bool peer_start(bool has_peers, char *error, size_t error_size);
+/* End all streams and calls, and wait for their threads. */
+extern void peer_stop(void);
+/* Read the files for TLS again, and end streams that they no longer allow. */
+extern void peer_reload(void);
+
+/*
+ * The members, this one and the removed ones among them; copied.  A member that
+ * is not listed may have been added while this one was away.  It is dialled at
+ * the URLs that it gives, if raftworker/transport/admit.c lets it in.
+ */
+extern void peer_set_members(const PeerAddress *members, uint32_t nmembers);
+
+/* Readable when peer_receive() has work.  The same from peer_init() on. */
+extern int	peer_fd(void);
+/* Read a bounded amount from each stream, and write where there is room. */
+extern void peer_receive(void);
+/* Leave the frames of this member unread; 0: read from all again. */
+extern void peer_pause(uint64_t id);
+
+/* Queue a copy of the frame.  False: there is no stream, the frame is lost. */
+extern bool peer_send(uint64_t to, PeerFrameKind kind, Bytes frame);
+/* Write what is queued: one system call for each stream, with TLS for each 16 kB. */
+extern void peer_flush(void);
+extern size_t peer_unsent_bytes(uint64_t to);
+extern PeerState peer_state(uint64_t id);
+/* The URLs that a member gave when it last dialled this one; "" if none. */
+extern const char *peer_told_urls(uint64_t id);
+
+/*
+ * The functions below load the private key, so neither the postmaster nor a
+ * backend may call them.
+ */
+
+/* Would peer_start() accept addresses and files?  Leaves the ports alone. */
+extern bool peer_check(bool has_peers, char *error, size_t error_size);
+/* Would the running raft worker accept the settings and files in a reload? */
+extern bool peer_check_reload(char *error, size_t error_size);
+
+/* ---- calls.  Any thread, also without peer_init(). ---- */
+
+/*
+ * Call the first of the URLs that answers.  cluster_id and own_id are 0 if the
+ * caller is no member yet.  Each step of the call waits for timeout_ms at most.
+ * NULL with one line in error.
+ */
+extern PeerCall *peer_call_open(Bytes urls, uint64_t cluster_id,
+								uint64_t own_id, int timeout_ms, char *error,
+								size_t error_size);
+/* False: the call has broken, and peer_call_error() says why. */
+extern bool peer_call_send(PeerCall *call, Bytes frame);
+/* The next frame replaces the contents of *frame. */
+extern bool peer_call_receive(PeerCall *call, Buf *frame);
+extern const char *peer_call_error(const PeerCall *call);
+extern void peer_call_close(PeerCall *call);
+
+#endif							/* RAFTWORKER_TRANSPORT_PEER_H */

@@ -1,0 +1,288 @@
+/*
+ * worker_internal.h
+ *	  Calls between the threads of the raft worker.
+ *
+ *	consensus --entries--> log        reads them until they are synced
+ *	consensus --entries--> apply      when committed; apply frees them
+ *	log, apply, persist --wake--> consensus
+ *
+ * The node (raft/node.h) owns an entry from its proposal to its commit; the log
+ * thread only reads it, and has finished before the entry is committed.  From
+ * then on the entry belongs to apply.
+ */
+#ifndef RAFTWORKER_WORKER_INTERNAL_H
+#define RAFTWORKER_WORKER_INTERNAL_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <unistd.h>
+
+#include "common/logop.h"
+#include "lib/buf.h"
+#include "raft/log.h"
+#include "raft/node.h"
+#include "raftworker/worker.h"
+#include "state/apply/apply.h"
+
+/*
+ * End at once, and let the postmaster start a new worker with new memory.  As
+ * after SIGQUIT, the log has all acknowledged entries.  Any thread.
+ */
+static inline NORETURN void
+worker_start_over(void)
+{
+	_exit(RAFT_EXIT_START_OVER);
+}
+
+/* ---- consensus_loop.c ---- */
+
+/* the consensus thread looks at the clock at least so often */
+#define CONSENSUS_MAX_SLEEP_MS 1000
+
+typedef struct ConsensusStart
+{
+	RaftNode   *node;			/* has the entries of the log */
+	NodeStart	options;		/* borrowed for the call */
+	const char *log_dir;		/* of the vote file */
+	int			death_fd;		/* -1: none */
+} ConsensusStart;
+
+extern void consensus_init(const ConsensusStart *start);
+/* Returns when the worker is to end. */
+extern void consensus_run(void);
+/* Thread: persist.  A checkpoint has made the tables durable up to index. */
+extern void consensus_durable(uint64_t index, uint64_t term);
+
+/* ---- consensus.c.  Thread: consensus. ---- */
+
+extern void consensus_begin(const ConsensusStart *start,
+							const NodeUpdate *first);
+/* Give the node an event and carry out its update.  False: it was refused. */
+extern bool consensus_step(const NodeEvent *event);
+/* Has this thread written entries itself, and not told the node yet? */
+extern bool consensus_has_written(void);
+/* Tell the node which entries have been synced since the last call. */
+extern void consensus_take_persisted(void);
+extern void consensus_advance_startup(void);
+/* Does the node or the startup wait for the progress of apply? */
+extern bool consensus_awaits_apply(void);
+/* The postmaster is gone.  Any thread. */
+extern void consensus_end_as_orphan(void) NORETURN;
+
+/* ---- consensus_state.c.  Thread: consensus. ---- */
+
+/* as of the node's last update; see NodeUpdate */
+typedef struct ConsensusState
+{
+	RaftNode   *node;			/* for questions; events: consensus_step() */
+	uint64_t	own_id;
+	EngineRole	role;
+	uint64_t	term;
+	uint64_t	leader_id;
+	uint64_t	last_index;
+	uint64_t	commit_index;
+	RaftLoad	held;
+	bool		is_ready;
+	bool		wants_applied;	/* the node waits for apply */
+	bool		is_stopping;	/* CONTROL_STOP_SIGNAL has come */
+} ConsensusState;
+
+extern const ConsensusState *const consensus;
+
+extern void consensus_state_init(RaftNode *node, uint64_t own_id);
+extern void consensus_state_take(const NodeUpdate *update);
+/* the members of the configuration that was applied last */
+extern void consensus_state_set_applied(const EngineMember *members,
+										uint32_t n);
+extern void consensus_state_set_stopping(void);
+/* Is this the only member, in the log and in what is applied? */
+extern bool consensus_is_alone(void);
+
+/* ---- consensus_wake.c ---- */
+
+/* Returns the eventfd to which consensus_wake() writes. */
+extern int	consensus_wake_open(void);
+/* Any thread: make consensus look at what the other threads have done. */
+extern void consensus_wake(void);
+
+/* ---- submission.c.  Thread: consensus. ---- */
+
+extern const NodeOps submission_node_ops;
+extern void submission_init(void);
+extern void submission_take(bool *has_more);
+/* False if the rings have work.  Otherwise new work wakes the thread. */
+extern bool submission_may_sleep(void);
+/* Do submissions stay in the rings until apply gets on? */
+extern bool submission_awaits_apply(void);
+extern RaftLoad submission_unapplied_load(void);
+
+/* ---- submission_reply.c.  Thread: consensus. ---- */
+
+extern void submission_answer(const RaftWaiter *who, ErrCode error);
+extern void submission_answer_count(const RaftWaiter *who, int64_t count);
+
+/* ---- renewals.c ---- */
+
+extern void renewals_note_applied(const RaftEntry *entry, const ApplyResult *result);
+extern void renewals_turn(void);
+
+/* ---- leases.c.  Thread: consensus. ---- */
+
+extern void leases_follow(const NodeUpdate *update);
+/* Does the operation follow from the clocks of leases?  The leader's count. */
+extern bool leases_is_lessors(const LogOp *op);
+/* Does an entry of this kind hold its lease's expiry up until it is applied? */
+extern bool leases_are_touched_by(LogOpKind kind);
+/* for each operation before it joins a batch, and after the batch is proposed */
+extern ErrCode leases_admit(LogOp *op);
+extern void leases_end_batch(void);
+/* Must a renewal on this version go through the log? */
+extern bool leases_need_log(const StoreVersion *v);
+
+/* ---- replicate_receive.c.  Thread: consensus. ---- */
+
+extern void replicate_init(void);
+/* after replicate_flush() */
+extern void replicate_pause_if_behind(void);
+/* Do the leader's messages stay unread until log and apply get on? */
+extern bool replicate_is_paused(void);
+
+/* ---- replicate.c.  Thread: consensus. ---- */
+
+/* a message of the node's last update */
+extern void replicate_send(const EngineMessage *message);
+/* at the end of each turn */
+extern void replicate_flush(void);
+/* NodeEvent.checkpoint.keep; to be called once for each checkpoint */
+extern uint32_t replicate_entries_to_keep(uint64_t index);
+
+/* ---- confchange.c.  Thread: consensus. ---- */
+
+/* FATAL if the cluster has other members and this one cannot listen. */
+extern void roster_init(Bytes configuration);
+/* a configuration has been applied */
+extern void roster_note_configuration(Bytes configuration);
+extern void roster_turn(void);
+/* False if the frame is malformed. */
+extern bool roster_take_progress(uint64_t from, Bytes frame);
+/* Is the cluster new, and one of its members part of another cluster? */
+extern bool roster_is_disputed(void);
+/* Begin to hand leadership over.  False: not leader, or no other voter is up. */
+extern bool roster_hand_over(void);
+
+/* ---- authfence.c.  Thread: consensus. ---- */
+
+extern ErrCode authfence_admit(LogOp *op);
+extern bool authfence_get(Bytes command, CommandFence *fence);
+
+/* ---- rollback.c.  Thread: consensus. ---- */
+
+extern void rollback_check_mark(const char *log_dir);
+extern void rollback_send_match(uint64_t id);
+extern bool rollback_take_match(uint64_t from, Bytes frame);
+
+/* ---- overload.c.  Thread: consensus. ---- */
+
+extern void overload_turn(void);
+/* Is so much unapplied that a leader must take no forwarded proposal? */
+extern bool overload_is_full(void);
+
+/* ---- logthread.c; called by consensus ---- */
+
+/* a step of log_read(); all zeros at first */
+typedef struct LogRead
+{
+	LogCursor	cursor;
+	uint64_t	first;
+
+	/* the result; n may be 0 */
+	_Atomic bool is_done;
+	LogEntry   *entries;
+	uint32_t	n;
+	uint32_t	cap;
+	Buf			room;
+} LogRead;
+
+extern void logthread_start(RaftLog *log);
+/*
+ * The entries must stay until they are reported persisted.  may_stand_in: the
+ * call may write them itself; it then returns true, and no wake-up follows.
+ */
+extern bool logthread_append(RaftEntry *const *entries, uint32_t n, bool may_stand_in);
+extern void logthread_trim(uint64_t first_kept);
+/* One at a time.  *read is the log thread's until it sets is_done. */
+extern void logthread_read(LogRead *read);
+/* of the entries that wait for the next write */
+extern uint64_t logthread_queued_bytes(void);
+/* serial of the last entry that was synced; false if there is nothing new */
+extern bool logthread_take_persisted(uint64_t *serial);
+extern void logthread_stop(void);	/* finishes what is queued */
+
+/* ---- applythread.c; called by consensus ---- */
+
+extern void applythread_start(ApplyState *apply, uint64_t applied_index);
+/*
+ * A list in order, all committed; taken over.  may_stand_in: the call may apply
+ * it itself.
+ */
+extern void applythread_submit(RaftEntry *first, RaftEntry *last, bool may_stand_in);
+/* what a backend watches (SUBMIT_WATCH); copied, and answered */
+extern void applythread_watch(uint32_t slot, uint64_t generation,
+							  uint64_t request_id, Bytes ops);
+/* the index up to which entries are published */
+extern uint64_t applythread_applied(void);
+/* the entries that are committed and not yet applied */
+extern RaftLoad applythread_load(void);
+/* Has the member table changed since the last call?  Apply wakes consensus. */
+extern bool applythread_take_member_change(void);
+/* give free memory of store and heap back to the system, soon */
+extern void applythread_trim(void);
+/* from now on wake consensus after each batch, or not */
+extern void applythread_want_wakeups(bool on);
+/* a configuration that has been applied since the last call */
+extern bool applythread_take_configuration(uint64_t *index, Buf *out);
+extern void applythread_stop(void); /* finishes what is queued */
+
+/* ---- memory.c ---- */
+
+/* Thread: consensus. */
+extern void memory_take_settings(void);
+extern ErrCode memory_admit(const LogOp *op);
+extern void memory_stop_waiting(void);
+
+/* Thread: apply. */
+extern void memory_init(void);
+extern void memory_fini(void);
+extern void memory_look(void);
+extern void memory_check_answer(uint32_t slot, ApplyResult *result);
+extern bool memory_allows_removal(int64_t revision);
+extern bool memory_is_short(void);
+
+/* ---- worker.c ---- */
+
+extern EngineStart worker_engine_start(const char *vote_dir,
+									   const PersistMeta *meta,
+									   uint64_t last_index);
+
+/* ---- raftworker/bootstrap/force_new_cluster.c ---- */
+
+/* Carry raft_force_new_cluster() out, after the tables were loaded. */
+extern void force_if_asked(const LogOptions *options, const PersistMeta *meta);
+
+/* ---- rusage.c ---- */
+
+/* Starts the thread that publishes what the process uses of the machine. */
+extern void usage_start(void);
+
+/* ---- publish.c ---- */
+
+/*
+ * An entry that gives this member's name and URLs to the cluster, or NULL if
+ * the version has them already.  The caller has pinned the version.
+ */
+extern RaftEntry *publish_entry(const StoreVersion *v, uint64_t member_id);
+
+/* passes the changes of apply on to storage/bdb/persist.h */
+extern const ApplyPersist applythread_persist;
+
+#endif							/* RAFTWORKER_WORKER_INTERNAL_H */

@@ -1,0 +1,31 @@
+/*
+ * sandbox.h
+ *	  Forbids a backend all system calls that serving does not need.
+ */
+#ifndef SESSION_SANDBOX_H
+#define SESSION_SANDBOX_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+/*
+ * Postmaster, before the first fork: make the filter, and try it in a child.  Does
+ * nothing if the setting backend_sandbox is off.  False with a line in error if the
+ * system has no such filters.
+ */
+extern bool sandbox_prepare(char *error, size_t error_size);
+
+/*
+ * In a backend, before sandbox_enter(): when memory runs out, the kernel is to
+ * kill this process before the raft worker.
+ */
+extern void sandbox_raise_oom_score(bool is_console);
+
+/*
+ * In a backend, when all its descriptors are there.  It can read() signal_fd
+ * only.  Cannot be undone.  Does nothing if sandbox_prepare() has not
+ * succeeded; FATAL if the system refuses now.
+ */
+extern void sandbox_enter(int signal_fd);
+
+#endif							/* SESSION_SANDBOX_H */

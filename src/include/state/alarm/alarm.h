@@ -1,0 +1,76 @@
+/*
+ * alarm.h
+ *	  Alarms of members, and the operations that they forbid.
+ *
+ * An alarm is raised and cleared through the log.  So it is part of the
+ * replicated state, and apply may refuse an operation because of it.  (The
+ * quota is a setting, so apply must not look at it.)
+ *
+ *	NOSPACE		forbids operations that need space: puts, transactions with a
+ *				put in either branch, new leases.  Deletes, compaction and
+ *				changes of users and roles remain possible.
+ *	CORRUPT		forbids all changes of keys and leases, and compaction.
+ */
+#ifndef STATE_ALARM_ALARM_H
+#define STATE_ALARM_ALARM_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/logop.h"
+#include "lib/buf.h"
+#include "storage/cow/cowtree.h"
+#include "storage/cow/store.h"
+#include "utils/errcodes.h"
+
+/* etcd's numbers; they stand in log and tables */
+typedef enum AlarmType
+{
+	ALARM_NONE = 0,
+	ALARM_NO_SPACE = 1,
+	ALARM_CORRUPT = 2
+} AlarmType;
+
+/* member id (u64 big-endian) and type (u32 big-endian) */
+#define ALARM_KEY_BYTES 12
+
+typedef struct AlarmEntry
+{
+	CowItem		item;
+	uint64_t	member_id;
+	uint32_t	type;
+	uint8_t		key[ALARM_KEY_BYTES];
+} AlarmEntry;
+
+/* true if any member has this alarm */
+extern bool alarm_is_on(const StoreVersion *v, AlarmType type);
+
+/*
+ * Do the alarms that are on allow this operation?  The backend checks before
+ * it proposes, and apply checks again.  ERR_CORRUPT or ERR_NO_SPACE if not.
+ */
+extern ErrCode alarm_check(const StoreVersion *v, const LogOp *op);
+
+/* one AlarmMember message as field `field`; AlarmResponse.alarms is field 2 */
+#define ALARM_RESPONSE_ALARMS 2
+extern void alarm_put_field(Buf *out, unsigned field, uint64_t member_id,
+							uint32_t type);
+
+/* "NOSPACE", "CORRUPT", or "NONE" for any other number */
+extern const char *alarm_name(uint32_t type);
+
+/* Thread: apply or loader.  False if nothing changed. */
+extern bool alarm_raise(StoreVersion *draft, uint64_t member_id,
+						uint32_t type);
+extern bool alarm_clear(StoreVersion *draft, uint64_t member_id,
+						uint32_t type);
+
+extern void alarm_key(uint64_t member_id, uint32_t type,
+					  uint8_t key[ALARM_KEY_BYTES]);
+/*
+ * Thread: loader.  Put a record of the table "alarm" into the draft.  Returns
+ * NULL, or why the record is not sound.  Without a draft it is only checked.
+ */
+extern const char *alarm_load(StoreVersion *draft, Bytes key, Bytes record);
+
+#endif							/* STATE_ALARM_ALARM_H */

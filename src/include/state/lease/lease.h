@@ -1,0 +1,213 @@
+/*
+ * lease.h
+ *	  Leases: their keys, and when they expire.
+ *
+ * A lease is an item of StoreVersion.leases under its id (eight bytes,
+ * big-endian), immutable like everything in a StoreVersion.  It points to the
+ * newest version of each key that is attached to it.  So a reader of one
+ * StoreVersion sees keys, leases and permissions of the same moment, and the
+ * cost of revoking a lease depends on its own keys only.
+ *
+ *	leases tree --> LeaseEntry --> keys: none | one KvVersion | tree of them
+ *	                    |
+ *	                    '--> LeaseClock, shared by all versions of the entry
+ *
+ * The clock is not replicated: each member has its own, and only the leader's
+ * counts.  It is one atomic word, so a keepalive changes no StoreVersion.  With
+ * a single member it needs no log entry either:
+ *
+ *	granted -> deadline D --renew (D > now)--> deadline D' > D
+ *	               |
+ *	               '--expire (D <= now)--> over: the lease cannot be renewed;
+ *	                                       a revoke goes into the log
+ *
+ * Both steps are compare-and-swap in the raft worker.  So once a keepalive is
+ * answered, the lease lives at least until its new deadline.
+ *
+ * In a cluster each keepalive is a log entry, and the order of the log decides
+ * between it and a revoke (raftworker/leases.c).
+ *
+ * A lease may point to the KvVersion itself, because it holds only the newest
+ * version of a living key.  Compaction frees no version that a pinned reader
+ * could see as the newest (state/mvcc/compact.c).
+ *
+ * Rules and errors: doc/reference/etcd-data.md 7.
+ */
+#ifndef STATE_LEASE_LEASE_H
+#define STATE_LEASE_LEASE_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lib/buf.h"
+#include "state/mvcc/kvversion.h"
+#include "storage/cow/store.h"
+#include "utils/errcodes.h"
+
+/* etcd's bound; seconds */
+#define LEASE_MAX_TTL_SEC INT64_C(9000000000)
+
+/* what a lease counts for in StoreVersion.live_bytes */
+#define LEASE_LIVE_BYTES 256
+
+/* the deadline of an expired lease, which can only be revoked */
+#define LEASE_OVER INT64_MIN
+
+typedef struct LeaseClock
+{
+	/* atomic: written in the raft worker by compare-and-swap, read by all */
+	_Atomic int64_t deadline_ms;	/* CLOCK_MONOTONIC, or LEASE_OVER */
+} LeaseClock;
+
+/*
+ * A user who has granted leases: an item of StoreVersion.lease_owners, shared
+ * by these leases and retired with the last of them.
+ */
+typedef struct LeaseOwner
+{
+	CowItem		item;			/* the name */
+	uint64_t	nleases;		/* in the draft; for the apply thread only */
+	uint8_t		name[];
+} LeaseOwner;
+
+typedef struct LeaseEntry
+{
+	CowItem		item;			/* id, u64 big-endian */
+	int64_t		id;
+	int64_t		granted_sec;
+	int64_t		remaining_sec;	/* by the last checkpoint; 0: granted_sec */
+	uint64_t	changed;		/* number of the draft that made this entry */
+	LeaseClock *clock;
+	LeaseOwner *owner;			/* NULL: none */
+	const KvVersion *only;		/* the one key, while the tree is empty */
+	CowTree		keys;			/* items are KvVersion */
+	uint8_t		key[sizeof(uint64_t)];
+} LeaseEntry;
+
+/* ---- looking ---- */
+
+/* NULL: there is none */
+extern const LeaseEntry *lease_find(const StoreVersion *v, int64_t id);
+extern bool lease_exists(const StoreVersion *v, int64_t id);
+
+static inline const LeaseEntry *
+lease_from_item(const CowItem *item)
+{
+	/* the item is the first member */
+	return (const LeaseEntry *) item;
+}
+
+/* ms until it expires, 0 if it has */
+extern int64_t lease_remaining_ms(const LeaseEntry *lease, int64_t now_ms);
+
+extern uint64_t lease_nkeys(const LeaseEntry *lease);
+
+/* a walk over the keys of a lease, in key order */
+typedef struct LeaseKeyCursor
+{
+	const LeaseEntry *lease;
+	CowCursor	cursor;
+} LeaseKeyCursor;
+
+/* the first with key >= key, or NULL */
+extern const KvVersion *lease_keys_seek(const LeaseEntry *lease,
+										LeaseKeyCursor *cursor, Bytes key);
+extern const KvVersion *lease_keys_next(LeaseKeyCursor *cursor);
+
+/* ---- the clock (raft worker, any thread that pins or applies) ---- */
+
+/*
+ * Renew a lease.  Returns the granted seconds; 0 if it has expired;
+ * LEASE_NEEDS_LOG if a checkpoint has reduced its time.  Then the renewal has
+ * to go through the log (LOGOP_LEASE_RENEW), because a restart would otherwise
+ * go back to the checkpoint.
+ */
+#define LEASE_NEEDS_LOG (-1)
+extern int64_t lease_renew(const LeaseEntry *lease, int64_t now_ms);
+
+/*
+ * Has the lease expired?  If so, it is marked: it cannot be renewed any more,
+ * and may be revoked.
+ */
+extern bool lease_expire(const LeaseEntry *lease, int64_t now_ms);
+
+/* Do other members keep clocks too?  Then renewals go through the log. */
+extern bool lease_clocks_are_many(const StoreVersion *v);
+
+/* For a renewal from the log: the full time, even if the clock has run out. */
+extern void lease_extend(const LeaseEntry *lease, int64_t now_ms);
+
+/* For a checkpoint from the log: no more time than the entry has noted. */
+extern void lease_limit(const LeaseEntry *lease, int64_t now_ms);
+
+/* After a start: give every lease all the time that may be left of it. */
+extern void lease_restart_all(const StoreVersion *v, int64_t now_ms);
+
+/* For a new leader: every lease keeps its time, but has grace_ms at least. */
+extern void lease_promote(const StoreVersion *v, int64_t now_ms,
+						  int64_t grace_ms);
+
+/* ---- changing (Thread: apply) ---- */
+
+/* ERR_LEASE_EXIST, ERR_LEASE_TTL_TOO_LARGE, or ERR_NONE */
+extern ErrCode lease_grant(StoreVersion *draft, int64_t id, int64_t ttl_sec);
+
+/* Give a lease, which must exist, to a user; an empty name means to nobody. */
+extern void lease_set_owner(StoreVersion *draft, int64_t id, Bytes user);
+
+/* NULL: the user has no lease */
+extern const LeaseOwner *lease_find_owner(const StoreVersion *draft, Bytes user);
+
+/*
+ * Remove a lease, which must exist.  The caller has deleted or detached its
+ * keys.
+ */
+extern void lease_remove(StoreVersion *draft, int64_t id);
+
+/*
+ * Record a checkpoint: how much time the lease has left after a restart (0:
+ * all).  Returns false if there is no such lease.
+ */
+extern bool lease_set_remaining(StoreVersion *draft, int64_t id,
+								int64_t remaining_sec);
+
+/*
+ * Attach a new version to kv->lease, in the place of an earlier version of its
+ * key.  Returns false if there is no such lease.
+ */
+extern bool lease_attach(StoreVersion *draft, const KvVersion *kv);
+
+/* Detach a key from a lease.  Harmless if it was not attached. */
+extern void lease_detach(StoreVersion *draft, int64_t id, Bytes key);
+
+/* ---- table "lease": id u64be -> record ---- */
+
+#define LEASE_KEY_BYTES sizeof(uint64_t)
+extern void lease_key(int64_t id, uint8_t key[LEASE_KEY_BYTES]);
+extern void lease_encode(const LeaseEntry *lease, Buf *out);
+
+typedef struct LeaseRecord
+{
+	int64_t		id;
+	int64_t		granted_sec;
+	int64_t		remaining_sec;
+	Bytes		owner;			/* empty: none; borrows from the record */
+} LeaseRecord;
+
+/* false for what lease_key() and lease_encode() cannot have written */
+extern bool lease_decode(Bytes key, Bytes record, LeaseRecord *lease);
+
+/*
+ * Add a lease without keys to the draft.  Returns false if the record is not
+ * sound or the lease exists already.
+ */
+extern bool lease_load(StoreVersion *draft, Bytes key, Bytes record);
+
+/*
+ * Attach all keys to their leases, once all keys are loaded.  Returns NULL, or
+ * a version whose lease does not exist.
+ */
+extern const KvVersion *lease_load_keys(StoreVersion *draft);
+
+#endif							/* STATE_LEASE_LEASE_H */

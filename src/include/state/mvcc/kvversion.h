@@ -1,0 +1,77 @@
+/*
+ * kvversion.h
+ *	  One version of one key: immutable but for its link to the older one.
+ *
+ *	keys tree leaf --> newest KvVersion --prev--> older --prev--> ... NULL
+ *
+ * A deletion is a version too, a tombstone: its `version` is 0.  Its item is
+ * marked as well, because the key tree counts only living items.
+ *
+ * Compaction sets prev to NULL, in place, once no pinned reader can need the
+ * older versions (state/mvcc/compact.c).
+ */
+#ifndef STATE_MVCC_KVVERSION_H
+#define STATE_MVCC_KVVERSION_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "storage/cow/cowtree.h"
+
+typedef struct KvVersion
+{
+	CowItem		item;			/* the key */
+	int64_t		mod_revision;
+	int64_t		create_revision;	/* 0 in a tombstone */
+	int64_t		version;		/* 0: tombstone */
+	int64_t		lease;
+	uint32_t	sub_revision;	/* position within the revision */
+	uint32_t	value_len;
+	_Atomic(const struct KvVersion *) prev;
+	uint8_t		bytes[];		/* key, then value */
+} KvVersion;
+
+/* the version of an item of the key tree; NULL for NULL */
+static inline const KvVersion *
+kvversion_from_item(const CowItem *item)
+{
+	/* the item is the first member */
+	return (const KvVersion *) item;
+}
+
+static inline bool
+kvversion_is_tombstone(const KvVersion *kv)
+{
+	return kv->version == 0;
+}
+
+static inline Bytes
+kvversion_key(const KvVersion *kv)
+{
+	return cowitem_key(&kv->item);
+}
+
+static inline Bytes
+kvversion_value(const KvVersion *kv)
+{
+	return bytes_make(kv->bytes + kv->item.key_len, kv->value_len);
+}
+
+static inline size_t
+kvversion_size(const KvVersion *kv)
+{
+	return sizeof(*kv) + kv->item.key_len + kv->value_len;
+}
+
+/*
+ * The next older version, or NULL.  Acquire pairs with the release in
+ * state/mvcc/compact.c.  An older version was complete before it was linked.
+ */
+static inline const KvVersion *
+kvversion_prev(const KvVersion *kv)
+{
+	return atomic_load_explicit(&kv->prev, memory_order_acquire);
+}
+
+#endif							/* STATE_MVCC_KVVERSION_H */

@@ -1,0 +1,34 @@
+/*
+ * statelist.h
+ *	  The whole state of a member as numbered records, for another member.
+ */
+#ifndef STATE_SNAPSHOT_STATELIST_H
+#define STATE_SNAPSHOT_STATELIST_H
+
+#include <stdint.h>
+
+#include "lib/buf.h"
+#include "state/snapshot/statewire.h"
+#include "storage/cow/store.h"
+
+typedef struct StateList StateList;
+
+/*
+ * In the raft worker, which can read password hashes.  The caller holds the
+ * version during this call.  Until statelist_destroy() it must keep compactions
+ * beyond v->compacted_revision from removing anything (mvcc_compact_set_gate()).
+ */
+extern StateList *statelist_create(const StoreVersion *v);
+/* harmless with NULL */
+extern void statelist_destroy(StateList *list);
+
+/* the frame that describes the state; valid as long as the list */
+extern const StateFrame *statelist_head(const StateList *list);
+
+/* Append the record at a position below nrecords.  One thread at a time. */
+extern void statelist_put_record(StateList *list, uint64_t position, Buf *out);
+
+/* Append the records of all members, also of the removed ones. */
+extern void statelist_put_members(const StoreVersion *v, Buf *out);
+
+#endif							/* STATE_SNAPSHOT_STATELIST_H */

@@ -1,0 +1,85 @@
+/*
+ * walk.h
+ *	  Lists all records of a StoreVersion, for snapshots and hashes.
+ *
+ * The caller holds the StoreVersion during the walk (store_hold()).  The
+ * records come in a fixed order: auth state, roles, users and leases, each by
+ * its key; then the keys in their order, each with its versions from the newest
+ * down.
+ *
+ * Two members with the same state list the same records, even if one of them
+ * has removed more old versions after a compaction.  So the walk leaves out
+ * what a compaction may remove: of the versions at or below the compacted
+ * revision, it lists only the newest of each key, and no tombstone from before
+ * that revision.
+ */
+#ifndef STATE_SNAPSHOT_WALK_H
+#define STATE_SNAPSHOT_WALK_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lib/buf.h"
+#include "state/mvcc/kvrecord.h"
+#include "state/mvcc/kvversion.h"
+#include "state/snapshot/snapfile.h"
+#include "storage/cow/store.h"
+
+typedef enum WalkStage
+{
+	WALK_AUTH_ENABLED,
+	WALK_AUTH_REVISION,
+	WALK_ROLES,
+	WALK_USERS,
+	WALK_LEASES,
+	WALK_KEYS,
+	WALK_DONE
+} WalkStage;
+
+typedef struct SnapshotWalk
+{
+	const StoreVersion *v;
+	int64_t		revision;		/* versions of keys above it are left out */
+	bool		is_state;		/* only the version of each key that lived
+								 * at the revision */
+	WalkStage	stage;
+	bool		is_begun;		/* the stage has its cursor */
+	CowCursor	cursor;
+	Cursor		hashes;			/* see snapshot_walk_give_hashes() */
+	bool		has_hashes;
+	const KvVersion *kv;		/* the next version of the current key, or
+								 * NULL */
+	Buf			record;			/* value of the last record; heap */
+	uint8_t		key[KVRECORD_KEY_BYTES];
+} SnapshotWalk;
+
+/*
+ * keys_only: only the keys, as they were at the revision.  The revision must
+ * not be below the compacted one.
+ */
+extern void snapshot_walk_begin(SnapshotWalk *walk, const StoreVersion *v,
+								int64_t revision, bool keys_only);
+
+/*
+ * Backends cannot read the password hashes in the store (authstore/hashcipher.h), so the record of
+ * a user has a checksum in the place of the hash.  That is enough to compare members.  For a
+ * snapshot the caller passes the hashes of all users in the order of their names, each with
+ * its length (buf_put_bytes()).  They must stay until the end of the walk.
+ */
+extern void snapshot_walk_give_hashes(SnapshotWalk *walk, Bytes hashes);
+/* Append that list, in a process that can read the hashes. */
+extern void snapshot_list_hashes(const StoreVersion *v, Buf *out);
+
+/* false at the end; the record is valid until the next call */
+extern bool snapshot_walk_next(SnapshotWalk *walk, SnapRecord *record);
+extern void snapshot_walk_end(SnapshotWalk *walk);
+
+/*
+ * CRC32C over the records of a walk.  It begins with SNAPSHOT_HASH_BEGIN, so
+ * that the hash of an empty store is not 0:  JSON leaves out fields that are
+ * 0.
+ */
+#define SNAPSHOT_HASH_BEGIN UINT32_C(1)
+extern uint32_t snapshot_hash_add(uint32_t hash, const SnapRecord *record);
+
+#endif							/* STATE_SNAPSHOT_WALK_H */

@@ -1,0 +1,147 @@
+/*
+ * watch.h
+ *	  Watches in a backend: callbacks for changes of keys.
+ *
+ * A Watch is a range of keys, a start revision, and callbacks.  The callbacks
+ * get each version of a key in the range from the start revision on, in order,
+ * none twice and none left out.  If a watch cannot continue, because the
+ * history was compacted or its user may no longer read the range, its `ended`
+ * callback says so.
+ *
+ * Only the event loop's thread uses this interface.  Callbacks are called from
+ * watch_turn() only, while the StoreVersion that they get is pinned.  They may
+ * start and stop watches, end requests, and destroy their own watch.
+ *
+ * To wait until a key is deleted: start a watch at the revision after the one
+ * at which the key existed, and park the request (request_park()).  In
+ * `events`, stop the watch and resume the request.  Also stop the watch when
+ * the request ends: use mcx_on_reset() on the request's memory.
+ */
+#ifndef STATE_WATCH_WATCH_H
+#define STATE_WATCH_WATCH_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/queue.h>
+
+#include "common/keyrange.h"
+#include "state/mvcc/kvversion.h"
+#include "state/watch/watchtree.h"
+#include "storage/cow/store.h"
+#include "storage/ipc/ring.h"
+#include "utils/errcodes.h"
+
+typedef struct Watch Watch;
+
+typedef struct WatchOps
+{
+	/*
+	 * Can the watch take more events now?  If not, it falls behind until
+	 * watch_go_on() is called for its owner.  NULL: always.
+	 */
+	bool		(*may_take) (Watch *watch);
+
+	/*
+	 * May the user of the watch still read its range, on this version and on all
+	 * since the last check?  Called whenever permissions have changed, before any
+	 * event of a version with the change.  NULL: the watch belongs to the server itself.
+	 */
+	ErrCode		(*authorize) (Watch *watch, const StoreVersion *v);
+
+	/*
+	 * n > 0 changes, in order: all changes of one or more revisions.  A
+	 * tombstone is a deletion.  The versions are valid during the call.
+	 */
+	void		(*events) (Watch *watch, const StoreVersion *v,
+						   const KvVersion *const *kvs, size_t n);
+
+	/*
+	 * The watch has ended and is already stopped.  The error is ERR_COMPACTED
+	 * (see v->compacted_revision) or the result of authorize.
+	 */
+	void		(*ended) (Watch *watch, const StoreVersion *v, ErrCode error);
+} WatchOps;
+
+struct Watch
+{
+	/*
+	 * set by the caller before watch_start(); the caller keeps the bytes of
+	 * range
+	 */
+	const WatchOps *ops;
+	void	   *owner;			/* for watch_go_on(); e.g. the stream */
+	KeyRange	range;			/* not empty */
+	int64_t		start_revision; /* may lie in the future */
+
+	/* StoreVersion.nperm_changes of the last check; authorize may read it */
+	uint64_t	checked_changes;
+
+	/* state/watch/watchergroup.c only */
+	WatchItem	item;			/* item.node is NULL: not started */
+	LIST_ENTRY(Watch) link;		/* all watches */
+	bool		is_behind;		/* reads from its own position */
+	bool		is_lost;		/* its start was compacted already */
+	bool		is_stalled;		/* may_take said no */
+	bool		is_scanning;	/* the current scan reads for it */
+	uint64_t	position;		/* next to read, if behind */
+	TAILQ_ENTRY(Watch) behind_link;
+	/* what this scan has found */
+	const KvVersion **batch;
+	size_t		nbatch;
+	uint32_t	batch_cap;
+	uint64_t	batch_position; /* of the first */
+	LIST_ENTRY(Watch) touched_link;
+};
+
+/*
+ * Start a watch. v is pinned, and the caller has checked permissions on
+ * it.  If the start revision is compacted, `ended` says so in the next turn.
+ */
+extern void watch_start(Watch *watch, const StoreVersion *v);
+/* harmless if the watch is not started */
+extern void watch_stop(Watch *watch);
+
+static inline bool
+watch_is_started(const Watch *watch)
+{
+	return watch->item.node != NULL;
+}
+
+/* the watches of this owner can take events again */
+extern void watch_go_on(const void *owner);
+
+/*
+ * Has the watch got all changes up to the revision of the last turn?  Within a
+ * callback: up to the revision of this turn.
+ */
+extern bool watch_is_synced(const Watch *watch);
+
+/* ask for a turn, even if no key changes */
+extern void watch_ask_turn(void);
+
+/*
+ * Set the function that is called at the end of each turn, with its version
+ * pinned.  Watches that are synced have got all events of that version.  There
+ * is one such function in a process; it may do what callbacks may do.
+ */
+extern void watch_set_turn_end(void (*fn) (const StoreVersion *v));
+
+/* ---- for the backend's loop ---- */
+
+/* true if there is work for watch_turn(), so that the loop must not sleep */
+extern bool watch_is_due(void);
+/*
+ * Read new changes and call the callbacks.  Returns at once if there is
+ * nothing to do.
+ */
+extern void watch_turn(void);
+
+/* the request id of completions that are for watch_registered() */
+#define WATCH_RING_ID UINT64_MAX
+extern void watch_registered(const Completion *done);
+
+/* tests: return to the state of a new process; no watch may be started */
+extern void watch_forget_all(void);
+
+#endif							/* STATE_WATCH_WATCH_H */

@@ -1,0 +1,39 @@
+/*
+ * procstat_watch.h
+ *	  What the clients of each backend watch, for the console.
+ */
+#ifndef STORAGE_IPC_PROCSTAT_WATCH_H
+#define STORAGE_IPC_PROCSTAT_WATCH_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/keyrange.h"
+#include "storage/ipc/control.h"
+
+#define WATCHBOARD_KEY_BYTES 80
+/* a connection shows so many at most */
+#define WATCHBOARD_WATCHES 500
+
+typedef struct WatchboardEntry
+{
+	int64_t		began_ms;		/* CLOCK_REALTIME */
+	uint32_t	range_kind;		/* KeyRangeKind */
+	uint32_t	begin_len;		/* both keys are cut */
+	uint32_t	end_len;
+	uint8_t		begin[WATCHBOARD_KEY_BYTES];
+	uint8_t		end[WATCHBOARD_KEY_BYTES];
+	char		user[SLOT_USER_BYTES];	/* cut, NUL-terminated */
+} WatchboardEntry;
+
+/* Returns a place for watchboard_remove(), or -1 if there is none left. */
+extern int	watchboard_add(const KeyRange *range, Bytes user);
+extern void watchboard_remove(int place);
+
+/*
+ * The next watch of a living process after *position, which begins at 0.  False
+ * at the end.
+ */
+extern bool watchboard_next(uint32_t *position, WatchboardEntry *entry, int32_t *pid);
+
+#endif							/* STORAGE_IPC_PROCSTAT_WATCH_H */

@@ -1,0 +1,10 @@
+/*
+ * procstatlist.h
+ *	  The boards: BOARD(symbol, greatest number of records of a process, bytes
+ *	  of a record).
+ *
+ * No include guard: the list is expanded where it is needed.
+ */
+BOARD(BOARD_DENIALS, 10, 384)	/* authz/denials.h */
+BOARD(BOARD_WATCHES, 500, 256)	/* storage/ipc/procstat_watch.h */
+BOARD(BOARD_LOG, 50, 640)		/* storage/ipc/procstat_log.h */

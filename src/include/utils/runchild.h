@@ -1,0 +1,21 @@
+/*
+ * runchild.h
+ *	  Work of the postmaster that leaves nothing in its memory.
+ */
+#ifndef UTILS_RUNCHILD_H
+#define UTILS_RUNCHILD_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+/* False with a line in error. */
+typedef bool (*ErrandFn) (const void *arg, char *error, size_t error_size);
+
+/*
+ * Call work in a child that ends afterwards, and wait for it.  Returns its result,
+ * with its error.
+ */
+extern bool errand_run(ErrandFn work, const void *arg, char *error,
+					   size_t error_size);
+
+#endif							/* UTILS_RUNCHILD_H */
