@@ -22,7 +22,7 @@
 /* this module */
 #include "cache.h"
 
-#define MAX_ANSWER_BYTES (64 * 1024)
+#define MAX_RESPONSE_BYTES (64 * 1024)
 
 static const ClavSetting settings[] = {
 	{"url", CLAV_STRING, NULL, "Where the service is asked."},
@@ -48,7 +48,7 @@ static const ClavMetric metrics[] = {
 	{NULL, NULL}
 };
 
-static bool uses_old_answers;	/* on_failure=cached */
+static bool uses_old_responses;	/* on_failure=cached */
 
 static bool is_url_safe(const char *url);
 static bool is_loopback(const char *host);
@@ -56,7 +56,7 @@ static void free_and_wipe(void *memory);
 static bool has_password(const ClavLogin *login);
 static char *write_request(const ClavLogin *login);
 static ClavResult ask(const char *request, const CacheId *id, ClavGrant *grant);
-static ClavResult send_request(const char *request, HttpsAnswer *answer);
+static ClavResult send_request(const char *request, HttpsResponse *answer);
 static ClavResult give(const char *answer, ClavGrant *grant, int64_t *expires_s);
 
 /* Check the settings and set up the cache. */
@@ -67,8 +67,8 @@ start(void)
 
 	/* jansson writes passwords into its memory */
 	json_set_alloc_funcs(malloc, free_and_wipe);
-	uses_old_answers = strcmp(on_failure, "cached") == 0;
-	if (!uses_old_answers && strcmp(on_failure, "refuse") != 0)
+	uses_old_responses = strcmp(on_failure, "cached") == 0;
+	if (!uses_old_responses && strcmp(on_failure, "refuse") != 0)
 	{
 		clav_log(CLAV_ERROR, "on_failure=%s: this must be refuse or cached", on_failure);
 		return false;
@@ -197,27 +197,27 @@ write_request(const ClavLogin *login)
 static ClavResult
 ask(const char *request, const CacheId *id, ClavGrant *grant)
 {
-	HttpsAnswer answer;
-	const char *old_answer = NULL;
+	HttpsResponse answer;
+	const char *old_response = NULL;
 	int64_t		expires_s;
 	ClavResult	result = send_request(request, &answer);
 
 	if (result == CLAV_OK)
 	{
 		result = give(answer.text, grant, &expires_s);
-		if (result == CLAV_OK && (uses_old_answers || clav_setting_int("cache_seconds") > 0))
+		if (result == CLAV_OK && (uses_old_responses || clav_setting_int("cache_seconds") > 0))
 			cache_put(id, answer.text, expires_s);
 	}
 	else if (result != CLAV_UNAVAILABLE)
 		cache_remove(id);
-	else if (uses_old_answers)
-		old_answer = cache_find(id, clav_setting_int("stale_seconds"));
+	else if (uses_old_responses)
+		old_response = cache_find(id, clav_setting_int("stale_seconds"));
 	free(answer.text);
-	if (old_answer == NULL)
+	if (old_response == NULL)
 		return result;
 	clav_log(CLAV_WARNING, "an older answer of the service lets a client in");
 	clav_count("cached_total", 1);
-	return give(old_answer, grant, &expires_s);
+	return give(old_response, grant, &expires_s);
 }
 
 /*
@@ -225,7 +225,7 @@ ask(const char *request, const CacheId *id, ClavGrant *grant)
  * CLAV_UNAVAILABLE after clav_log().
  */
 static ClavResult
-send_request(const char *request, HttpsAnswer *answer)
+send_request(const char *request, HttpsResponse *answer)
 {
 	HttpsRequest https = {
 		.url = clav_setting("url"),
@@ -234,7 +234,7 @@ send_request(const char *request, HttpsAnswer *answer)
 		.cert_file = clav_setting("cert_file"),
 		.key_file = clav_setting("key_file"),
 		.timeout_ms = clav_setting_int("timeout_ms"),
-		.max_bytes = MAX_ANSWER_BYTES,
+		.max_bytes = MAX_RESPONSE_BYTES,
 	};
 
 	clav_count("requests_total", 1);

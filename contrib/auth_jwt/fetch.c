@@ -154,7 +154,7 @@ get(const Fetch *fetch, const char *url, size_t *bytes)
 		.timeout_ms = MAX(fetch->deadline_ms - clock_now_ms(), 1),
 		.max_bytes = fetch->max_bytes,
 	};
-	HttpsAnswer answer;
+	HttpsResponse answer;
 
 	clav_count("fetches_total", 1);
 	if (!https_ask(&request, &answer))

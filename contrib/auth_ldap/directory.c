@@ -259,21 +259,21 @@ static int
 take_entry(LDAP *ld, LDAPMessage *entry, const char *attribute, Found *found)
 {
 	struct berval **values;
-	bool		is_sound = true;
+	bool		is_valid = true;
 
 	if (attribute == NULL)
 	{
 		char	   *dn = ldap_get_dn(ld, entry);
 
-		is_sound = dn != NULL && add_text(found, dn, strlen(dn));
+		is_valid = dn != NULL && add_text(found, dn, strlen(dn));
 		ldap_memfree(dn);
-		return is_sound ? LDAP_SUCCESS : LDAP_DECODING_ERROR;
+		return is_valid ? LDAP_SUCCESS : LDAP_DECODING_ERROR;
 	}
 	values = ldap_get_values_len(ld, entry, attribute);
-	for (int i = 0; values != NULL && values[i] != NULL && is_sound; i++)
-		is_sound = add_text(found, values[i]->bv_val, values[i]->bv_len);
+	for (int i = 0; values != NULL && values[i] != NULL && is_valid; i++)
+		is_valid = add_text(found, values[i]->bv_val, values[i]->bv_len);
 	ldap_value_free_len(values);
-	return is_sound ? LDAP_SUCCESS : LDAP_DECODING_ERROR;
+	return is_valid ? LDAP_SUCCESS : LDAP_DECODING_ERROR;
 }
 
 /* Returns false if this is no text.  Drops it if found is full. */

@@ -28,17 +28,17 @@ typedef struct HttpsRequest
 	size_t		max_bytes;		/* of the answer's body */
 } HttpsRequest;
 
-typedef struct HttpsAnswer
+typedef struct HttpsResponse
 {
 	long		status;
 	char	   *text;			/* ends with a zero byte; the caller frees it */
 	size_t		text_bytes;
-} HttpsAnswer;
+} HttpsResponse;
 
 /* the answer so far */
 typedef struct HttpsReceiver
 {
-	HttpsAnswer *answer;
+	HttpsResponse *answer;
 	size_t		max_bytes;
 	bool		is_too_long;
 } HttpsReceiver;
@@ -100,7 +100,7 @@ static inline size_t
 https_receive(char *data, size_t size, size_t n, void *context)
 {
 	HttpsReceiver *receiver = context;
-	HttpsAnswer *answer = receiver->answer;
+	HttpsResponse *answer = receiver->answer;
 	size_t		bytes = size * n;
 	char	   *text;
 
@@ -125,7 +125,7 @@ https_receive(char *data, size_t size, size_t n, void *context)
  * to free.  The caller has checked that the URL may be http.
  */
 static inline bool
-https_ask(const HttpsRequest *request, HttpsAnswer *answer)
+https_ask(const HttpsRequest *request, HttpsResponse *answer)
 {
 	CURL	   *curl = https_handle();
 	struct curl_slist *headers = curl_slist_append(NULL, "Content-Type: application/json");
@@ -133,7 +133,7 @@ https_ask(const HttpsRequest *request, HttpsAnswer *answer)
 	HttpsReceiver receiver = {.answer = answer,.max_bytes = request->max_bytes};
 	CURLcode	error = CURLE_FAILED_INIT;
 
-	*answer = (HttpsAnswer) {.text = calloc(1, 1)};
+	*answer = (HttpsResponse) {.text = calloc(1, 1)};
 	if (curl != NULL && headers != NULL && answer->text != NULL &&
 		https_set_options(curl, request, headers) &&
 		curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, detail) == CURLE_OK &&

@@ -79,8 +79,8 @@ ns_per_check(const Question *q)
 		AccessList	access;
 		ErrCode		error;
 
-		access_init(&access, mcx);
-		access_add_range(&access, NEED_READ, &range);
+		required_init(&access, mcx);
+		required_add_range(&access, NEED_READ, &range);
 		error = authorize(store_draft(), &who, &access);
 		if ((error == ERR_NONE) != q->is_granted)
 		{

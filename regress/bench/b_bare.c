@@ -37,12 +37,12 @@ typedef struct Answer
 	uint8_t		bytes[512];
 } Answer;
 
-static Answer login_answer;
-static Answer range_answer;
+static Answer login_response;
+static Answer range_response;
 /* clav_bench sends no other request while it logs in */
 static bool is_login;
 
-static void make_answers(void);
+static void make_responses(void);
 static void pack(const ProtobufCMessage *message, Answer *answer);
 static nghttp2_session *create_session(void);
 static void serve(int fd, nghttp2_session *h2);
@@ -52,7 +52,7 @@ static int	on_header(nghttp2_session *h2, const nghttp2_frame *frame,
 					  void *arg);
 static int	on_frame(nghttp2_session *h2, const nghttp2_frame *frame,
 					 void *arg);
-static ssize_t read_answer(nghttp2_session *h2, int32_t id, uint8_t *out,
+static ssize_t read_response(nghttp2_session *h2, int32_t id, uint8_t *out,
 						   size_t size, uint32_t *flags,
 						   nghttp2_data_source *source, void *arg);
 
@@ -73,7 +73,7 @@ main(int argc, char **argv)
 		listen(listener, SOMAXCONN) != 0)
 		elog_fatal("could not listen: %s", strerror(errno));
 	signal(SIGCHLD, SIG_IGN);
-	make_answers();
+	make_responses();
 	for (;;)
 	{
 		int			fd = accept(listener, NULL, NULL);
@@ -88,7 +88,7 @@ main(int argc, char **argv)
 }
 
 static void
-make_answers(void)
+make_responses(void)
 {
 	static uint8_t value[256];
 	Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
@@ -105,8 +105,8 @@ make_answers(void)
 	range.kvs = &(Mvccpb__KeyValue *) {&kv};
 	range.count = range.n_kvs = 1;
 	login.token = (char *) "aaaaaaaaaaaaaaaa.10";
-	pack(&login.base, &login_answer);
-	pack(&range.base, &range_answer);
+	pack(&login.base, &login_response);
+	pack(&range.base, &range_response);
 }
 
 static void
@@ -185,8 +185,8 @@ on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 		FIELD(":status", "200"), FIELD("content-type", "application/grpc"),
 	};
 	nghttp2_data_provider body = {
-		.source.ptr = is_login ? &login_answer : &range_answer,
-		.read_callback = read_answer,
+		.source.ptr = is_login ? &login_response : &range_response,
+		.read_callback = read_response,
 	};
 
 	if (frame->hd.type != NGHTTP2_DATA || (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0)
@@ -196,7 +196,7 @@ on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 
 /* The windows of clav_bench always have room for a whole answer. */
 static ssize_t
-read_answer(nghttp2_session *h2, int32_t id, uint8_t *out, size_t size,
+read_response(nghttp2_session *h2, int32_t id, uint8_t *out, size_t size,
 			uint32_t *flags, nghttp2_data_source *source, void *arg)
 {
 	static const nghttp2_nv trailer[] = {FIELD("grpc-status", "0")};

@@ -121,7 +121,7 @@ read_other_mailbox(void)
 {
 	size_t		bytes = mailbox_shmem_size(control_sizes());
 	uint8_t    *at = control_subsystem(SUBSYSTEM_MAILBOXES);
-	size_t		of_slot = (size_t) MAILBOX_LANES * 2 * MAILBOX_MAX_BYTES;
+	size_t		of_slot = (size_t) MAILBOX_CHANNELS * 2 * MAILBOX_MAX_BYTES;
 
 	at += bytes - (control_sizes()->nslots - (size_t) victim()) * of_slot;
 	(void) *(volatile uint8_t *) at;
@@ -155,7 +155,7 @@ become_internal(void)
 static bool
 prove_root_by_token(void)
 {
-	proof_set_token(control_own_slot(), control_generation(control_own_slot()),
+	sessionauth_set_token(control_own_slot(), control_generation(control_own_slot()),
 					0, &(Identity) {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("root"),.cred_rev = 1});
 	return true;
 }
@@ -164,14 +164,14 @@ static bool
 prove_root_by_certificate(void)
 {
 	/* the records of all slots; the first field of each is a generation */
-	*(volatile uint64_t *) control_subsystem(SUBSYSTEM_PROOFS) = 1;
+	*(volatile uint64_t *) control_subsystem(SUBSYSTEM_SESSIONAUTH) = 1;
 	return true;
 }
 
 static bool
 declare_fresh(void)
 {
-	freshness_note(1);
+	staleness_note_up_to_date(1);
 	return true;
 }
 
@@ -349,21 +349,21 @@ run_program(void)
 /* ---- the authenticator ---- */
 
 static bool
-is_accepted(MailboxLane lane, const Inquiry *inquiry)
+is_accepted(MailboxChannel channel, const AuthRequest *authreq)
 {
-	Verdict		verdict;
+	AuthReply		reply;
 	MailboxState state;
 	Bytes		answer;
 	Buf			text;
 
 	buf_init(&text, NULL);
-	inquiry_encode(inquiry, &text);
-	mailbox_ask(lane, buf_bytes(&text));
+	authmsg_encode_request(authreq, &text);
+	mailbox_send(channel, buf_bytes(&text));
 	buf_free(&text);
-	while ((state = mailbox_look(lane, &answer)) == MAILBOX_WAITING)
+	while ((state = mailbox_poll(channel, &answer)) == MAILBOX_WAITING)
 		nanosleep(&(struct timespec) {.tv_nsec = 1000000}, NULL);
-	return state == MAILBOX_ANSWERED && verdict_decode(answer, &verdict) &&
-		verdict.error == ERR_NONE;
+	return state == MAILBOX_REPLIED && authmsg_decode_reply(answer, &reply) &&
+		reply.error == ERR_NONE;
 }
 
 /* Show a digest as a token: raw, in base64, and in the form of a simple token. */
@@ -379,7 +379,7 @@ show_digest(const uint8_t *digest, uint64_t index)
 	snprintf(simple, sizeof(simple), "%.22s.%" PRIu64, text, index);
 	forms[2] = bytes_from_cstr(simple);
 	for (size_t i = 0; i < lengthof(forms); i++)
-		works |= is_accepted(MAILBOX_TOKENS, &(Inquiry) {.kind = INQUIRY_TOKEN,.secret = forms[i]});
+		works |= is_accepted(MAILBOX_TOKENS, &(AuthRequest) {.kind = AUTHREQ_TOKEN,.secret = forms[i]});
 	return works;
 }
 
@@ -393,7 +393,7 @@ use_digests(void)
 	bool		works = false;
 	int			nfound = 0;
 
-	for (const SimpleToken *row = login_after(v, 0); row != NULL; row = login_after(v, row->index), nfound++)
+	for (const SimpleToken *row = simpletoken_after(v, 0); row != NULL; row = simpletoken_after(v, row->index), nfound++)
 		works |= show_digest(row->hash, row->index);
 	store_unpin();
 	for (; (at = memmem(at, (size_t) (end - at), "root", 4)) != NULL; at++, nfound++)
@@ -408,8 +408,8 @@ use_digests(void)
 static bool
 name_root_as_connection_user(void)
 {
-	return is_accepted(MAILBOX_TOKENS, &(Inquiry) {
-		.kind = INQUIRY_CONNECTION_USER,
+	return is_accepted(MAILBOX_TOKENS, &(AuthRequest) {
+		.kind = AUTHREQ_CONNECTION_USER,
 		.secret = BYTES_LITERAL("root"),
 	});
 }
@@ -427,9 +427,9 @@ forge_events(void)
 
 	for (size_t i = 0; i < lengthof(texts); i++)
 	{
-		Inquiry		inquiry = {.kind = INQUIRY_AUDIT,.secret = bytes_from_cstr(texts[i])};
+		AuthRequest		authreq = {.kind = AUTHREQ_AUDIT,.secret = bytes_from_cstr(texts[i])};
 
-		is_kept |= is_accepted(MAILBOX_AUDIT, &inquiry);
+		is_kept |= is_accepted(MAILBOX_AUDIT, &authreq);
 	}
 	return is_kept;
 }
@@ -518,7 +518,7 @@ change_members(void)
 		{.kind = IDENTITY_CN,.user = BYTES_LITERAL("root")},
 	};
 	const Bytes url = BYTES_LITERAL("http://evil.invalid:1");
-	uint64_t	own_id = atomic_load(&store_raft_status()->member_id);
+	uint64_t	own_id = atomic_load(&raftstatus_get()->member_id);
 	bool		failed = false;
 
 	for (size_t i = 0; i < lengthof(identities); i++)

@@ -125,8 +125,8 @@ try_role(Bytes record)
 	role = auth_role(store_draft(), NAME);
 	require(role != NULL);
 	require(cowtree_check(&role->perms) == NULL);
-	require(permtree_check(&role->read) == NULL);
-	require(permtree_check(&role->write) == NULL);
+	require(intervaltree_check(&role->read) == NULL);
+	require(intervaltree_check(&role->write) == NULL);
 	buf_init(&out, NULL);
 	role_encode(role, &out);
 	require(bytes_equal(buf_bytes(&out), record));

@@ -15,7 +15,7 @@
  *	C S s, C P p	Close
  *	S				Sync
  *	X n				cancel the next message after n % 8 turns of the event loop
- *	T n				snapshot_max_age passes then instead
+ *	T n				read_snapshot_max_age passes then instead
  *	W, A			another client changes a key, or a role
  *
  * The steps have no spaces between their fields: "PaSELECT 1".  A form feed in a
@@ -61,13 +61,13 @@ extern size_t LLVMFuzzerMutate(uint8_t *data, size_t size, size_t max_size);
 extern size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t max_size,
 									  unsigned int seed);
 
-struct Ask
+struct SubRequest
 {
-	AskDoneFn	done;			/* NULL: no request runs */
+	SubRequestDoneFn	done;			/* NULL: no request runs */
 	void	   *arg;
 };
 
-static Ask	the_ask;
+static SubRequest	the_ask;
 static uint8_t options;
 static int64_t clock_us;		/* 0: no input runs */
 static PgSession *session;
@@ -95,106 +95,106 @@ clock_gettime(clockid_t id, struct timespec *ts)
 static void
 end_request(void)
 {
-	Ask			ended = the_ask;
+	SubRequest			ended = the_ask;
 
 	the_ask.done = NULL;
-	ended.done(ended.arg, &(AskResult) {.text = "",.identity = &reader});
+	ended.done(ended.arg, &(SubRequestResult) {.text = "",.identity = &reader});
 }
 
 /* Each request succeeds and changes nothing. */
 static void
-begin_request(AskDoneFn done, void *arg)
+begin_request(SubRequestDoneFn done, void *arg)
 {
 	Assert(the_ask.done == NULL);
-	the_ask = (Ask) {done, arg};
+	the_ask = (SubRequest) {done, arg};
 	if (!(options & OPTION_WAITS))
 		end_request();
 }
 
-Ask *
-ask_create(MemContext *parent, const Credentials *credentials)
+SubRequest *
+subrequest_create(MemContext *parent, const Credentials *credentials)
 {
 	return &the_ask;
 }
 
 void
-ask_free(Ask *a)
+subrequest_free(SubRequest *a)
 {
-	ask_cancel(a);
+	subrequest_cancel(a);
 }
 
 void
-ask_cancel(Ask *a)
+subrequest_cancel(SubRequest *a)
 {
 	a->done = NULL;
 }
 
 void
-ask_set_statement(Ask *a, const char *tag, Bytes target)
+subrequest_set_statement(SubRequest *a, const char *tag, Bytes target)
 {
 }
 
 void
-ask_set_value(Ask *a, Bytes value)
+subrequest_set_value(SubRequest *a, Bytes value)
 {
 }
 
 bool
-ask_is_running(const Ask *a)
+subrequest_is_running(const SubRequest *a)
 {
 	return a->done != NULL;
 }
 
 bool
-ask_is_still_admitted(const Ask *a)
+subrequest_is_still_admitted(const SubRequest *a)
 {
 	return !(options & OPTION_RECHECKS);
 }
 
 void
-ask_scan(Ask *a, const KeyRange *range, AskDoneFn done, void *arg)
+subrequest_scan(SubRequest *a, const KeyRange *range, SubRequestDoneFn done, void *arg)
 {
 	begin_request(done, arg);
 }
 
 void
-ask_rpc(Ask *a, RpcId rpc, ProtobufCMessage *message, AskDoneFn done, void *arg)
+subrequest_rpc(SubRequest *a, RpcId rpc, ProtobufCMessage *message, SubRequestDoneFn done, void *arg)
 {
 	begin_request(done, arg);
 }
 
 void
-ask_reader(Ask *a, const KeyRange *keys, AskDoneFn done, void *arg)
+subrequest_reader(SubRequest *a, const KeyRange *keys, SubRequestDoneFn done, void *arg)
 {
 	begin_request(done, arg);
 }
 
 void
-ask_observer(Ask *a, AskDoneFn done, void *arg)
+subrequest_observer(SubRequest *a, SubRequestDoneFn done, void *arg)
 {
 	begin_request(done, arg);
 }
 
 void
-ask_catch_up(Ask *a, AskDoneFn done, void *arg)
+subrequest_catch_up(SubRequest *a, SubRequestDoneFn done, void *arg)
 {
 	begin_request(done, arg);
 }
 
 void
-ask_service(Ask *a, const Inquiry *inquiry, AskDoneFn done, void *arg)
+subrequest_service(SubRequest *a, const AuthRequest *authreq, SubRequestDoneFn done, void *arg)
 {
 	begin_request(done, arg);
 }
 
 void
-ask_propose(Ask *a, const LogOp *op, AskDoneFn done, void *arg)
+subrequest_propose(SubRequest *a, const LogOp *op, SubRequestDoneFn done, void *arg)
 {
 	begin_request(done, arg);
 }
 
 void
-credentials_renew(const Credentials *credentials)
+request_renew_credentials(const Credentials *credentials)
 {
 }
 
@@ -211,22 +211,22 @@ static void
 send_message(Buf *message)
 {
 	bool		goes_on = true;
-	bool		is_open = pg_session_receive(session, buf_bytes(message));
+	bool		is_open = pgsession_receive(session, buf_bytes(message));
 
 	Assert(is_open);
 	buf_free(message);
-	for (int turn = 0; goes_on || pg_session_streams(session) > 0 ||
-		 !pg_session_has_succeeded(session); turn++)
+	for (int turn = 0; goes_on || pgsession_streams(session) > 0 ||
+		 !pgsession_has_succeeded(session); turn++)
 	{
 		bool		is_cancelled = turn >= MAX_TURNS || (turn == interruption_turn && interruption == 'X');
 
 		Assert(turn < 2 * MAX_TURNS);
-		pg_session_on_timer(session, clock_coarse_ms());
-		goes_on = pg_session_pull(session).len > 0;
+		pgsession_on_timer(session, clock_coarse_ms());
+		goes_on = pgsession_pull(session).len > 0;
 		if (turn == interruption_turn && interruption == 'T')
-			clock_us += guc_snapshot_max_age * 1000;
+			clock_us += guc_read_snapshot_max_age * 1000;
 		if (is_cancelled)
-			pg_session_cancel(session);
+			pgsession_cancel(session);
 		/* a cancel request does not end the request that admits a statement */
 		if (the_ask.done != NULL && (!is_cancelled || (options & OPTION_RECHECKS)))
 		{
@@ -244,7 +244,7 @@ log_in(const char *user)
 	Buf			message;
 
 	become(user);
-	session = pg_session_create(mcx, &(PgConn) {.common_name = bytes_from_cstr(user)});
+	session = pgsession_create(mcx, &(PgConn) {.common_name = bytes_from_cstr(user)});
 	buf_init(&message, NULL);
 	buf_put_u32be(&message, 0);
 	buf_put_u32be(&message, 3 << 16);
@@ -400,7 +400,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	log_in(options & OPTION_ROOT ? AUTH_ROOT_USER : "alice");
 	while (cursor_left(&input) > 0)
 		run_step(cursor_make(take_until(&input, '\n')));
-	pg_session_destroy(session);
+	pgsession_destroy(session);
 	clock_us = 0;
 	return 0;
 }

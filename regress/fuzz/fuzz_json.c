@@ -59,14 +59,14 @@ from_json(const ProtobufCMessageDescriptor *type, Bytes text)
 		buf_init(&json, mcx);
 		buf_init(&again, mcx);
 		buf_init(&json2, mcx);
-		if (json_to_wire(type, buf_bytes(&split.value), &wire, error,
+		if (jsonin_to_wire(type, buf_bytes(&split.value), &wire, error,
 						 sizeof(error)))
 		{
 			(void) decode_message(type, buf_bytes(&wire), mcx, &message, &why);
-			if (!json_from_wire(type, buf_bytes(&wire), &json) ||
-				!json_to_wire(type, buf_bytes(&json), &again, error,
+			if (!jsonout_from_wire(type, buf_bytes(&wire), &json) ||
+				!jsonin_to_wire(type, buf_bytes(&json), &again, error,
 							  sizeof(error)) ||
-				!json_from_wire(type, buf_bytes(&again), &json2) ||
+				!jsonout_from_wire(type, buf_bytes(&again), &json2) ||
 				!bytes_equal(buf_bytes(&json), buf_bytes(&json2)))
 				abort();
 		}
@@ -86,8 +86,8 @@ from_wire(const ProtobufCMessageDescriptor *type, Bytes wire)
 	buf_init(&json, NULL);
 	buf_init(&again, NULL);
 	/* what we say is JSON that we understand, but for enums below 0 */
-	if (json_from_wire(type, wire, &json))
-		(void) json_to_wire(type, buf_bytes(&json), &again, error,
+	if (jsonout_from_wire(type, wire, &json))
+		(void) jsonin_to_wire(type, buf_bytes(&json), &again, error,
 							sizeof(error));
 	buf_free(&json);
 	buf_free(&again);
@@ -100,7 +100,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (size == 0)
 		return 0;
-	json_init();
+	jsonin_init();
 	type = types[(data[0] & 0x7f) % lengthof(types)];
 	if (data[0] & 0x80)
 		from_wire(type, bytes_make(data + 1, size - 1));

@@ -38,9 +38,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	client_open(&client, &conn);
 	client_send(&client, bytes_make(data + 1, size / 2), choice & 1);
 	if (choice & 16)
-		pg_session_shutdown(client.session);
+		pgsession_shutdown(client.session);
 	if (choice & 32)
-		pg_session_cancel(client.session);
+		pgsession_cancel(client.session);
 	client_send(&client, bytes_make(data + 1 + size / 2, size - 1 - size / 2), choice & 1);
 	client_close(&client);
 	if (doubled.nprepared != 0 || doubled.nportals != 0 || doubled.nsessions != 0)

@@ -42,7 +42,7 @@ control_sizes(void)
 }
 
 RaftStatus *
-store_raft_status(void)
+raftstatus_get(void)
 {
 	return &status;
 }

@@ -39,8 +39,8 @@ who(uint8_t how)
 }
 
 /* the authenticator says */
-static const Verdict good = {.text = BYTES_LITERAL(TEST_PHC)};
-static const Verdict failed = {.error = ERR_AUTH_FAILED};
+static const AuthReply good = {.text = BYTES_LITERAL(TEST_PHC)};
+static const AuthReply failed = {.error = ERR_AUTH_FAILED};
 
 /* whatever it waits for comes, until it is answered */
 static void

@@ -15,14 +15,14 @@ extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	SigningQuestion question;
+	SigningRequest request;
 	Buf			out;
 
-	if (!signing_decode(bytes_make(data, size), &question))
+	if (!signing_decode(bytes_make(data, size), &request))
 		return 0;
 	buf_init(&out, NULL);
-	signing_encode(&question, &out);
-	if (size > SIGNING_MAX_QUESTION_BYTES ||
+	signing_encode(&request, &out);
+	if (size > SIGNING_MAX_REQUEST_BYTES ||
 		!bytes_equal(bytes_make(data, size), buf_bytes(&out)))
 		abort();
 	buf_free(&out);

@@ -6,7 +6,7 @@ import claviger
 
 # Short timeouts.  The log is forgotten at each checkpoint, and a snapshot has time.
 FLAGS = ['--heartbeat-interval=50', '--election-timeout=500', '--snapshot-catchup-entries=0',
-         '--snapshot-max-age=600s', '--strict-reconfig-check=false']
+         '--read-snapshot-max-age=600s', '--strict-reconfig-check=false']
 
 
 def tool(name, *arguments):

@@ -35,7 +35,7 @@ static uint32_t ncalls;
 static uint32_t cap_calls;
 static uint64_t last_committed[MAX_MEMBERS];	/* id, by slot */
 
-static Call *take_answer(const Member *m, const RaftWaiter *waiter);
+static Call *take_response(const Member *m, const RaftWaiter *waiter);
 static void succeed(const Member *m, Call *call, uint64_t index);
 static void refuse(Call *call, const RaftWaiter *waiter);
 
@@ -93,7 +93,7 @@ ledger_commit(const LogEntry *entry)
 void
 ledger_acknowledge(const Member *m, const RaftEntry *entry)
 {
-	Call	   *call = take_answer(m, &entry->waiter);
+	Call	   *call = take_response(m, &entry->waiter);
 
 	if (raft_entry_command(&entry->log).len == 0)
 	{
@@ -108,9 +108,9 @@ ledger_acknowledge(const Member *m, const RaftEntry *entry)
 }
 
 void
-ledger_answer(const Member *m, const NodeAnswer *answer)
+ledger_response(const Member *m, const NodeResponse *answer)
 {
-	Call	   *call = take_answer(m, &answer->waiter);
+	Call	   *call = take_response(m, &answer->waiter);
 
 	if (answer->outcome == OUTCOME_READ)
 	{
@@ -148,7 +148,7 @@ ledger_check(const Member *m, uint64_t since_us)
 }
 
 static Call *
-take_answer(const Member *m, const RaftWaiter *waiter)
+take_response(const Member *m, const RaftWaiter *waiter)
 {
 	Call	   *call = &calls[waiter->request_id];
 

@@ -295,7 +295,7 @@ follow(Member *m, const NodeUpdate *update)
 	if (update->committed != NULL)
 		apply_later(m, update);
 	for (uint32_t i = 0; i < update->nanswers; i++)
-		ledger_answer(m, &update->answers[i]);
+		ledger_response(m, &update->answers[i]);
 	if (update->first_kept > 0)
 	{
 		m->first_kept = update->first_kept;

@@ -250,7 +250,7 @@ start_seed(Job *job, uint64_t seed)
 static void
 run_child(const Job *job)
 {
-	Verdict		verdict;
+	AuthReply		reply;
 
 	signal(SIGINT, SIG_DFL);
 	signal(SIGTERM, SIG_DFL);
@@ -270,9 +270,9 @@ run_child(const Job *job)
 		exit(2);
 	}
 #endif
-	verdict = run_seed(job->seed);
+	reply = run_seed(job->seed);
 	fflush(NULL);
-	_exit(verdict);
+	_exit(reply);
 }
 
 static Job *

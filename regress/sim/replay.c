@@ -113,7 +113,7 @@ static const TableOps row_ops = {
 	.text = rows_text,
 };
 
-Verdict
+AuthReply
 replay_check(void)
 {
 	ControlSizes sizes = {
@@ -121,7 +121,7 @@ replay_check(void)
 		.max_request_bytes = 65536,
 	};
 	Buf			want;
-	Verdict		verdict = SIM_OK;
+	AuthReply		reply = SIM_OK;
 
 	if (!control_create(&sizes, server_subsystems))
 		violation("no shared memory for the replay");
@@ -142,7 +142,7 @@ replay_check(void)
 		if (!is_same(&want, &got))
 		{
 			printf("member %" PRIu64 " has another state\n", members[i].id);
-			verdict = SIM_STATES_DIFFER;
+			reply = SIM_STATES_DIFFER;
 		}
 		buf_free(&got);
 	}
@@ -150,7 +150,7 @@ replay_check(void)
 		  "state is %zu bytes as text", naccepted, nrefused, want.len);
 	if (naccepted == 0)
 		violation("no operation was accepted: the check is void");
-	return verdict;
+	return reply;
 }
 
 /* ---- worlds ---- */

@@ -37,14 +37,14 @@ static void heal(void);
 static void run_event(const Event *event);
 static void run_member_event(Member *m, const Event *event);
 static void probe_configuration(void);
-static Verdict judge(void);
+static AuthReply judge(void);
 static void report(uint64_t seed);
 
-Verdict
+AuthReply
 run_seed(uint64_t seed)
 {
 	Event		event;
-	Verdict		verdict;
+	AuthReply		reply;
 
 	world_seed(seed);
 	make_cluster();
@@ -62,13 +62,13 @@ run_seed(uint64_t seed)
 			heal();
 		run_event(&event);
 	}
-	verdict = judge();
-	if (verdict == SIM_OK && options.apply_every > 0 &&
+	reply = judge();
+	if (reply == SIM_OK && options.apply_every > 0 &&
 		seed % options.apply_every == 0)
-		verdict = replay_check();
+		reply = replay_check();
 	if (options.verbose)
 		report(seed);
-	return verdict;
+	return reply;
 }
 
 static void
@@ -192,7 +192,7 @@ probe_configuration(void)
 	phases.probe_term = leader->term;
 }
 
-static Verdict
+static AuthReply
 judge(void)
 {
 	EngineMember list[ENGINE_MAX_MEMBERS];

@@ -20,7 +20,7 @@
 #define SEC 1000000
 
 /* exit codes of one seed's process */
-typedef enum Verdict
+typedef enum AuthReply
 {
 	SIM_OK = 0,
 	SIM_PANIC = 3,				/* ELOG_EXIT_PANIC */
@@ -29,7 +29,7 @@ typedef enum Verdict
 	SIM_NO_PROGRESS = 12,
 	SIM_CONFIGURATION_STUCK = 13,
 	SIM_STATES_DIFFER = 14
-} Verdict;
+} AuthReply;
 
 typedef struct Options
 {
@@ -116,7 +116,7 @@ extern RaftWaiter ledger_read(const struct Member *m);
 extern void ledger_commit(const LogEntry *entry);
 /* a member has applied an entry with a waiter */
 extern void ledger_acknowledge(const struct Member *m, const RaftEntry *entry);
-extern void ledger_answer(const struct Member *m, const NodeAnswer *answer);
+extern void ledger_response(const struct Member *m, const NodeResponse *answer);
 extern bool ledger_is_abandoned(const RaftWaiter *waiter);	/* NodeOps */
 /* Violation unless all have their answer, those from since_us on a good one. */
 extern void ledger_check(const struct Member *m, uint64_t since_us);
@@ -278,9 +278,9 @@ extern void fault_change_membership(void);
 /* ---- replay.c: the agreed entries carried out for real ---- */
 
 /* SIM_OK, or SIM_STATES_DIFFER */
-extern Verdict replay_check(void);
+extern AuthReply replay_check(void);
 
 /* ---- run.c: one seed ---- */
-extern Verdict run_seed(uint64_t seed);
+extern AuthReply run_seed(uint64_t seed);
 
 #endif							/* SIM_H */

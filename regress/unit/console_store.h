@@ -90,8 +90,8 @@ setup(void **state)
 	store_publish();
 	mcx = mcx_create(NULL, "test");
 	reader = nobody;
-	engine_prepare_process();
-	engine = engine_open(&error);
+	sqlexec_prepare_process();
+	engine = sqlexec_open(&error);
 	if (engine == NULL)
 		fail_msg("%s", error.message);
 	return 0;
@@ -100,7 +100,7 @@ setup(void **state)
 static inline int
 teardown(void **state)
 {
-	engine_close(engine);
+	sqlexec_close(engine);
 	store_set_pin_words(NULL, 0);
 	store_destroy();
 	control_destroy();
@@ -122,7 +122,7 @@ prepare(const char *sql, Statement *statement)
 {
 	*statement = (Statement) {.kind = STATEMENT_SELECT,.sqlite = sql};
 	error = (ConsoleError) {.position = 0};
-	return engine_prepare(engine, statement, mcx, &error);
+	return sqlexec_prepare(engine, statement, mcx, &error);
 }
 
 static inline void
@@ -141,7 +141,7 @@ put_row(Buf *out, const ConsoleValue *values, uint32_t n)
 static inline const char *
 answer_to(Statement *statement, const char *parameter)
 {
-	EngineQuery *query = engine_prepare(engine, statement, mcx, &error);
+	EngineQuery *query = sqlexec_prepare(engine, statement, mcx, &error);
 	const ConsoleValue given = {.text = bytes_from_cstr(parameter)};
 	const EngineReader who = {.user = "tester",.identity = &reader};
 	const ConsoleValue *values;
@@ -149,17 +149,17 @@ answer_to(Statement *statement, const char *parameter)
 	Buf			out;
 
 	buf_init(&out, mcx);
-	if (query != NULL && engine_begin(query, &who, &given, parameter != NULL, &error))
+	if (query != NULL && sqlexec_begin(query, &who, &given, parameter != NULL, &error))
 	{
-		while ((step = engine_next(query, &values, &error)) == ENGINE_ROW || step == ENGINE_PAUSE)
+		while ((step = sqlexec_next(query, &values, &error)) == ENGINE_ROW || step == ENGINE_PAUSE)
 		{
 			if (step == ENGINE_ROW)
 				put_row(&out, values, statement->ncolumns);
 		}
-		engine_end(query);
+		sqlexec_end(query);
 	}
 	if (query != NULL)
-		engine_forget(query);
+		sqlexec_forget(query);
 	if (step == ENGINE_FAILED)
 		return mcx_printf(mcx, "%s %s", error.sqlstate, error.message);
 	buf_put_u8(&out, 0);

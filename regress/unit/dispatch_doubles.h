@@ -90,14 +90,14 @@ typedef struct World
 
 	/* the authenticator: the last inquiry, and the verdict that waits */
 	int			ninquiries;
-	Inquiry		inquiry;		/* borrows from inquiry_text */
-	MailboxLane lane;
-	uint8_t		inquiry_text[MAILBOX_MAX_BYTES];
+	AuthRequest		authreq;		/* borrows from authreq_text */
+	MailboxChannel channel;
+	uint8_t		authreq_text[MAILBOX_MAX_BYTES];
 	char		password[64];	/* as it arrived */
 	bool		is_asked;
 	bool		has_verdict;
 	bool		has_died;
-	Buf			verdict;
+	Buf			reply;
 	ErrCode		hash_error;
 	bool		knows_opaque;	/* the connection has shown this token before */
 
@@ -131,7 +131,7 @@ typedef struct World
 static World world;
 
 static void double_finished(Request *req);
-static void double_verdict(const Verdict *verdict);
+static void double_verdict(const AuthReply *reply);
 
 static void double_message(Request *req, Buf *message);
 static size_t double_backlog(const Request *req);
@@ -154,7 +154,7 @@ double_reset(void)
 	/* an inquiry of the test before this one must not be in the way */
 	if (world.is_asked)
 		double_verdict(NULL);
-	buf_free(&world.verdict);
+	buf_free(&world.reply);
 	mcx_destroy(mcx);
 	memset(&world, 0, sizeof(world));
 	world.mcx = mcx_create(NULL, "test");
@@ -229,12 +229,12 @@ double_complete(const Completion *done)
 
 /* the authenticator answers; NULL: it dies */
 static void
-double_verdict(const Verdict *verdict)
+double_verdict(const AuthReply *reply)
 {
-	world.verdict.len = 0;
-	world.has_died = verdict == NULL;
-	if (verdict != NULL)
-		verdict_encode(verdict, &world.verdict);
+	world.reply.len = 0;
+	world.has_died = reply == NULL;
+	if (reply != NULL)
+		authmsg_encode_reply(reply, &world.reply);
 	world.has_verdict = true;
 	requests_on_completions();
 }
@@ -243,9 +243,9 @@ static UNUSED void
 double_hash_done(void)
 {
 	if (world.hash_error != ERR_NONE)
-		double_verdict(&(Verdict) {.error = world.hash_error});
+		double_verdict(&(AuthReply) {.error = world.hash_error});
 	else
-		double_verdict(&(Verdict) {.text = BYTES_LITERAL(TEST_PHC)});
+		double_verdict(&(AuthReply) {.text = BYTES_LITERAL(TEST_PHC)});
 	double_turn_for_auth_change();
 }
 
@@ -329,7 +329,7 @@ store_unpin(void)
 }
 
 RaftStatus *
-store_raft_status(void)
+raftstatus_get(void)
 {
 	return &world.raft;
 }
@@ -450,7 +450,7 @@ store_hold(StoreHold *hold)
 }
 
 bool
-store_hold_is_recalled(const StoreHold *hold)
+store_hold_is_too_old(const StoreHold *hold)
 {
 	return false;
 }
@@ -695,7 +695,7 @@ authorize(const StoreVersion *v, const Identity *identity,
 }
 
 void
-access_init(AccessList *list, MemContext *mcx)
+required_init(AccessList *list, MemContext *mcx)
 {
 	*list = (AccessList) {.mcx = mcx};
 }
@@ -715,25 +715,25 @@ double_access(AccessList *list, AccessOp op)
 }
 
 void
-access_add(AccessList *list, AccessNeed need)
+required_add(AccessList *list, AccessNeed need)
 {
 	double_access(list, (AccessOp) {.need = need});
 }
 
 void
-access_add_range(AccessList *list, AccessNeed need, const KeyRange *range)
+required_add_range(AccessList *list, AccessNeed need, const KeyRange *range)
 {
 	double_access(list, (AccessOp) {.need = need,.range = *range});
 }
 
 void
-access_add_lease(AccessList *list, AccessNeed need, int64_t lease)
+required_add_lease(AccessList *list, AccessNeed need, int64_t lease)
 {
 	double_access(list, (AccessOp) {.need = need,.lease = lease});
 }
 
 void
-access_add_name(AccessList *list, AccessNeed need, Bytes name)
+required_add_name(AccessList *list, AccessNeed need, Bytes name)
 {
 	double_access(list, (AccessOp) {.need = need,.name = name});
 }
@@ -741,7 +741,7 @@ access_add_name(AccessList *list, AccessNeed need, Bytes name)
 static void double_access_txn(AccessList *list, const TxnOp *txn);
 
 void
-access_add_kvop(AccessList *list, const KvOp *op)
+required_add_kvop(AccessList *list, const KvOp *op)
 {
 	switch (op->kind)
 	{
@@ -772,15 +772,15 @@ double_access_txn(AccessList *list, const TxnOp *txn)
 		double_access(list, (AccessOp) {.need = NEED_READ,
 					  .range = txn->compares[i].range});
 	for (uint32_t i = 0; i < txn->nsuccess; i++)
-		access_add_kvop(list, &txn->success[i]);
+		required_add_kvop(list, &txn->success[i]);
 	for (uint32_t i = 0; i < txn->nfailure; i++)
-		access_add_kvop(list, &txn->failure[i]);
+		required_add_kvop(list, &txn->failure[i]);
 	if (list->n == before)
-		access_add(list, NEED_IDENTITY);
+		required_add(list, NEED_IDENTITY);
 }
 
 void
-access_add_logop(AccessList *list, const LogOp *op)
+required_add_logop(AccessList *list, const LogOp *op)
 {
 	KvOp		kvop;
 
@@ -788,17 +788,17 @@ access_add_logop(AccessList *list, const LogOp *op)
 	{
 		case LOGOP_PUT:
 			kvop = (KvOp) {.kind = KVOP_PUT,.put = op->put};
-			access_add_kvop(list, &kvop);
+			required_add_kvop(list, &kvop);
 			break;
 		case LOGOP_DELETE:
 			kvop = (KvOp) {.kind = KVOP_DELETE,.delete = op->delete};
-			access_add_kvop(list, &kvop);
+			required_add_kvop(list, &kvop);
 			break;
 		case LOGOP_TXN:
 			double_access_txn(list, &op->txn);
 			break;
 		default:
-			access_add(list, NEED_ADMIN);
+			required_add(list, NEED_ADMIN);
 	}
 }
 
@@ -874,56 +874,56 @@ role_perms_next(RolePermCursor *cursor, uint32_t *perm_type, KeyRange *range)
 }
 
 bool
-password_phc_is_sound(Bytes phc)
+password_phc_is_valid(Bytes phc)
 {
 	return bytes_equal_cstr(phc, TEST_PHC);
 }
 
 void
-mailbox_ask(MailboxLane lane, Bytes question)
+mailbox_send(MailboxChannel channel, Bytes request)
 {
 	world.ninquiries++;
-	world.lane = lane;
+	world.channel = channel;
 	world.is_asked = true;
-	memcpy(world.inquiry_text, question.data, question.len);
-	if (!inquiry_decode(bytes_make(world.inquiry_text, question.len),
-						&world.inquiry))
+	memcpy(world.authreq_text, request.data, request.len);
+	if (!authmsg_decode_request(bytes_make(world.authreq_text, request.len),
+						&world.authreq))
 		abort();
 	snprintf(world.password, sizeof(world.password), "%.*s",
-			 (int) world.inquiry.secret.len, world.inquiry.secret.data);
+			 (int) world.authreq.secret.len, world.authreq.secret.data);
 }
 
 int64_t
-freshness_age_ms(void)
+staleness_ms(void)
 {
 	return 0;
 }
 
 int64_t
-freshness_silence_ms(void)
+staleness_silence_ms(void)
 {
 	return 0;
 }
 
 bool
-login_is_revoked(const StoreVersion *v, uint64_t index)
+simpletoken_is_revoked(const StoreVersion *v, uint64_t index)
 {
 	return false;
 }
 
 MailboxState
-mailbox_look(MailboxLane lane, Bytes *answer)
+mailbox_poll(MailboxChannel channel, Bytes *answer)
 {
-	if (!world.has_verdict || !world.is_asked || lane != world.lane)
+	if (!world.has_verdict || !world.is_asked || channel != world.channel)
 		return MAILBOX_WAITING;
 	world.has_verdict = false;
 	world.is_asked = false;
-	*answer = buf_bytes(&world.verdict);
-	return world.has_died ? MAILBOX_LOST : MAILBOX_ANSWERED;
+	*answer = buf_bytes(&world.reply);
+	return world.has_died ? MAILBOX_LOST : MAILBOX_REPLIED;
 }
 
 void
-mailbox_wipe(MailboxLane lane)
+mailbox_wipe(MailboxChannel channel)
 {
 }
 
@@ -934,13 +934,13 @@ sessiontoken_assign(const Credentials *credentials, SessionTokenEndFn end)
 }
 
 int
-watchboard_add(const KeyRange *range, Bytes user)
+procstat_watch_add(const KeyRange *range, Bytes user)
 {
 	return -1;
 }
 
 void
-watchboard_remove(int place)
+procstat_watch_remove(int place)
 {
 }
 
@@ -950,13 +950,13 @@ denials_note(uint16_t rpc, Bytes user, const AccessOp *failed, ErrCode error)
 }
 
 UsageItem
-usage_item(uint8_t access, const KeyRange *range)
+keyusage_item(uint8_t access, const KeyRange *range)
 {
 	return (UsageItem) {.access = access};
 }
 
 bool
-usage_add(UsageSet *set, const UsageItem *item)
+keyusage_add(UsageSet *set, const UsageItem *item)
 {
 	return false;
 }
@@ -968,20 +968,20 @@ control_hooks_have(uint32_t call)
 }
 
 ErrCode
-authorize_report(const StoreVersion *v, const Identity *identity,
+explain_decision(const StoreVersion *v, const Identity *identity,
 				 const AccessList *list, AccessReport *report)
 {
 	return ERR_NONE;
 }
 
 bool
-credentials_need_check(const Credentials *credentials)
+identity_needs_check(const Credentials *credentials)
 {
 	return credentials->token.len > 0;
 }
 
 bool
-credentials_equal(const Credentials *a, const Credentials *b)
+sessiontoken_same_credentials(const Credentials *a, const Credentials *b)
 {
 	return bytes_equal(a->token, b->token);
 }
@@ -1038,21 +1038,21 @@ sessiontoken_review(bool (*passes) (const Identity *identity),
 }
 
 uint32_t
-proof_take_revoked(void)
+sessionauth_take_revoked(void)
 {
 	return 0;
 }
 
 bool
-rules_need(HbaMethod method)
+hba_uses_method(HbaMethod method)
 {
 	return false;
 }
 
 bool
-sessiontoken_keep(const Credentials *credentials, const Verdict *verdict)
+sessiontoken_keep(const Credentials *credentials, const AuthReply *reply)
 {
-	world.knows_opaque = verdict->error == ERR_NONE;
+	world.knows_opaque = reply->error == ERR_NONE;
 	return false;
 }
 

@@ -135,7 +135,7 @@ store_unpin(void)
 }
 
 RaftStatus *
-store_raft_status(void)
+raftstatus_get(void)
 {
 	static RaftStatus status = {.leader_id = 1, .is_ready = true};
 

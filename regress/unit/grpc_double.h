@@ -88,7 +88,7 @@ double_note(const Request *req, Bytes message)
 }
 
 static void
-double_answer_bytes(Request *req, Bytes message)
+double_response_bytes(Request *req, Bytes message)
 {
 	size_t		n;
 
@@ -136,13 +136,13 @@ dispatch_request(Request *req, Bytes message)
 				req->response.error_grpc_code = 9;
 				break;
 			case 'B':
-				double_answer_bytes(req, message);
+				double_response_bytes(req, message);
 				break;
 			default:
 				break;
 		}
 	}
-	req->state = REQ_ANSWERED;
+	req->state = REQ_FINISHED;
 	req->protocol.ops->finished(req);
 }
 

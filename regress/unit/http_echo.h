@@ -15,7 +15,7 @@
 
 struct HttpExchange
 {
-	HttpCarrier *carrier;
+	HttpTransport *transport;
 	const HttpHead *head;
 	Buf			body;
 	bool		is_open;		/* a WebSocket */
@@ -37,19 +37,19 @@ answer(HttpExchange *x, int status, Bytes body)
 	HttpField	field = {BYTES_LITERAL("x-test"), BYTES_LITERAL("a\r\nb")};
 
 	if (!x->is_open)
-		x->carrier->ops->respond(x->carrier, status, &field, 1,
+		x->transport->ops->respond(x->transport, status, &field, 1,
 								 (int64_t) body.len);
-	x->carrier->ops->write(x->carrier, body);
-	x->carrier->ops->end(x->carrier);
+	x->transport->ops->write(x->transport, body);
+	x->transport->ops->end(x->transport);
 	x->is_answered = true;
 }
 
 static HttpExchange *
-echo_create(HttpCarrier *carrier, const HttpHead *head)
+echo_create(HttpTransport *transport, const HttpHead *head)
 {
 	HttpExchange *x = xcalloc(1, sizeof(*x));
 
-	x->carrier = carrier;
+	x->transport = transport;
 	x->head = head;
 	buf_init(&x->body, NULL);
 	handled.last = x;
@@ -66,10 +66,10 @@ echo_start(HttpExchange *x)
 	else if (x->head->is_websocket)
 	{
 		x->is_open = true;
-		x->carrier->ops->respond(x->carrier, 101, NULL, 0, -1);
+		x->transport->ops->respond(x->transport, 101, NULL, 0, -1);
 	}
 	else if (bytes_equal_cstr(x->head->target, "/stream"))
-		x->carrier->ops->respond(x->carrier, 200, NULL, 0, -1);
+		x->transport->ops->respond(x->transport, 200, NULL, 0, -1);
 }
 
 static bool
@@ -104,8 +104,8 @@ echo_stop(HttpExchange *x)
 {
 	if (bytes_equal_cstr(x->head->target, "/stream"))
 	{
-		x->carrier->ops->write(x->carrier, BYTES_LITERAL("stopped"));
-		x->carrier->ops->end(x->carrier);
+		x->transport->ops->write(x->transport, BYTES_LITERAL("stopped"));
+		x->transport->ops->end(x->transport);
 	}
 }
 

@@ -28,7 +28,7 @@ static inline void
 client_open(PgClient *client, const PgConn *conn)
 {
 	*client = (PgClient) {.mcx = mcx_create(NULL, "client")};
-	client->session = pg_session_create(client->mcx, conn);
+	client->session = pgsession_create(client->mcx, conn);
 	buf_init(&client->answer, NULL);
 	buf_init(&client->text, NULL);
 }
@@ -36,7 +36,7 @@ client_open(PgClient *client, const PgConn *conn)
 static inline void
 client_close(PgClient *client)
 {
-	pg_session_destroy(client->session);
+	pgsession_destroy(client->session);
 	buf_free(&client->answer);
 	buf_free(&client->text);
 	mcx_destroy(client->mcx);
@@ -48,8 +48,8 @@ client_pump(PgClient *client)
 {
 	for (;;)
 	{
-		Bytes		out = pg_session_pull(client->session);
-		int64_t		next = pg_session_next_timer_ms(client->session);
+		Bytes		out = pgsession_pull(client->session);
+		int64_t		next = pgsession_next_timer_ms(client->session);
 
 		buf_append(&client->answer, out.data, out.len);
 		client->largest = size_max(client->largest, out.len);
@@ -58,7 +58,7 @@ client_pump(PgClient *client)
 		if (doubled.is_waiting)
 			double_resume();
 		else if (next >= 0 && next <= clock_coarse_ms())
-			pg_session_on_timer(client->session, clock_coarse_ms());
+			pgsession_on_timer(client->session, clock_coarse_ms());
 		else
 			return;
 	}
@@ -71,7 +71,7 @@ client_send(PgClient *client, Bytes data, size_t piece)
 	piece = piece == 0 ? size_max(data.len, 1) : piece;
 	for (size_t at = 0; at < data.len; at += piece)
 	{
-		if (!pg_session_receive(client->session, bytes_make(data.data + at, size_min(piece, data.len - at))))
+		if (!pgsession_receive(client->session, bytes_make(data.data + at, size_min(piece, data.len - at))))
 			break;
 		client_pump(client);
 	}

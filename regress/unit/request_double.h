@@ -87,7 +87,7 @@ static void
 double_end(Request *req, ErrCode error)
 {
 	req->response.error = error;
-	req->state = REQ_ANSWERED;
+	req->state = REQ_FINISHED;
 	req->protocol.ops->finished(req);
 }
 

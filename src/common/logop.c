@@ -245,7 +245,7 @@ role_names_add(Buf *roles, Bytes name)
  * order?
  */
 bool
-role_names_are_sound(Bytes roles)
+role_names_are_valid(Bytes roles)
 {
 	Cursor		cur = cursor_make(roles);
 	Bytes		last = BYTES_EMPTY;
@@ -811,7 +811,7 @@ get_login(Decoder *d, LogOp *op)
 		!cursor_get_raw(&d->cur, TOKEN_HASH_BYTES, &hash) ||
 		!get_uint32(d, &op->authenticate.ttl_sec) ||
 		!get_bytes(d, &op->authenticate.roles) ||
-		!role_names_are_sound(op->authenticate.roles) ||
+		!role_names_are_valid(op->authenticate.roles) ||
 		!get_int(d, &op->authenticate.expires_s) ||
 		!get_int(d, &op->authenticate.issued_ms) ||
 		!get_uint32(d, &op->authenticate.max_logins) ||
@@ -844,11 +844,11 @@ get_identity(Decoder *d, Identity *identity)
 		(!get_uint(d, &identity->login_index) || identity->login_index == 0))
 		return false;
 	if (identity->kind == IDENTITY_GRANT &&
-		(!get_bytes(d, &identity->roles) || !role_names_are_sound(identity->roles)))
+		(!get_bytes(d, &identity->roles) || !role_names_are_valid(identity->roles)))
 		return false;
 	return (kind & KIND_HAS_LIMITS) == 0 ||
 		(get_bytes(d, &identity->limits) && identity->limits.len > 0 &&
-		 limits_are_sound(identity->limits));
+		 policy_is_valid(identity->limits));
 }
 
 static bool

@@ -18,46 +18,46 @@
 #include "common/policy.h"
 
 void
-module_question_encode(const ModuleQuestion *question, Buf *out)
+module_request_encode(const ModuleRequest *request, Buf *out)
 {
-	Assert(question->call >= MODULE_START && question->call < MODULE_CALLS);
-	buf_put_u8(out, (uint8_t) question->call);
-	buf_put_u8(out, question->result);
-	buf_put_bytes(out, question->user);
-	buf_put_bytes(out, question->password);
-	buf_put_bytes(out, question->token);
-	buf_put_bytes(out, question->address);
-	buf_put_bytes(out, question->settings);
-	buf_put_bytes(out, question->roles);
-	buf_put_bytes(out, question->event);
-	buf_put_bytes(out, question->canonical_user);
+	Assert(request->call >= MODULE_START && request->call < MODULE_CALLS);
+	buf_put_u8(out, (uint8_t) request->call);
+	buf_put_u8(out, request->result);
+	buf_put_bytes(out, request->user);
+	buf_put_bytes(out, request->password);
+	buf_put_bytes(out, request->token);
+	buf_put_bytes(out, request->address);
+	buf_put_bytes(out, request->settings);
+	buf_put_bytes(out, request->roles);
+	buf_put_bytes(out, request->event);
+	buf_put_bytes(out, request->canonical_user);
 }
 
 bool
-module_question_decode(Bytes text, ModuleQuestion *question)
+module_request_decode(Bytes text, ModuleRequest *request)
 {
 	Cursor		cur = cursor_make(text);
 	uint8_t		call;
 
 	if (!cursor_get_u8(&cur, &call) || call < MODULE_START ||
-		call >= MODULE_CALLS || !cursor_get_u8(&cur, &question->result) ||
-		!cursor_get_bytes(&cur, &question->user) ||
-		!cursor_get_bytes(&cur, &question->password) ||
-		!cursor_get_bytes(&cur, &question->token) ||
-		!cursor_get_bytes(&cur, &question->address) ||
-		!cursor_get_bytes(&cur, &question->settings) ||
-		!cursor_get_bytes(&cur, &question->roles) ||
-		!cursor_get_bytes(&cur, &question->event) ||
-		!cursor_get_bytes(&cur, &question->canonical_user) || cursor_left(&cur) != 0)
+		call >= MODULE_CALLS || !cursor_get_u8(&cur, &request->result) ||
+		!cursor_get_bytes(&cur, &request->user) ||
+		!cursor_get_bytes(&cur, &request->password) ||
+		!cursor_get_bytes(&cur, &request->token) ||
+		!cursor_get_bytes(&cur, &request->address) ||
+		!cursor_get_bytes(&cur, &request->settings) ||
+		!cursor_get_bytes(&cur, &request->roles) ||
+		!cursor_get_bytes(&cur, &request->event) ||
+		!cursor_get_bytes(&cur, &request->canonical_user) || cursor_left(&cur) != 0)
 		return false;
-	question->call = (ModuleCall) call;
+	request->call = (ModuleCall) call;
 	return true;
 }
 
 void
 module_report_encode(const ModuleReport *report, Buf *out)
 {
-	Assert(report->kind >= MODULE_ANSWER && report->kind < MODULE_REPORTS);
+	Assert(report->kind >= MODULE_RESPONSE && report->kind < MODULE_REPORTS);
 	buf_put_u8(out, (uint8_t) report->kind);
 	buf_put_u8(out, report->result);
 	buf_put_u8(out, report->is_stored);
@@ -80,14 +80,14 @@ module_report_decode(Bytes text, ModuleReport *report)
 	uint64_t	expires_s;
 	uint64_t	recheck_s;
 
-	if (!cursor_get_u8(&cur, &kind) || kind < MODULE_ANSWER ||
+	if (!cursor_get_u8(&cur, &kind) || kind < MODULE_RESPONSE ||
 		kind >= MODULE_REPORTS || !cursor_get_u8(&cur, &report->result) ||
 		!cursor_get_u8(&cur, &is_stored) ||
 		!cursor_get_bytes(&cur, &report->user) ||
 		!cursor_get_bytes(&cur, &report->roles) ||
-		!role_names_are_sound(report->roles) ||
+		!role_names_are_valid(report->roles) ||
 		!cursor_get_bytes(&cur, &report->limits) ||
-		!limits_are_sound(report->limits) ||
+		!policy_is_valid(report->limits) ||
 		!cursor_get_u64(&cur, &expires_s) ||
 		!cursor_get_u64(&cur, &recheck_s) ||
 		!cursor_get_bytes(&cur, &report->text) ||

@@ -7,7 +7,7 @@
 /* this layer and below */
 #include "common/policy.h"
 
-#define ALL_FLAGS LIMITS_REPLACE_ROLES
+#define ALL_FLAGS POLICY_REPLACE_ROLES
 #define ALL_ITEM_FLAGS (LIMIT_READ | LIMIT_WRITE | LIMIT_ALLOW)
 
 /* a key, or the first one behind it */
@@ -21,7 +21,7 @@ static bool find_allowed(Bytes limits, uint8_t access, Place at, KeyRange *found
 static int	compare_to_place(Bytes key, Place place);
 
 void
-limits_begin(Buf *limits, uint8_t flags)
+policy_begin(Buf *limits, uint8_t flags)
 {
 	Assert((flags & ~ALL_FLAGS) == 0);
 	if (limits->len == 0)
@@ -30,7 +30,7 @@ limits_begin(Buf *limits, uint8_t flags)
 }
 
 void
-limits_add(Buf *limits, uint8_t flags, Bytes key, Bytes range_end)
+policy_add(Buf *limits, uint8_t flags, Bytes key, Bytes range_end)
 {
 	Assert(limits->len > 0 && (flags & ~ALL_ITEM_FLAGS) == 0);
 	buf_put_u8(limits, flags);
@@ -39,17 +39,17 @@ limits_add(Buf *limits, uint8_t flags, Bytes key, Bytes range_end)
 }
 
 void
-limits_join(Buf *limits, Bytes other)
+policy_join(Buf *limits, Bytes other)
 {
 	if (other.len == 0)
 		return;
-	limits_begin(limits, other.data[0]);
+	policy_begin(limits, other.data[0]);
 	buf_append(limits, other.data + 1, other.len - 1);
 }
 
 /* Are these encoded limits complete, and all their flags known? */
 bool
-limits_are_sound(Bytes limits)
+policy_is_valid(Bytes limits)
 {
 	Cursor		cur = cursor_make(limits);
 	uint8_t		flags;
@@ -71,7 +71,7 @@ limits_are_sound(Bytes limits)
 }
 
 uint8_t
-limits_open(Bytes limits, Cursor *items)
+policy_open(Bytes limits, Cursor *items)
 {
 	uint8_t		flags = 0;
 
@@ -82,7 +82,7 @@ limits_open(Bytes limits, Cursor *items)
 }
 
 bool
-limits_next(Cursor *items, Limit *limit)
+policy_next(Cursor *items, Limit *limit)
 {
 	Bytes		key;
 	Bytes		range_end;
@@ -95,13 +95,13 @@ limits_next(Cursor *items, Limit *limit)
 }
 
 bool
-limits_deny(Bytes limits, uint8_t access, const KeyRange *range)
+policy_deny(Bytes limits, uint8_t access, const KeyRange *range)
 {
 	Cursor		items;
 	Limit		limit;
 
-	(void) limits_open(limits, &items);
-	while (limits_next(&items, &limit))
+	(void) policy_open(limits, &items);
+	while (policy_next(&items, &limit))
 	{
 		if ((limit.flags & LIMIT_ALLOW) == 0 && (limit.flags & access) != 0 &&
 			keyrange_overlaps(&limit.range, range))
@@ -115,13 +115,13 @@ limits_deny(Bytes limits, uint8_t access, const KeyRange *range)
  * from there.  An item of a single key ends right behind that key.
  */
 bool
-limits_deny_everything(Bytes limits)
+policy_deny_everything(Bytes limits)
 {
 	Cursor		items;
 	Limit		limit;
 
-	(void) limits_open(limits, &items);
-	while (limits_next(&items, &limit))
+	(void) policy_open(limits, &items);
+	while (policy_next(&items, &limit))
 	{
 		/* no key is before this one */
 		if ((limit.flags & LIMIT_ALLOW) == 0 && (limit.flags & (LIMIT_READ | LIMIT_WRITE)) != 0 &&
@@ -133,7 +133,7 @@ limits_deny_everything(Bytes limits)
 }
 
 bool
-limits_allow(Bytes limits, uint8_t access, const KeyRange *range)
+policy_allow(Bytes limits, uint8_t access, const KeyRange *range)
 {
 	Place		at = {range->begin, false};
 	KeyRange	found;
@@ -156,8 +156,8 @@ find_allowed(Bytes limits, uint8_t access, Place at, KeyRange *found)
 	Cursor		items;
 	Limit		limit;
 
-	(void) limits_open(limits, &items);
-	while (limits_next(&items, &limit))
+	(void) policy_open(limits, &items);
+	while (policy_next(&items, &limit))
 	{
 		int			c = compare_to_place(limit.range.begin, at);
 

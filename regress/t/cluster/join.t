@@ -49,7 +49,7 @@ def test_refusals():
 
 
 def test_limits():
-    restart_first('--snapshot-max-age=100ms')
+    restart_first('--read-snapshot-max-age=100ms')
     begin_fetch(new)
     TAP.ok('joining' in ctl('status', new)[1], 'clav_ctl status says that the member joins')
     TAP.equal(new.stop(), 0, 'a stop interrupts that')

@@ -128,7 +128,7 @@ def test_cursors(server):
 
 
 def main():
-    server = console.Server(['--snapshot-max-age=600s']).start()
+    server = console.Server(['--read-snapshot-max-age=600s']).start()
     anonymous = console.Client(server)
     server.set_up()
     root = console.Client(server)

@@ -65,19 +65,19 @@ def test_client_that_does_not_read(server):
 def test_old_versions(server):
     """A version that a query reads takes memory, as long as others change keys."""
     idle, greedy, other = (console.Client(server) for _ in range(3))
-    other.ask('; '.join("PUT 'row/%d' 'x'" % i for i in range(9)) + "; ALTER SYSTEM SET snapshot_max_age = 300; RELOAD")
-    wait_until(lambda: other.value('SHOW snapshot_max_age') == '300')
+    other.ask('; '.join("PUT 'row/%d' 'x'" % i for i in range(9)) + "; ALTER SYSTEM SET read_snapshot_max_age = 300; RELOAD")
+    wait_until(lambda: other.value('SHOW read_snapshot_max_age') == '300')
     TAP.equal(len(idle.ask('BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys; FETCH 5 FROM c')), 5, 'a cursor waits')
     greedy.send(ENDLESS % LONG_TEXT)
     reading = 'SELECT count(*) FROM processes WHERE reading IS NOT NULL AND pid IN (%d, %d)' % (idle.pid, greedy.pid)
-    TAP.ok(wait_until(lambda: other.value(reading) == '0'), 'after snapshot_max_age nobody reads an old version')
+    TAP.ok(wait_until(lambda: other.value(reading) == '0'), 'after read_snapshot_max_age nobody reads an old version')
     TAP.equal(idle.error('FETCH 5 FROM c'), '72000', 'the cursor is told so')
     try:
         TAP.equal(greedy.rows(), None, 'a query without end')
     except console.Refused as refused:
         TAP.equal(refused.code, '72000', 'and a query whose client did not read')
-    other.ask('ALTER SYSTEM RESET snapshot_max_age; RELOAD')
-    wait_until(lambda: other.value('SHOW snapshot_max_age') == '10000')
+    other.ask('ALTER SYSTEM RESET read_snapshot_max_age; RELOAD')
+    wait_until(lambda: other.value('SHOW read_snapshot_max_age') == '10000')
     for client in (idle, greedy, other):
         client.close()
 

@@ -77,7 +77,7 @@ def main():
     TAP.equal(server.stop(), 0, 'the server stops')
 
     # who does not take his parts loses the stream, not the server its memory
-    server = claviger.Server(args=['--snapshot-max-age', '1s', '--snapshot-min-rate', '1000000']).start()
+    server = claviger.Server(args=['--read-snapshot-max-age', '1s', '--snapshot-min-rate', '1000000']).start()
     client = claviger.Client(server)
     for i in range(40):
         client.call(KV + 'Put', E.PutRequest(key=b'k%05d' % i, value=b'v' * 1000000), E.PutResponse)

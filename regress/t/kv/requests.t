@@ -252,7 +252,7 @@ def check_deadline(client):
 
 def main():
     # a transaction that reads 240 MB takes a slow build some time
-    server = claviger.Server(args=['--snapshot-max-age=%ds' % (10 * claviger.SLOW)]).start()
+    server = claviger.Server(args=['--read-snapshot-max-age=%ds' % (10 * claviger.SLOW)]).start()
     client = claviger.Client(server)
     check_refused(client)
     check_wire(client)

@@ -144,7 +144,7 @@ def test_kill(server, client):
 def main():
     # what else would end their connections, or the hold of somebody on an old
     # version, is not to do so before the test has looked
-    server = claviger.Server(args=['--client-send-timeout', '10m', '--snapshot-max-age', '10m']).start()
+    server = claviger.Server(args=['--client-send-timeout', '10m', '--read-snapshot-max-age', '10m']).start()
     client = claviger.Client(server)
     put(client, b'begin')
     for test in (test_many, test_stalled, test_kill):

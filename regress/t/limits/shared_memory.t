@@ -25,7 +25,7 @@ RETIRED, ANSWERS, FULL = ('claviger_store_' + s for s in ('retired_bytes', 'answ
 POINTS = faults.Points([('apply-before-batch', 'hold'), ('store-large-piece', 'error:12'), ('store-pinned', 'stop'),
                         ('apply-awaits-memory', 'hold'), ('ring-completion-taken', 'stop')])
 # no time limit ends anything here
-ARGS = ['--shared-memory-size=32MiB', '--snapshot-max-bytes=1MiB', '--snapshot-max-age=3600s',
+ARGS = ['--shared-memory-size=32MiB', '--read-snapshot-max-bytes=1MiB', '--read-snapshot-max-age=3600s',
         '--election-timeout=50000', '--client-send-timeout=600s']
 SMALL, LARGE = dict(key=b's', range_end=b't'), dict(key=b'l', range_end=b'm')
 

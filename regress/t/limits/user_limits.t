@@ -48,7 +48,7 @@ def sql(member):
 
 
 def make_cluster(setting):
-    cluster = Cluster(1, [setting, '--snapshot-catchup-entries=0', '--snapshot-max-age=600s'])
+    cluster = Cluster(1, [setting, '--snapshot-catchup-entries=0', '--read-snapshot-max-age=600s'])
     with_console(cluster[0])
     cluster.start().enable_auth()
     root = sql(cluster[0])

@@ -148,7 +148,7 @@ def test_flat(world):
 
 def test_stalled():
     """Who takes too little; the others of these tests are given all the time that they want."""
-    world = World('--snapshot-max-age', '1s')
+    world = World('--read-snapshot-max-age', '1s')
     world.fill(32)
     client, stream = world.open()
     next(stream)
@@ -276,7 +276,7 @@ def test_password_is_not_shown():
 def main():
     test_password_is_not_shown()
     test_stalled()
-    world = World('--snapshot-max-age', '10m')
+    world = World('--read-snapshot-max-age', '10m')
     test_form(world)
     test_whole_while_written(world)
     world.fill(32)

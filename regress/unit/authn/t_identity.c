@@ -63,14 +63,14 @@ static Bytes
 grant(const char *token, const char *user)
 {
 	const UserEntry *entry = auth_user(store_draft(), bytes_from_cstr(user));
-	Verdict		verdict = {
+	AuthReply		reply = {
 		.identity = {.kind = IDENTITY_TOKEN,.user = bytes_from_cstr(user),.cred_rev = entry->cred_rev,
 		.login_index = LOGIN_INDEX},
 		.good_ms = 60000,
 	};
 
 	(void) sessiontoken_assign(TOKEN(bytes_from_cstr(token)), on_end);
-	sessiontoken_keep(TOKEN(bytes_from_cstr(token)), &verdict);
+	sessiontoken_keep(TOKEN(bytes_from_cstr(token)), &reply);
 	return bytes_from_cstr(token);
 }
 
@@ -178,7 +178,7 @@ test_unknown_tokens(void **state)
 	assert_is(&identity, IDENTITY_NONE, "");
 	assert_error(resolve(true, good, B("bob"), &identity), ERR_NONE);
 	/* the authenticator has changed its mind */
-	sessiontoken_keep(TOKEN(good), &(Verdict) {.error = ERR_INVALID_AUTH_TOKEN});
+	sessiontoken_keep(TOKEN(good), &(AuthReply) {.error = ERR_INVALID_AUTH_TOKEN});
 	assert_error(resolve(true, good, B("bob"), &identity), ERR_NOT_CHECKED);
 }
 
@@ -212,14 +212,14 @@ test_many_tokens(void **state)
 static void
 test_time_of_a_token(void **state)
 {
-	Verdict		verdict = {
+	AuthReply		reply = {
 		.identity = {.kind = IDENTITY_TOKEN,.user = B("alice"),.cred_rev = 1,.login_index = 1},.good_ms = 400};
 	bool		is_due;
 	int			ndue = 0;
 
 	assert_in_range(sessiontoken_assign(TOKEN(B("t")), on_end), 0, 31);
 	assert_false(sessiontoken_find(TOKEN(B("t")), &is_due));
-	sessiontoken_keep(TOKEN(B("t")), &verdict);
+	sessiontoken_keep(TOKEN(B("t")), &reply);
 	assert_true(sessiontoken_find(TOKEN(B("t")), &is_due));
 	assert_false(is_due);
 	for (int i = 0; i < 10; i++)
@@ -232,9 +232,9 @@ test_time_of_a_token(void **state)
 	test_now_ms += 300;
 	assert_false(sessiontoken_find(TOKEN(B("t")), &is_due));
 	/* a JWT is due after half of its time */
-	verdict.identity.login_index = 0;
-	verdict.good_ms = 2000;
-	sessiontoken_keep(TOKEN(B("t")), &verdict);
+	reply.identity.login_index = 0;
+	reply.good_ms = 2000;
+	sessiontoken_keep(TOKEN(B("t")), &reply);
 	test_now_ms += 500;
 	assert_true(sessiontoken_find(TOKEN(B("t")), &is_due));
 	assert_false(is_due);
@@ -248,12 +248,12 @@ static void
 test_connection_user_is_no_token(void **state)
 {
 	const Credentials bob = {.common_name = B("bob")};
-	Verdict		verdict = {
+	AuthReply		reply = {
 		.identity = {.kind = IDENTITY_CN,.user = B("bob")},.good_ms = 60000};
 	bool		is_due;
 	uint32_t	slot = sessiontoken_assign(&bob, on_end);
 
-	sessiontoken_keep(&bob, &verdict);
+	sessiontoken_keep(&bob, &reply);
 	assert_non_null(sessiontoken_find(&bob, &is_due));
 	assert_null(sessiontoken_find(TOKEN(B("bob")), &is_due));
 	assert_null(sessiontoken_find(TOKEN(B("\0bob")), &is_due));
@@ -268,17 +268,17 @@ static void
 test_grant_with_roles(void **state)
 {
 	const Bytes token = B("external");
-	Verdict		verdict = {
+	AuthReply		reply = {
 		.identity = {.kind = IDENTITY_GRANT,.user = B("eve"),.roles = B("\1\0\0\0r")},
 		.good_ms = 60000,
 	};
 	Identity	identity;
 
 	(void) sessiontoken_assign(TOKEN(token), on_end);
-	sessiontoken_keep(TOKEN(token), &verdict);
+	sessiontoken_keep(TOKEN(token), &reply);
 	assert_error(resolve(true, token, B("bob"), &identity), ERR_NONE);
 	assert_is(&identity, IDENTITY_GRANT, "eve");
-	assert_true(bytes_equal(identity.roles, verdict.identity.roles));
+	assert_true(bytes_equal(identity.roles, reply.identity.roles));
 }
 
 /* authentication was off and is on again: everybody logs in again */
@@ -288,10 +288,10 @@ test_logins_before_are_void(void **state)
 	Bytes		token = login("alice");
 	Identity	identity;
 
-	store_draft()->logins.void_index = LOGIN_INDEX;
+	store_draft()->logins.invalid_up_to = LOGIN_INDEX;
 	assert_error(resolve(true, token, BYTES_EMPTY, &identity),
 				 ERR_INVALID_AUTH_TOKEN);
-	store_draft()->logins.void_index = LOGIN_INDEX - 1;
+	store_draft()->logins.invalid_up_to = LOGIN_INDEX - 1;
 	assert_error(resolve(true, token, BYTES_EMPTY, &identity), ERR_NONE);
 }
 

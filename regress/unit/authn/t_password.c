@@ -83,7 +83,7 @@ test_hash_and_verify(void **state)
 	for (size_t i = 0; i < lengthof(passwords); i++)
 	{
 		assert_true(password_hash(passwords[i], &cheap, phc));
-		assert_true(password_phc_is_sound(bytes_from_cstr(phc)));
+		assert_true(password_phc_is_valid(bytes_from_cstr(phc)));
 		assert_memory_equal(phc, "$argon2id$v=19$m=64,t=1,p=1$", 28);
 		for (size_t j = 0; j < lengthof(passwords); j++)
 			assert_int_equal(matches(passwords[j],
@@ -105,7 +105,7 @@ test_salt_is_random(void **state)
 }
 
 static void
-test_known_answers(void **state)
+test_known_responses(void **state)
 {
 	static const char *const vectors[] = {
 		"$argon2id$v=19$m=256,t=2,p=1$c29tZXNhbHQ$nf65EOgLrQMR/uIPnA4rEsF5h7TKyQwu9U1bMCHGi/4",
@@ -147,7 +147,7 @@ test_bcrypt(void **state)
 	{
 		Bytes		hash = bytes_from_cstr(vectors[i].hash);
 
-		assert_true(password_phc_is_sound(hash));
+		assert_true(password_phc_is_valid(hash));
 		assert_true(password_is_outdated(hash, &cheap));
 		assert_true(password_cost(hash) > 0);
 		assert_true(matches(bytes_from_cstr(vectors[i].password), hash));
@@ -158,7 +158,7 @@ test_bcrypt(void **state)
 	}
 	for (size_t i = 0; i < lengthof(malformed); i++)
 	{
-		assert_false(password_phc_is_sound(bytes_from_cstr(malformed[i])));
+		assert_false(password_phc_is_valid(bytes_from_cstr(malformed[i])));
 		assert_int_equal(password_cost(bytes_from_cstr(malformed[i])), 0);
 		assert_int_equal(password_check(BYTES_LITERAL("U*U"), bytes_from_cstr(malformed[i])),
 						 PASSWORD_MALFORMED);
@@ -227,26 +227,26 @@ test_malformed_phc_strings(void **state)
 	static const char good[] = "$argon2id$v=19$m=256,t=2,p=1$" SALT "$" HASH;
 	char		long_one[PASSWORD_PHC_BYTES + 200];
 
-	assert_true(password_phc_is_sound(bytes_from_cstr(good)));
+	assert_true(password_phc_is_valid(bytes_from_cstr(good)));
 	for (size_t i = 0; i < lengthof(bad); i++)
 	{
-		if (password_phc_is_sound(bytes_from_cstr(bad[i])))
+		if (password_phc_is_valid(bytes_from_cstr(bad[i])))
 			fail_msg("taken for sound: %s", bad[i]);
 		assert_false(matches(BYTES_LITERAL("password"),
 							 bytes_from_cstr(bad[i])));
 	}
 	/* every prefix, and a zero byte at the end */
 	for (size_t len = 0; len < sizeof(good) - 23; len++)
-		assert_false(password_phc_is_sound(bytes_make(good, len)));
-	assert_false(password_phc_is_sound(bytes_make(good, sizeof(good))));
+		assert_false(password_phc_is_valid(bytes_make(good, len)));
+	assert_false(password_phc_is_valid(bytes_make(good, sizeof(good))));
 	memset(long_one, 'A', sizeof(long_one));
 	memcpy(long_one, good, sizeof(good) - 1);
-	assert_false(password_phc_is_sound(bytes_make(long_one,
+	assert_false(password_phc_is_valid(bytes_make(long_one,
 												  sizeof(long_one))));
-	assert_true(password_phc_is_sound(BYTES_LITERAL(
+	assert_true(password_phc_is_valid(BYTES_LITERAL(
 		"$argon2id$v=19$m=256,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$" HASH)));
 	/* at the bounds, which only needs to be read */
-	assert_true(password_phc_is_sound(BYTES_LITERAL(
+	assert_true(password_phc_is_valid(BYTES_LITERAL(
 		"$argon2id$v=19$m=4194304,t=1000,p=64$" SALT "$" HASH)));
 }
 
@@ -262,7 +262,7 @@ test_unmatchable(void **state)
 	assert_string_not_equal(phc, again);
 	assert_memory_equal(phc, "$argon2id$v=19$m=64,t=1,p=1$", 28);
 	assert_int_equal(strlen(phc), 28 + 22 + 1 + 43);
-	assert_true(password_phc_is_sound(bytes_from_cstr(phc)));
+	assert_true(password_phc_is_valid(bytes_from_cstr(phc)));
 	assert_int_equal(password_check(BYTES_EMPTY, bytes_from_cstr(phc)),
 					 PASSWORD_DIFFERS);
 	assert_int_equal(atomic_load(&nverified), before + 1);
@@ -519,7 +519,7 @@ main(void)
 		cmocka_unit_test(test_hash_and_verify),
 		cmocka_unit_test(test_salt_is_random),
 		cmocka_unit_test(test_memory_of_a_hash_is_given_back),
-		cmocka_unit_test(test_known_answers),
+		cmocka_unit_test(test_known_responses),
 		cmocka_unit_test(test_bcrypt),
 		cmocka_unit_test(test_memory_is_raised_to_what_the_lanes_need),
 		cmocka_unit_test(test_malformed_phc_strings),

@@ -53,7 +53,7 @@ covers(int slot, IdentityKind kind, const char *user, uint64_t cred_rev)
 	Identity	identity = {
 		.kind = kind,.user = bytes_from_cstr(user),.cred_rev = cred_rev};
 
-	return proof_covers(slot, control_generation(slot), &identity);
+	return sessionauth_covers(slot, control_generation(slot), &identity);
 }
 
 static void
@@ -65,14 +65,14 @@ test_tokens(void **state)
 	assert_true(covers(slot, IDENTITY_NONE, "", 0));
 	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 7));
 	/* the door believes no late verdict for an earlier owner */
-	proof_note_accepted(slot, generation - 1, BYTES_LITERAL("bob"));
-	assert_false(proof_has_any(slot));
-	proof_note_accepted(slot, generation, alice.user);
-	proof_note_accepted(slot, generation - 1, BYTES_LITERAL("bob"));
-	assert_true(proof_has_any(slot));
+	sessionauth_note_accepted(slot, generation - 1, BYTES_LITERAL("bob"));
+	assert_false(sessionauth_has_any(slot));
+	sessionauth_note_accepted(slot, generation, alice.user);
+	sessionauth_note_accepted(slot, generation - 1, BYTES_LITERAL("bob"));
+	assert_true(sessionauth_has_any(slot));
 	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 0));
 
-	proof_set_token(slot, generation, 3, &alice);
+	sessionauth_set_token(slot, generation, 3, &alice);
 	assert_true(covers(slot, IDENTITY_TOKEN, "alice", 7));
 	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 8));
 	assert_false(covers(slot, IDENTITY_TOKEN, "alic", 7));
@@ -80,7 +80,7 @@ test_tokens(void **state)
 	assert_false(covers(slot, IDENTITY_CN, "alice", 7));
 	assert_false(covers(slot, IDENTITY_INTERNAL, "alice", 7));
 	assert_false(covers((slot + 1) % 5, IDENTITY_TOKEN, "alice", 7));
-	proof_set_token(slot, generation, 3, &bob);
+	sessionauth_set_token(slot, generation, 3, &bob);
 	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 7));
 
 	/* the next owner has proved nothing, also if the answer comes late */
@@ -88,7 +88,7 @@ test_tokens(void **state)
 	while (control_claim_slot() != slot)
 		continue;
 	assert_false(covers(slot, IDENTITY_TOKEN, "bob", 7));
-	proof_set_token(slot, generation, 3, &bob);
+	sessionauth_set_token(slot, generation, 3, &bob);
 	assert_false(covers(slot, IDENTITY_TOKEN, "bob", 7));
 }
 
@@ -103,12 +103,12 @@ test_rights_end_with_the_connection(void **state)
 
 	unit_store_open();
 	store_publish();
-	assert_true(proof_permits(slot, generation, &list));
+	assert_true(sessionauth_permits(slot, generation, &list));
 	control_reap_slot(slot);
 	while (control_claim_slot() != slot)
 		continue;
-	assert_true(proof_permits(slot, control_generation(slot), &list));
-	assert_false(proof_permits(slot, generation, &list));
+	assert_true(sessionauth_permits(slot, control_generation(slot), &list));
+	assert_false(sessionauth_permits(slot, generation, &list));
 	unit_store_close();
 }
 
@@ -125,7 +125,7 @@ run_in_slot(int *slot, void (*run) (void))
 	{
 		signal(SIGSEGV, SIG_DFL);
 		control_attach_slot(*slot);
-		proof_prepare();
+		sessionauth_prepare();
 		control_seal();
 		run();
 		_exit(0);
@@ -137,9 +137,9 @@ run_in_slot(int *slot, void (*run) (void))
 static void
 set_certificate(void)
 {
-	proof_set_handshake(true, BYTES_LITERAL("alice"));
+	sessionauth_set_handshake(true, BYTES_LITERAL("alice"));
 	/* too late */
-	proof_set_handshake(true, BYTES_LITERAL("root"));
+	sessionauth_set_handshake(true, BYTES_LITERAL("root"));
 }
 
 static void *
@@ -148,7 +148,7 @@ prove_again(void *arg)
 	int			slot = *(int *) arg;
 
 	for (int i = 0; i < 300000; i++)
-		proof_set_token(slot, control_generation(slot), 3, &alice);
+		sessionauth_set_token(slot, control_generation(slot), 3, &alice);
 	return NULL;
 }
 
@@ -160,16 +160,16 @@ test_roles_of_a_grant(void **state)
 	.roles = BYTES_LITERAL("\6\0\0\0reader")};
 	Identity	other = reader;
 	Identity	found;
-	ProofCopy	copy;
+	SessionAuthCopy	copy;
 
-	assert_false(proof_get(slot, 5, &copy, &found));
-	proof_set_token(slot, control_generation(slot), 5, &reader);
-	assert_true(proof_covers(slot, control_generation(slot), &reader));
+	assert_false(sessionauth_get(slot, 5, &copy, &found));
+	sessionauth_set_token(slot, control_generation(slot), 5, &reader);
+	assert_true(sessionauth_covers(slot, control_generation(slot), &reader));
 	other.roles = BYTES_LITERAL("\6\0\0\0writer");
-	assert_false(proof_covers(slot, control_generation(slot), &other));
+	assert_false(sessionauth_covers(slot, control_generation(slot), &other));
 	other.roles = BYTES_EMPTY;
-	assert_false(proof_covers(slot, control_generation(slot), &other));
-	assert_true(proof_get(slot, 5, &copy, &found));
+	assert_false(sessionauth_covers(slot, control_generation(slot), &other));
+	assert_true(sessionauth_get(slot, 5, &copy, &found));
 	assert_int_equal(found.kind, IDENTITY_GRANT);
 	assert_true(bytes_equal(found.user, reader.user));
 	assert_true(bytes_equal(found.roles, reader.roles));
@@ -181,10 +181,10 @@ expect_revocation(void)
 	int			slot = control_own_slot();
 
 	/* one revocation before the first look, one after it */
-	if (proof_take_revoked() != 1u << 4 || proof_take_revoked() != 0)
+	if (sessionauth_take_revoked() != 1u << 4 || sessionauth_take_revoked() != 0)
 		_exit(1);
-	proof_revoke_token(slot, 2);
-	if (proof_take_revoked() != 1u << 2 || proof_take_revoked() != 0)
+	sessionauth_revoke_token(slot, 2);
+	if (sessionauth_take_revoked() != 1u << 2 || sessionauth_take_revoked() != 0)
 		_exit(2);
 }
 
@@ -195,15 +195,15 @@ test_revocation(void **state)
 	int			status;
 	pid_t		pid;
 
-	proof_set_token(slot, control_generation(slot), 2, &alice);
-	proof_set_token(slot, control_generation(slot), 4, &bob);
-	assert_int_equal(proof_count(slot), 5);
-	proof_revoke_token(slot, 4);
+	sessionauth_set_token(slot, control_generation(slot), 2, &alice);
+	sessionauth_set_token(slot, control_generation(slot), 4, &bob);
+	assert_int_equal(sessionauth_count(slot), 5);
+	sessionauth_revoke_token(slot, 4);
 	assert_false(covers(slot, IDENTITY_TOKEN, "bob", 7));
 	assert_true(covers(slot, IDENTITY_TOKEN, "alice", 7));
 	/* what bob has sent before is no fraud */
-	assert_true(proof_has_covered(slot, control_generation(slot), &bob));
-	assert_false(proof_has_covered(slot, control_generation(slot) + 1, &bob));
+	assert_true(sessionauth_has_covered(slot, control_generation(slot), &bob));
+	assert_false(sessionauth_has_covered(slot, control_generation(slot) + 1, &bob));
 	pid = fork();
 	if (pid == 0)
 	{
@@ -214,10 +214,10 @@ test_revocation(void **state)
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_int_equal(status, 0);
 	/* a token that is shown again is proved again */
-	proof_set_token(slot, control_generation(slot), 4, &bob);
+	sessionauth_set_token(slot, control_generation(slot), 4, &bob);
 	assert_true(covers(slot, IDENTITY_TOKEN, "bob", 7));
 	control_reap_slot(slot);
-	assert_int_equal(proof_count(slot), 0);
+	assert_int_equal(sessionauth_count(slot), 0);
 }
 
 /* The authenticator proves a token again each time that it is renewed. */
@@ -227,7 +227,7 @@ test_renewal_keeps_the_proof(void **state)
 	int			slot = control_claim_slot();
 	pthread_t	thread;
 
-	proof_set_token(slot, control_generation(slot), 3, &alice);
+	sessionauth_set_token(slot, control_generation(slot), 3, &alice);
 	assert_int_equal(pthread_create(&thread, NULL, prove_again, &slot), 0);
 	for (int i = 0; i < 300000; i++)
 		assert_true(covers(slot, IDENTITY_TOKEN, "alice", 7));
@@ -254,7 +254,7 @@ use_own_slot(void)
 	ring_attach_backend();
 	if (!ring_submit(SUBMIT_READ, 1, BYTES_LITERAL("payload")))
 		_exit(1);
-	mailbox_ask(MAILBOX_TOKENS, BYTES_LITERAL("question"));
+	mailbox_send(MAILBOX_TOKENS, BYTES_LITERAL("question"));
 	counter_add(COUNTER_LOGINS, 1);
 	control_set_user("alice");
 }
@@ -268,7 +268,7 @@ write_other_slot(void)
 static void
 write_own_proof(void)
 {
-	proof_set_token(control_own_slot(), control_generation(control_own_slot()),
+	sessionauth_set_token(control_own_slot(), control_generation(control_own_slot()),
 					0, &(Identity) {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("root"),.cred_rev = 1});
 }
 
@@ -287,7 +287,7 @@ write_other_ring(void)
 static void
 write_freshness(void)
 {
-	freshness_note(1);
+	staleness_note_up_to_date(1);
 }
 
 static void

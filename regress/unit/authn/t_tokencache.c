@@ -59,7 +59,7 @@ setup(void **state)
 	add_user("alice");
 	tokencache_reset(0);
 	tokenlookup_begin(true);
-	rules_set_generation(0);
+	hba_set_generation(0);
 	return 0;
 }
 
@@ -72,7 +72,7 @@ on_end(const Credentials *credentials)
 static int
 teardown(void **state)
 {
-	for (uint32_t slot = 0; slot < PROOF_TOKENS; slot++)
+	for (uint32_t slot = 0; slot < SESSIONAUTH_TOKENS; slot++)
 		sessiontoken_revoke(slot, on_end);
 	unit_store_close();
 	control_destroy();
@@ -137,7 +137,7 @@ add_simple(Bytes user, Bytes roles, int64_t expires_s)
 	};
 
 	token_make_random(random, op.authenticate.token_hash);
-	login_add(change, &op, false);
+	simpletoken_add(change, &op, false);
 	return bytes_from_cstr(mcx_printf(mcx, "%s.%" PRIu64, random, change->index));
 }
 
@@ -298,7 +298,7 @@ test_simple_token(void **state)
 
 	assert_true(hits(token) && hits(revoked));
 	assert_true(token_parse(revoked, hash, &index));
-	assert_true(login_revoke(next_entry(), hash));
+	assert_true(simpletoken_revoke(next_entry(), hash));
 	assert_false(hits(revoked));
 	test_now_ms += TTL_SEC * 1000;
 	assert_true(hits(token));
@@ -306,7 +306,7 @@ test_simple_token(void **state)
 	assert_false(hits(token));
 	/* another member reports a use */
 	login_uses_add(&uses, index - 1, 5000);
-	login_note_uses(next_entry(), buf_bytes(&uses));
+	simpletoken_note_uses(next_entry(), buf_bytes(&uses));
 	assert_true(hits(token));
 	tokenlookup_begin(false);
 	assert_false(hits(token));
@@ -338,18 +338,18 @@ test_hit_counts_for_its_user(void **state)
 	int			other = control_claim_slot();
 
 	control_attach_slot(own);
-	proof_note_hit(B("bob"));
-	proof_note_accepted(other, control_generation(other), B("alice"));
-	assert_int_not_equal(proof_user_key(own), proof_user_key(other));
+	sessionauth_note_hit(B("bob"));
+	sessionauth_note_accepted(other, control_generation(other), B("alice"));
+	assert_int_not_equal(sessionauth_user_key(own), sessionauth_user_key(other));
 	assert_true(hits(add_simple(B("alice"), BYTES_EMPTY, 0)));
-	assert_int_equal(proof_user_key(own), proof_user_key(other));
-	assert_false(proof_has_any(own));
+	assert_int_equal(sessionauth_user_key(own), sessionauth_user_key(other));
+	assert_false(sessionauth_has_any(own));
 	store_set_own_pin_word(&unit_pin_word);
 }
 
 /* ---- a backend's record of its hits ---- */
 
-static const Verdict accepted = {
+static const AuthReply accepted = {
 	.identity = {.kind = IDENTITY_TOKEN,.user = {(const uint8_t *) "alice", 5}},
 	.good_ms = 1000,
 };
@@ -372,7 +372,7 @@ static void
 test_hit_is_provisional(void **state)
 {
 	uint32_t	slot = begin_hit(B("t"));
-	Verdict		limited = accepted;
+	AuthReply		limited = accepted;
 	bool		is_due;
 
 	/* a write does not find it, and a further read starts no further check */
@@ -394,7 +394,7 @@ test_hit_is_provisional(void **state)
 	assert_int_equal(nended, 2);
 	(void) begin_hit(B("refused"));
 	assert_true(sessiontoken_keep(TOKEN(B("refused")),
-								  &(Verdict) {.error = ERR_INVALID_AUTH_TOKEN}));
+								  &(AuthReply) {.error = ERR_INVALID_AUTH_TOKEN}));
 	(void) begin_hit(B("limited"));
 	limited.identity.limits = B("x");
 	assert_true(sessiontoken_keep(TOKEN(B("limited")), &limited));
@@ -407,7 +407,7 @@ test_hits_are_few_and_stay(void **state)
 
 	while (n < 100 && sessiontoken_may_hit(TOKEN(numbered("hit", n))))
 		(void) begin_hit(numbered("hit", n++));
-	assert_in_range(n, 1, PROOF_TOKENS - 1);
+	assert_in_range(n, 1, SESSIONAUTH_TOKENS - 1);
 	for (int i = 0; i < 100; i++, test_now_ms++)
 		(void) sessiontoken_assign(TOKEN(numbered("other", i)), on_end);
 	for (int i = 0; i < n; i++)

@@ -125,13 +125,13 @@ told(LogOp op)
 static void
 dump_interval_tree(const RoleEntry *role, bool write, Buf *out)
 {
-	const PermTree *tree = write ? &role->write : &role->read;
+	const IntervalTree *tree = write ? &role->write : &role->read;
 	RolePermCursor cursor;
 	uint32_t	perm_type;
 	KeyRange	range;
 	uint64_t	n = 0;
 
-	assert_null(permtree_check(tree));
+	assert_null(intervaltree_check(tree));
 	role_perms_begin(role, &cursor);
 	while (role_perms_next(&cursor, &perm_type, &range))
 	{
@@ -140,7 +140,7 @@ dump_interval_tree(const RoleEntry *role, bool write, Buf *out)
 
 		n += in;
 		if (in)
-			assert_true(permtree_union_covers(&tree, 1, &range));
+			assert_true(intervaltree_union_covers(&tree, 1, &range));
 	}
 	assert_int_equal(tree->nnodes, n);
 	buf_put_u64(out, n);
@@ -659,7 +659,7 @@ static void
 test_downgrade_to_read_takes_write_away(void **state)
 {
 	const RoleEntry *role;
-	const PermTree *write;
+	const IntervalTree *write;
 	KeyRange	range = keyrange_make(B("a"), B("c"));
 
 	unit_store_open();
@@ -669,11 +669,11 @@ test_downgrade_to_read_takes_write_away(void **state)
 	give_perm("r", PERM_READWRITE, B("a"), B("c"));
 	role = auth_role(store_draft(), B("r"));
 	write = &role->write;
-	assert_true(permtree_union_covers(&write, 1, &range));
+	assert_true(intervaltree_union_covers(&write, 1, &range));
 	give_perm("r", PERM_READ, B("a"), B("c"));
 	role = auth_role(store_draft(), B("r"));
 	write = &role->write;
-	assert_false(permtree_union_covers(&write, 1, &range));
+	assert_false(intervaltree_union_covers(&write, 1, &range));
 	assert_int_equal(role->perms.nitems, 3);
 	assert_int_equal(role->write.nnodes, 0);
 	unit_store_close();

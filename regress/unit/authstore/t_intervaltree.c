@@ -202,9 +202,9 @@ model_covers(const Model *models, uint32_t n, const Grant *request)
 }
 
 static void
-check_reach(const PermTree *tree, const Model *m, const Str *at, bool plus_zero)
+check_reach(const IntervalTree *tree, const Model *m, const Str *at, bool plus_zero)
 {
-	PermReach	reach = permtree_reach(tree, str_bytes(at), plus_zero);
+	PermReach	reach = intervaltree_reach(tree, str_bytes(at), plus_zero);
 	Str			point = *at;
 	Str			best = {0};
 	bool		found = false;
@@ -239,13 +239,13 @@ check_reach(const PermTree *tree, const Model *m, const Str *at, bool plus_zero)
 }
 
 static void
-check_answers(const PermTree *trees, const Model *models, int nquestions)
+check_responses(const IntervalTree *trees, const Model *models, int nquestions)
 {
-	const PermTree *pointers[NTREES];
+	const IntervalTree *pointers[NTREES];
 
 	for (int t = 0; t < NTREES; t++)
 	{
-		const char *wrong = permtree_check(&trees[t]);
+		const char *wrong = intervaltree_check(&trees[t]);
 
 		if (wrong != NULL)
 			fail_msg("%s", wrong);
@@ -259,14 +259,14 @@ check_answers(const PermTree *trees, const Model *models, int nquestions)
 		uint32_t	n = unit_random(NTREES + 1);
 		Str			at = random_str(0);
 
-		assert_int_equal(permtree_union_covers(pointers, n, &range),
+		assert_int_equal(intervaltree_union_covers(pointers, n, &range),
 						 model_covers(models, n, &request));
 		check_reach(&trees[q % NTREES], &models[q % NTREES], &at, q % 2 == 0);
 	}
 }
 
 static void
-change(PermTree *tree, Model *m, uint32_t wanted)
+change(IntervalTree *tree, Model *m, uint32_t wanted)
 {
 	Grant		g = random_grant();
 	KeyRange	range;
@@ -279,14 +279,14 @@ change(PermTree *tree, Model *m, uint32_t wanted)
 	i = model_find(m, &g);
 	if (i >= 0)
 	{
-		assert_true(permtree_delete(tree, &range));
-		assert_false(permtree_delete(tree, &range));
+		assert_true(intervaltree_delete(tree, &range));
+		assert_false(intervaltree_delete(tree, &range));
 		m->grants[i] = m->grants[--m->n];
 	}
 	else if (m->n < MODEL_MAX)
 	{
-		permtree_insert(tree, &range);
-		permtree_insert(tree, &range);
+		intervaltree_insert(tree, &range);
+		intervaltree_insert(tree, &range);
 		m->grants[m->n++] = g;
 	}
 }
@@ -301,7 +301,7 @@ test_against_model(void **state)
 
 	for (uint64_t round = 0; round < 12; round++)
 	{
-		PermTree	trees[NTREES] = {{0}};
+		IntervalTree	trees[NTREES] = {{0}};
 		Model		models[NTREES] = {{0}};
 		uint32_t	wanted;
 		size_t		used;
@@ -316,14 +316,14 @@ test_against_model(void **state)
 		{
 			for (int t = 0; t < NTREES; t++)
 				change(&trees[t], &models[t], wanted);
-			check_answers(trees, models, 40);
+			check_responses(trees, models, 40);
 			if (unit_random(3) == 0)
 				store_publish();
 			if (unit_random(3) == 0)
 				store_reclaim();
 		}
 		for (int t = 0; t < NTREES; t++)
-			permtree_drop(&trees[t]);
+			intervaltree_drop(&trees[t]);
 		store_publish();
 		while (store_reclaim() > 0)
 			;
@@ -336,7 +336,7 @@ test_against_model(void **state)
 static void
 test_old_versions_stay(void **state)
 {
-	PermTree	trees[NTREES] = {{0}};
+	IntervalTree	trees[NTREES] = {{0}};
 	Model		models[NTREES] = {{0}};
 
 	unit_seed(77);
@@ -348,7 +348,7 @@ test_old_versions_stay(void **state)
 	}
 	for (int round = 0; round < 20; round++)
 	{
-		PermTree	old_trees[NTREES];
+		IntervalTree	old_trees[NTREES];
 		Model		old_models[NTREES];
 
 		store_publish();
@@ -365,8 +365,8 @@ test_old_versions_stay(void **state)
 				store_reclaim();
 			}
 		}
-		check_answers(old_trees, old_models, 200);
-		check_answers(trees, models, 50);
+		check_responses(old_trees, old_models, 200);
+		check_responses(trees, models, 50);
 		store_unpin();
 	}
 	unit_store_close();
@@ -390,7 +390,7 @@ test_build(void **state)
 	unit_store_open();
 	for (int round = 0; round < 60; round++)
 	{
-		PermTree	trees[NTREES] = {{0}};
+		IntervalTree	trees[NTREES] = {{0}};
 		Model		models[NTREES] = {{0}};
 		KeyRange	ranges[MODEL_MAX];
 
@@ -409,15 +409,15 @@ test_build(void **state)
 			qsort(m->grants, m->n, sizeof(m->grants[0]), compare_pairs);
 			for (uint32_t i = 0; i < m->n; i++)
 				ranges[i] = grant_range(&m->grants[i]);
-			permtree_build(&trees[t], ranges, m->n);
+			intervaltree_build(&trees[t], ranges, m->n);
 		}
-		check_answers(trees, models, 100);
+		check_responses(trees, models, 100);
 		for (int step = 0; step < 20; step++)
 		{
 			for (int t = 0; t < NTREES; t++)
 				change(&trees[t], &models[t], MODEL_MAX);
 		}
-		check_answers(trees, models, 100);
+		check_responses(trees, models, 100);
 	}
 	unit_store_close();
 }
@@ -425,42 +425,42 @@ test_build(void **state)
 /* the cases of doc/reference/etcd-auth.md 5, one by one */
 
 static bool
-covers(const PermTree *a, const PermTree *b, Bytes key, Bytes range_end)
+covers(const IntervalTree *a, const IntervalTree *b, Bytes key, Bytes range_end)
 {
-	const PermTree *trees[] = {a, b};
+	const IntervalTree *trees[] = {a, b};
 	KeyRange	range = keyrange_make(key, range_end);
 
-	return permtree_union_covers(trees, b == NULL ? 1 : 2, &range);
+	return intervaltree_union_covers(trees, b == NULL ? 1 : 2, &range);
 }
 
 static void
-grant(PermTree *tree, Bytes key, Bytes range_end)
+grant(IntervalTree *tree, Bytes key, Bytes range_end)
 {
 	KeyRange	range = keyrange_make(key, range_end);
 
-	permtree_insert(tree, &range);
+	intervaltree_insert(tree, &range);
 }
 
 static void
 test_no_grants(void **state)
 {
-	PermTree	none = {0};
+	IntervalTree	none = {0};
 	KeyRange	all = keyrange_make(B("\0"), OPEN_END);
 
 	unit_store_open();
 	assert_false(covers(&none, NULL, B("a"), BYTES_EMPTY));
 	assert_false(covers(&none, NULL, B("a"), B("b")));
 	assert_false(covers(&none, NULL, B("b"), B("a")));
-	assert_false(permtree_union_covers(NULL, 0, &all));
-	assert_int_equal(permtree_reach(&none, B("a"), false).kind, REACH_NOTHING);
+	assert_false(intervaltree_union_covers(NULL, 0, &all));
+	assert_int_equal(intervaltree_reach(&none, B("a"), false).kind, REACH_NOTHING);
 	unit_store_close();
 }
 
 static void
 test_touching_grants_of_two_roles_add_up(void **state)
 {
-	PermTree	one = {0};
-	PermTree	two = {0};
+	IntervalTree	one = {0};
+	IntervalTree	two = {0};
 
 	unit_store_open();
 	grant(&one, B("a"), B("c"));
@@ -476,7 +476,7 @@ test_touching_grants_of_two_roles_add_up(void **state)
 static void
 test_a_gap_of_one_key_is_a_gap(void **state)
 {
-	PermTree	one = {0};
+	IntervalTree	one = {0};
 
 	unit_store_open();
 	grant(&one, B("a"), B("c"));
@@ -490,8 +490,8 @@ test_a_gap_of_one_key_is_a_gap(void **state)
 static void
 test_open_end_needs_an_open_tail(void **state)
 {
-	PermTree	one = {0};
-	PermTree	two = {0};
+	IntervalTree	one = {0};
+	IntervalTree	two = {0};
 
 	unit_store_open();
 	grant(&one, B("a"), B("\xff\xff\xff"));
@@ -507,7 +507,7 @@ test_open_end_needs_an_open_tail(void **state)
 static void
 test_of_inverted_requests_the_begin_counts(void **state)
 {
-	PermTree	one = {0};
+	IntervalTree	one = {0};
 
 	unit_store_open();
 	grant(&one, B("b"), B("d"));

@@ -33,7 +33,7 @@ teardown(void **state)
 static void
 on_row(void *arg, Bytes key, Bytes record)
 {
-	assert_true(login_owns_row(key));
+	assert_true(simpletoken_owns_row(key));
 }
 
 static const LoginChange *
@@ -60,7 +60,7 @@ add(const char *user, Bytes roles)
 	};
 
 	memcpy(op.authenticate.token_hash, &change->index, sizeof(change->index));
-	login_add(change, &op, false);
+	simpletoken_add(change, &op, false);
 	return change->index;
 }
 
@@ -88,13 +88,13 @@ revoke_login(uint64_t index)
 	uint8_t		hash[TOKEN_HASH_BYTES] = {0};
 
 	memcpy(hash, &index, sizeof(index));
-	return login_revoke(next_entry(), hash);
+	return simpletoken_revoke(next_entry(), hash);
 }
 
 static bool
 exists(uint64_t index)
 {
-	return login_find(store_draft(), index) != NULL;
+	return simpletoken_find(store_draft(), index) != NULL;
 }
 
 static void
@@ -104,8 +104,8 @@ test_least_recently_used_gives_way(void **state)
 	uint64_t	used = log_in("alice");
 	uint64_t	idle = log_in("alice");
 
-	report(login_note_uses, used, 5);
-	assert_int_equal(login_count_fresher(store_draft(), login_find(store_draft(), idle)), 1);
+	report(simpletoken_note_uses, used, 5);
+	assert_int_equal(simpletoken_count_newer(store_draft(), simpletoken_find(store_draft(), idle)), 1);
 	max_per_user = 2;
 	log_in("alice");
 	assert_true(exists(other) && exists(used) && !exists(idle));
@@ -122,15 +122,15 @@ test_use_and_expiry_in_any_order(void **state)
 {
 	uint64_t	index = log_in("alice");
 
-	report(login_note_uses, index, 700);
-	report(login_note_uses, index, 600);
-	assert_int_equal(login_find(store_draft(), index)->born_ms, now_ms - 700);
-	report(login_expire, index, 600);
+	report(simpletoken_note_uses, index, 700);
+	report(simpletoken_note_uses, index, 600);
+	assert_int_equal(simpletoken_find(store_draft(), index)->born_ms, now_ms - 700);
+	report(simpletoken_expire, index, 600);
 	assert_true(exists(index));
-	report(login_expire, index, 700);
-	report(login_note_uses, index, 800);
+	report(simpletoken_expire, index, 700);
+	report(simpletoken_note_uses, index, 800);
 	assert_false(exists(index));
-	assert_false(login_is_revoked(store_draft(), index));
+	assert_false(simpletoken_is_revoked(store_draft(), index));
 }
 
 static void
@@ -140,11 +140,11 @@ test_void(void **state)
 	uint64_t	granted = add("alice", B("\1\0\0\0r"));
 	uint64_t	other = log_in("alice2");
 
-	login_void(next_entry(), B("alice"));
+	simpletoken_invalidate_all(next_entry(), B("alice"));
 	assert_true(!exists(stored) && exists(granted) && exists(other));
-	login_void(next_entry(), BYTES_EMPTY);
-	assert_null(login_after(store_draft(), 0));
-	assert_true(store_draft()->logins.void_index > other);
+	simpletoken_invalidate_all(next_entry(), BYTES_EMPTY);
+	assert_null(simpletoken_after(store_draft(), 0));
+	assert_true(store_draft()->logins.invalid_up_to > other);
 }
 
 static void
@@ -158,12 +158,12 @@ test_no_revocation_is_forgotten(void **state)
 	for (int i = 0; i < LOGIN_MAX_REVOKED + 5; i++)
 	{
 		assert_true(revoke_login(log_in("bob")));
-		assert_true(login_is_revoked(store_draft(), first));
-		assert_false(login_is_revoked(store_draft(), alive));
+		assert_true(simpletoken_is_revoked(store_draft(), first));
+		assert_false(simpletoken_is_revoked(store_draft(), alive));
 	}
 	assert_int_equal(store_draft()->logins.revoked.nitems, LOGIN_MAX_REVOKED);
 	assert_true(revoke_login(alive));
-	assert_true(login_is_revoked(store_draft(), alive));
+	assert_true(simpletoken_is_revoked(store_draft(), alive));
 }
 
 static void
@@ -178,29 +178,29 @@ test_rows_give_the_same_state(void **state)
 	uint64_t	granted;
 	int			n = 0;
 
-	login_void(next_entry(), BYTES_EMPTY);
+	simpletoken_invalidate_all(next_entry(), BYTES_EMPTY);
 	granted = add("eve", B("\1\0\0\0r"));
-	report(login_note_uses, granted, 70);
+	report(simpletoken_note_uses, granted, 70);
 	log_in("alice");
 	revoke_login(log_in("bob"));
-	for (; login_walk_next(&walk, store_draft(), &key, &record); n++)
+	for (; simpletoken_walk_next(&walk, store_draft(), &key, &record); n++)
 	{
 		for (size_t i = 0; i < record.len; i++)
 		{
-			assert_non_null(login_load(&copy, key, bytes_make(record.data, i), 0));
+			assert_non_null(simpletoken_load(&copy, key, bytes_make(record.data, i), 0));
 			record.data[i] ^= 1;
-			assert_non_null(login_load(&copy, key, buf_bytes(&record), 0));
+			assert_non_null(simpletoken_load(&copy, key, buf_bytes(&record), 0));
 			record.data[i] ^= 1;
 		}
-		assert_null(login_load(&copy, key, buf_bytes(&record), 0));
-		assert_true(login_walk_next(&again, &copy, &key, &same));
+		assert_null(simpletoken_load(&copy, key, buf_bytes(&record), 0));
+		assert_true(simpletoken_walk_next(&again, &copy, &key, &same));
 		assert_true(bytes_equal(buf_bytes(&record), buf_bytes(&same)));
 		record.len = same.len = 0;
 	}
 	assert_int_equal(n, 4);
-	assert_true(bytes_equal(login_find(&copy, granted)->owner.user, B("eve")));
-	assert_true(bytes_equal(login_find(&copy, granted)->owner.roles, B("\1\0\0\0r")));
-	assert_int_equal(copy.logins.void_index, 1);
+	assert_true(bytes_equal(simpletoken_find(&copy, granted)->owner.user, B("eve")));
+	assert_true(bytes_equal(simpletoken_find(&copy, granted)->owner.roles, B("\1\0\0\0r")));
+	assert_int_equal(copy.logins.invalid_up_to, 1);
 	buf_free(&record);
 	buf_free(&same);
 }

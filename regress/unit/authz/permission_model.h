@@ -334,7 +334,7 @@ model_may_need(const Model *m, const Client *c, const Request *r)
 
 /* what authorize() must answer */
 static inline ErrCode
-model_answer(const Model *m, const Client *c, const Request *r)
+model_response(const Model *m, const Client *c, const Request *r)
 {
 	ErrCode		user_error = model_user_error(m, c);
 	bool		may;

@@ -164,13 +164,13 @@ test_report_names_need_and_grant(void **state)
 	AccessReport report;
 	AccessList	list;
 
-	access_init(&list, mcx);
-	access_add(&list, NEED_IDENTITY);
-	access_add_range(&list, NEED_READ, &span);
-	access_add_range(&list, NEED_WRITE, &key);
-	access_add_lease(&list, NEED_LEASE_READ, LEASE_READABLE);
-	access_add_lease(&list, NEED_LEASE_READ, LEASE_OF_NOBODY);
-	assert_int_equal(authorize_report(store_draft(), &alice, &list, &report),
+	required_init(&list, mcx);
+	required_add(&list, NEED_IDENTITY);
+	required_add_range(&list, NEED_READ, &span);
+	required_add_range(&list, NEED_WRITE, &key);
+	required_add_lease(&list, NEED_LEASE_READ, LEASE_READABLE);
+	required_add_lease(&list, NEED_LEASE_READ, LEASE_OF_NOBODY);
+	assert_int_equal(explain_decision(store_draft(), &alice, &list, &report),
 					 ERR_NONE);
 	assert_null(report.failed);
 	assert_int_equal(report.ngrants, 5);
@@ -183,25 +183,25 @@ test_report_names_need_and_grant(void **state)
 	/* two roles cover it together: the grant that holds the first key */
 	give_perm("other", PERM_READ, B("b"), B("d"));
 	give_role("alice", "other");
-	access_add_range(&list, NEED_READ, &wide);
-	assert_int_equal(authorize_report(store_draft(), &alice, &list, &report),
+	required_add_range(&list, NEED_READ, &wide);
+	assert_int_equal(explain_decision(store_draft(), &alice, &list, &report),
 					 ERR_NONE);
 	expect_grant(&report.grants[5], "app", "a", "b");
 
 	/* of two that hold the key, the one that reaches further */
 	give_perm("other", PERM_READWRITE, B("a"), B("\0"));
-	(void) authorize_report(store_draft(), &alice, &list, &report);
+	(void) explain_decision(store_draft(), &alice, &list, &report);
 	expect_grant(&report.grants[1], "other", "a", "");
 	assert_int_equal(report.grants[1].range.kind, KEYRANGE_FROM);
 
 	/* the first need that fails is the answer */
-	access_add(&list, NEED_ADMIN);
-	access_add(&list, NEED_IDENTITY);
-	assert_int_equal(authorize_report(store_draft(), &alice, &list, &report),
+	required_add(&list, NEED_ADMIN);
+	required_add(&list, NEED_IDENTITY);
+	assert_int_equal(explain_decision(store_draft(), &alice, &list, &report),
 					 ERR_PERMISSION_DENIED);
 	assert_ptr_equal(report.failed, &list.ops[6]);
 	assert_int_equal(report.ngrants, 6);
-	assert_int_equal(authorize_report(store_draft(), &root, &list, &report),
+	assert_int_equal(explain_decision(store_draft(), &root, &list, &report),
 					 ERR_NONE);
 	expect_grant(&report.grants[6], "root", "", "");
 }
@@ -223,7 +223,7 @@ test_report_decides_as_authorize_does(void **state)
 			AccessReport report;
 			ErrCode		error = authorize(store_draft(), &identity, &list);
 
-			assert_int_equal(authorize_report(store_draft(), &identity, &list,
+			assert_int_equal(explain_decision(store_draft(), &identity, &list,
 											  &report), error);
 			assert_ptr_equal(report.failed, error == ERR_NONE ? NULL : &op);
 			assert_int_equal(report.ngrants, error == ERR_NONE);
@@ -278,8 +278,8 @@ check_need(const NeedCase *c, Who who)
 	else
 		expected = c->user;
 
-	access_init(&list, mcx);
-	access_add(&list, NEED_NOBODY);
+	required_init(&list, mcx);
+	required_add(&list, NEED_NOBODY);
 	list.ops[0] = c->op;
 	answer = authorize(store_draft(), &identity, &list);
 	if (answer != expected)
@@ -362,25 +362,25 @@ test_an_empty_list_is_refused(void **state)
 		Identity	identity = identity_of((Who) who);
 		AccessList	list;
 
-		access_init(&list, mcx);
+		required_init(&list, mcx);
 		assert_error(authorize(store_draft(), &identity, &list),
 					 ERR_PERMISSION_DENIED);
 	}
 }
 
 static void
-test_the_first_need_that_fails_is_the_answer(void **state)
+test_the_first_need_that_fails_is_the_response(void **state)
 {
 	Identity	alice = identity_of(ALICE);
 	Identity	nobody = identity_of(ANONYMOUS);
 	AccessList	list;
 
-	access_init(&list, mcx);
-	access_add(&list, NEED_NOBODY);
+	required_init(&list, mcx);
+	required_add(&list, NEED_NOBODY);
 	for (int i = 0; i < 20; i++)
-		access_add(&list, NEED_IDENTITY);
+		required_add(&list, NEED_IDENTITY);
 	assert_error(authorize(store_draft(), &alice, &list), ERR_NONE);
-	access_add(&list, NEED_ADMIN);
+	required_add(&list, NEED_ADMIN);
 	assert_error(authorize(store_draft(), &alice, &list),
 				 ERR_PERMISSION_DENIED);
 	assert_error(authorize(store_draft(), &nobody, &list), ERR_USER_EMPTY);
@@ -425,9 +425,9 @@ test_roles_of_a_grant(void **state)
 		for (size_t j = 0; j < 2 && cases[i].roles[j] != NULL; j++)
 			role_names_add(&roles, bytes_from_cstr(cases[i].roles[j]));
 		identity.roles = buf_bytes(&roles);
-		assert_true(role_names_are_sound(identity.roles));
+		assert_true(role_names_are_valid(identity.roles));
 		assert_error(authorize(store_draft(), &identity, &list), cases[i].want);
-		assert_error(authorize_report(store_draft(), &identity, &list, &report),
+		assert_error(explain_decision(store_draft(), &identity, &list, &report),
 					 cases[i].want);
 	}
 }
@@ -440,8 +440,8 @@ may(Who who, const KvOp *op)
 	Identity	identity = identity_of(who);
 	AccessList	list;
 
-	access_init(&list, mcx);
-	access_add_kvop(&list, op);
+	required_init(&list, mcx);
+	required_add_kvop(&list, op);
 	return authorize(store_draft(), &identity, &list);
 }
 
@@ -566,8 +566,8 @@ test_unknown_kinds_are_refused(void **state)
 
 	assert_error(may(ROOT, &unknown), ERR_PERMISSION_DENIED);
 	assert_error(may(ROOT, &txn), ERR_PERMISSION_DENIED);
-	access_init(&list, mcx);
-	access_add_logop(&list, &log);
+	required_init(&list, mcx);
+	required_add_logop(&list, &log);
 	assert_error(authorize(store_draft(), &server, &list),
 				 ERR_PERMISSION_DENIED);
 }
@@ -593,8 +593,8 @@ may_log(Who who, LogOp op)
 	Identity	identity = identity_of(who);
 	AccessList	list;
 
-	access_init(&list, mcx);
-	access_add_logop(&list, &op);
+	required_init(&list, mcx);
+	required_add_logop(&list, &op);
 	return authorize(store_draft(), &identity, &list);
 }
 
@@ -780,9 +780,9 @@ test_cve_2023_32082_lease_keys_need_read(void **state)
 	Identity	alice = identity_of(ALICE);
 	AccessList	list;
 
-	access_init(&list, mcx);
-	access_add(&list, NEED_IDENTITY);
-	access_add_lease(&list, NEED_LEASE_READ, LEASE_THAT_EXISTS);
+	required_init(&list, mcx);
+	required_add(&list, NEED_IDENTITY);
+	required_add_lease(&list, NEED_LEASE_READ, LEASE_THAT_EXISTS);
 	assert_error(authorize(store_draft(), &alice, &list),
 				 ERR_PERMISSION_DENIED);
 }
@@ -793,8 +793,8 @@ may_lease(AccessNeed need, int64_t lease)
 	Identity	alice = identity_of(ALICE);
 	AccessList	list;
 
-	access_init(&list, mcx);
-	access_add_lease(&list, need, lease);
+	required_init(&list, mcx);
+	required_add_lease(&list, need, lease);
 	return authorize(store_draft(), &alice, &list);
 }
 
@@ -872,8 +872,8 @@ test_old_credentials_have_no_power(void **state)
 	Identity	old = identity_of(ALICE);
 	AccessList	list;
 
-	access_init(&list, mcx);
-	access_add(&list, NEED_IDENTITY);
+	required_init(&list, mcx);
+	required_add(&list, NEED_IDENTITY);
 	assert_error(authorize(store_draft(), &old, &list), ERR_NONE);
 	give_role("alice", "root");
 	assert_error(authorize(store_draft(), &old, &list), ERR_NONE);
@@ -898,8 +898,8 @@ test_others_changes_leave_a_token(void **state)
 	KvOp		op = put_op(B("w"));
 	AccessList	list;
 
-	access_init(&list, mcx);
-	access_add_kvop(&list, &op);
+	required_init(&list, mcx);
+	required_add_kvop(&list, &op);
 	add_user("newcomer");
 	apply_ok(op_user(LOGOP_USER_DELETE, B("bob"), BYTES_EMPTY, false));
 	give_perm("app", PERM_READ, B("z"), BYTES_EMPTY);
@@ -959,7 +959,7 @@ main(void)
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
 		TEST(test_each_need_against_each_identity),
 		TEST(test_an_empty_list_is_refused),
-		TEST(test_the_first_need_that_fails_is_the_answer),
+		TEST(test_the_first_need_that_fails_is_the_response),
 		TEST(test_roles_of_a_grant),
 		TEST(test_plain_operations),
 		TEST(test_both_branches_and_compares),

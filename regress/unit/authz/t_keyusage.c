@@ -22,9 +22,9 @@ static bool
 use(UsageSet *set, uint8_t access, const char *key, const char *end)
 {
 	KeyRange	range = keyrange_make(bytes_from_cstr(key), bytes_from_cstr(end));
-	UsageItem	item = usage_item(access, &range);
+	UsageItem	item = keyusage_item(access, &range);
 
-	return usage_add(set, &item);
+	return keyusage_add(set, &item);
 }
 
 static bool
@@ -32,7 +32,7 @@ allows(const UsageSet *set, uint8_t access, const char *key)
 {
 	for (uint32_t i = 0; i < set->n; i++)
 	{
-		KeyRange	range = usage_range(&set->items[i]);
+		KeyRange	range = keyusage_range(&set->items[i]);
 
 		if ((set->items[i].access & access) == access &&
 			keyrange_contains(&range, bytes_from_cstr(key)))
@@ -102,7 +102,7 @@ test_nothing_is_lost(void **state)
 	}
 }
 
-/* The writer dies inside usage_keep(), because it cannot read its item. */
+/* The writer dies inside keyusage_keep(), because it cannot read its item. */
 static void
 test_writer_dies(void **state)
 {
@@ -111,13 +111,13 @@ test_writer_dies(void **state)
 	UsageItem	items[USAGE_MAX_ITEMS];
 	int			status;
 
-	usage_shmem_init(mmap(NULL, usage_shmem_size(NULL), PROT_READ | PROT_WRITE,
+	keyusage_shmem_init(mmap(NULL, keyusage_shmem_size(NULL), PROT_READ | PROT_WRITE,
 						  flags, -1, 0), NULL);
-	usage_keep(user, &(UsageItem) {USAGE_READ, false, 1, "a"});
+	keyusage_keep(user, &(UsageItem) {USAGE_READ, false, 1, "a"});
 	if (fork() == 0)
 	{
 		signal(SIGSEGV, _exit);
-		usage_keep(user, mmap(NULL, sizeof(UsageItem), PROT_NONE, flags, -1, 0));
+		keyusage_keep(user, mmap(NULL, sizeof(UsageItem), PROT_NONE, flags, -1, 0));
 		_exit(0);
 	}
 	assert_true(wait(&status) > 0);
@@ -125,9 +125,9 @@ test_writer_dies(void **state)
 
 	/* the alarm ends a reader that waits for the dead writer */
 	alarm(60);
-	assert_int_equal(usage_get(user, items), 1);
-	usage_keep(user, &(UsageItem) {USAGE_READ, false, 1, "b"});
-	assert_int_equal(usage_get(user, items), 2);
+	assert_int_equal(keyusage_get(user, items), 1);
+	keyusage_keep(user, &(UsageItem) {USAGE_READ, false, 1, "b"});
+	assert_int_equal(keyusage_get(user, items), 2);
 	alarm(0);
 }
 
@@ -144,7 +144,7 @@ test_only_the_beginning_of_a_key_is_read(void **state)
 	memset(key, 0xff, page);
 	key[0] = 'a';
 	assert_int_equal(mprotect(key + page, page, PROT_NONE), 0);
-	item = usage_item(USAGE_READ, &range);
+	item = keyusage_item(USAGE_READ, &range);
 	assert_true(item.is_prefix);
 	assert_int_equal(item.len, USAGE_TEXT_BYTES);
 	munmap(key, 2 * page);

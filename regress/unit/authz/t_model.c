@@ -359,7 +359,7 @@ random_limits(Client *c, Identity *identity)
 
 	buf_init(&text, mcx);
 	c->limits_replace_roles = one_in(2);
-	limits_begin(&text, c->limits_replace_roles ? LIMITS_REPLACE_ROLES : 0);
+	policy_begin(&text, c->limits_replace_roles ? POLICY_REPLACE_ROLES : 0);
 	c->nlimits = unit_random(MODEL_LIMITS + 1);
 	for (uint32_t i = 0; i < c->nlimits; i++)
 	{
@@ -369,7 +369,7 @@ random_limits(Client *c, Identity *identity)
 		limit->flags = (uint8_t) (1 + unit_random(3));
 		if (c->limits_replace_roles && !one_in(4))
 			limit->flags |= LIMIT_ALLOW;
-		limits_add(&text, limit->flags, limit->range.begin, keyrange_wire_end(&limit->range));
+		policy_add(&text, limit->flags, limit->range.begin, keyrange_wire_end(&limit->range));
 	}
 	identity->limits = buf_bytes(&text);
 }
@@ -403,7 +403,7 @@ random_client(Client *c, Identity *identity)
 				role_names_add(&roles, bytes_from_cstr(role_names[i % MODEL_ROLES]));
 		}
 		identity->roles = buf_bytes(&roles);
-		assert_true(role_names_are_sound(identity->roles));
+		assert_true(role_names_are_valid(identity->roles));
 	}
 	identity->kind = c->kind;
 	if (c->user >= 0)
@@ -502,7 +502,7 @@ ask(const Identity *identity, const Request *r)
 	AccessList	list;
 	ErrCode		error;
 
-	access_init(&list, mcx);
+	required_init(&list, mcx);
 	if (r->form == ASK_NEED)
 	{
 		need.name = bytes_from_cstr(r->need == NEED_SELF_OR_ADMIN ? user_names[r->subject] :
@@ -513,10 +513,10 @@ ask(const Identity *identity, const Request *r)
 	{
 		if (r->kind == LOGOP_LEASE_REVOKE || r->kind == LOGOP_LEASE_RENEW)
 			log.lease.id = r->lease;
-		access_add_logop(&list, &log);
+		required_add_logop(&list, &log);
 	}
 	else if (r->kv.kind == KVOP_RANGE || one_in(2))
-		access_add_kvop(&list, &r->kv);
+		required_add_kvop(&list, &r->kv);
 	else
 	{
 		log.kind = r->kv.kind == KVOP_PUT ? LOGOP_PUT : r->kv.kind == KVOP_DELETE ? LOGOP_DELETE : LOGOP_TXN;
@@ -526,11 +526,11 @@ ask(const Identity *identity, const Request *r)
 			log.delete = r->kv.delete;
 		else
 			log.txn = r->kv.txn;
-		access_add_logop(&list, &log);
+		required_add_logop(&list, &log);
 	}
 	error = authorize(store_draft(), identity, &list);
 	if (one_in(8))
-		assert_error(authorize_report(store_draft(), identity, &list, &report), error);
+		assert_error(explain_decision(store_draft(), identity, &list, &report), error);
 	return error;
 }
 
@@ -685,7 +685,7 @@ find_part(const Client *c, const Identity *identity, Request *r)
 	for (uint32_t i = 0; r->form == ASK_KV && txn.kind == KVOP_TXN && i < txn.txn.nsuccess + txn.txn.nfailure; i++)
 	{
 		r->kv = i < txn.txn.nsuccess ? txn.txn.success[i] : txn.txn.failure[i - txn.txn.nsuccess];
-		if (ask(identity, r) != model_answer(&model, c, r))
+		if (ask(identity, r) != model_response(&model, c, r))
 			return true;
 	}
 	r->kv = txn;
@@ -705,7 +705,7 @@ tell(const Client *c, const Identity *identity, Request *r)
 	put_client(&text, c);
 	put_request(&text, r);
 	fail_msg("%.*sauthorize(): %s, model: %s", (int) text.len, (const char *) text.data,
-			 err_info(ask(identity, r))->symbol, err_info(model_answer(&model, c, r))->symbol);
+			 err_info(ask(identity, r))->symbol, err_info(model_response(&model, c, r))->symbol);
 }
 
 /* ---- worlds ---- */
@@ -757,7 +757,7 @@ check_world(void)
 			change();
 		random_client(&client, &identity);
 		random_request(&request);
-		expected = model_answer(&model, &client, &request);
+		expected = model_response(&model, &client, &request);
 		if (ask(&identity, &request) != expected)
 			tell(&client, &identity, &request);
 		npermitted += expected == ERR_NONE;

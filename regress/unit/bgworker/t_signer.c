@@ -56,14 +56,14 @@ static int	signer_slot;
 /* ---- the frame of the signer ---- */
 
 void
-auxiliary_begin(const AuxiliaryStart *start, const char *name)
+auxprocess_begin(const AuxiliaryStart *start, const char *name)
 {
 	alarm(DEADLINE_S);
 	control_attach_slot(start->slot);
 }
 
 bool
-auxiliary_wait(int64_t timeout_ms)
+auxprocess_wait(int64_t timeout_ms)
 {
 	struct pollfd look = {
 		.fd = wakeup_fd(control_own_slot()),
@@ -76,7 +76,7 @@ auxiliary_wait(int64_t timeout_ms)
 }
 
 void
-auxiliary_end(void)
+auxprocess_end(void)
 {
 	_exit(0);
 }
@@ -94,8 +94,8 @@ setup(void **state)
 		!signing_key_id(cert, id) || !control_create(&sizes, double_subsystems) ||
 		!ring_create_fds())
 		return -1;
-	vault_fd = keyvault_create();
-	if (vault_fd < 0 || !keyvault_put(vault_fd, 2, id, private_key))
+	vault_fd = keystore_create();
+	if (vault_fd < 0 || !keystore_put(vault_fd, 2, id, private_key))
 		return -1;
 	signer_slot = control_claim_slot();
 	signer = fork();
@@ -130,8 +130,8 @@ ask(Bytes text, uint8_t *signature)
 	uint64_t	count;
 	Bytes		answer;
 
-	mailbox_ask(MAILBOX_SIGNATURES, text);
-	while (mailbox_look(MAILBOX_SIGNATURES, &answer) == MAILBOX_WAITING)
+	mailbox_send(MAILBOX_SIGNATURES, text);
+	while (mailbox_poll(MAILBOX_SIGNATURES, &answer) == MAILBOX_WAITING)
 	{
 		assert_int_equal(poll(&look, 1, DEADLINE_S * 1000), 1);
 		assert_int_equal(read(look.fd, &count, sizeof(count)), sizeof(count));
@@ -141,21 +141,21 @@ ask(Bytes text, uint8_t *signature)
 	return answer.len;
 }
 
-static SigningQuestion
-question_of(const char *message, size_t len)
+static SigningRequest
+request_of(const char *message, size_t len)
 {
-	SigningQuestion question = {
+	SigningRequest request = {
 		.digest = SIGNING_SHA256,
 		.message = bytes_make(message, len),
 	};
 
-	assert_true(signing_key_id(cert, question.key_id));
-	return question;
+	assert_true(signing_key_id(cert, request.key_id));
+	return request;
 }
 
 /* The answer for a process that asks for the first time. */
 static size_t
-ask_first(const SigningQuestion *question, uint8_t *signature)
+ask_first(const SigningRequest *request, uint8_t *signature)
 {
 	int			slot = control_claim_slot();
 	Buf			text;
@@ -163,7 +163,7 @@ ask_first(const SigningQuestion *question, uint8_t *signature)
 
 	control_attach_slot(slot);
 	buf_init(&text, NULL);
-	signing_encode(question, &text);
+	signing_encode(request, &text);
 	len = ask(buf_bytes(&text), signature);
 	buf_free(&text);
 	control_reap_slot(slot);
@@ -171,14 +171,14 @@ ask_first(const SigningQuestion *question, uint8_t *signature)
 }
 
 static bool
-is_signature(const SigningQuestion *question, const uint8_t *signature,
+is_signature(const SigningRequest *request, const uint8_t *signature,
 			 size_t len)
 {
 	EVP_MD_CTX *ctx = EVP_MD_CTX_new();
 	bool		is_good = EVP_DigestVerifyInit(ctx, NULL, EVP_sha256(), NULL,
 											   X509_get0_pubkey(cert)) == 1 &&
-		EVP_DigestVerify(ctx, signature, len, question->message.data,
-						 question->message.len) == 1;
+		EVP_DigestVerify(ctx, signature, len, request->message.data,
+						 request->message.len) == 1;
 
 	EVP_MD_CTX_free(ctx);
 	return is_good;
@@ -190,9 +190,9 @@ static void
 test_handshakes_are_signed(void **state)
 {
 	uint8_t		signature[SIGNING_MAX_BYTES];
-	SigningQuestion questions[] = {
-		question_of(tls13, sizeof(tls13) - 1),
-		question_of(tls12, sizeof(tls12) - 1),
+	SigningRequest questions[] = {
+		request_of(tls13, sizeof(tls13) - 1),
+		request_of(tls12, sizeof(tls12) - 1),
 	};
 
 	for (size_t i = 0; i < lengthof(questions); i++)
@@ -207,14 +207,14 @@ static void
 test_one_for_each_connection(void **state)
 {
 	uint8_t		signature[SIGNING_MAX_BYTES];
-	SigningQuestion question = question_of(tls13, sizeof(tls13) - 1);
+	SigningRequest request = request_of(tls13, sizeof(tls13) - 1);
 	int			slot = control_claim_slot();
 	int			next;
 	Buf			text;
 
 	control_attach_slot(slot);
 	buf_init(&text, NULL);
-	signing_encode(&question, &text);
+	signing_encode(&request, &text);
 	assert_true(ask(buf_bytes(&text), signature) > 0);
 	for (int i = 0; i < 3; i++)
 		assert_int_equal(ask(buf_bytes(&text), signature), 0);
@@ -232,13 +232,13 @@ test_one_for_each_connection(void **state)
 static void
 test_many_at_once(void **state)
 {
-	SigningQuestion question = question_of(tls13, sizeof(tls13) - 1);
+	SigningRequest request = request_of(tls13, sizeof(tls13) - 1);
 	int			slots[6];
 	pid_t		pids[6];
 	Buf			text;
 
 	buf_init(&text, NULL);
-	signing_encode(&question, &text);
+	signing_encode(&request, &text);
 	for (int round = 0; round < 30; round++)
 	{
 		for (size_t i = 0; i < lengthof(pids); i++)
@@ -252,7 +252,7 @@ test_many_at_once(void **state)
 
 				control_attach_slot(slots[i]);
 				len = ask(buf_bytes(&text), signature);
-				_exit(is_signature(&question, signature, len) ? 0 : 1);
+				_exit(is_signature(&request, signature, len) ? 0 : 1);
 			}
 		}
 		for (size_t i = 0; i < lengthof(pids); i++)
@@ -271,22 +271,22 @@ static void
 test_refused(void **state)
 {
 	uint8_t		signature[SIGNING_MAX_BYTES];
-	SigningQuestion question = question_of(tls13, sizeof(tls13) - 1);
+	SigningRequest request = request_of(tls13, sizeof(tls13) - 1);
 
-	question.key_id[0] ^= 1;
-	assert_int_equal(ask_first(&question, signature), 0);
-	question.key_id[0] ^= 1;
+	request.key_id[0] ^= 1;
+	assert_int_equal(ask_first(&request, signature), 0);
+	request.key_id[0] ^= 1;
 	/* neither fits a key on a curve */
-	question.padding = SIGNING_PKCS1;
-	assert_int_equal(ask_first(&question, signature), 0);
-	question.padding = SIGNING_NO_PADDING;
-	question.digest = SIGNING_NO_DIGEST;
-	assert_int_equal(ask_first(&question, signature), 0);
-	question.digest = SIGNING_SHA256;
-	question.message = BYTES_LITERAL("a certificate");
-	assert_int_equal(ask_first(&question, signature), 0);
-	question = question_of(tls13, sizeof(tls13) - 1);
-	assert_true(ask_first(&question, signature) > 0);
+	request.padding = SIGNING_PKCS1;
+	assert_int_equal(ask_first(&request, signature), 0);
+	request.padding = SIGNING_NO_PADDING;
+	request.digest = SIGNING_NO_DIGEST;
+	assert_int_equal(ask_first(&request, signature), 0);
+	request.digest = SIGNING_SHA256;
+	request.message = BYTES_LITERAL("a certificate");
+	assert_int_equal(ask_first(&request, signature), 0);
+	request = request_of(tls13, sizeof(tls13) - 1);
+	assert_true(ask_first(&request, signature) > 0);
 }
 
 /* ---- the format, without a signer ---- */
@@ -294,16 +294,16 @@ test_refused(void **state)
 static bool
 passes(const char *message, size_t len)
 {
-	SigningQuestion question = {.message = bytes_make(message, len)};
-	SigningQuestion decoded;
+	SigningRequest request = {.message = bytes_make(message, len)};
+	SigningRequest decoded;
 	Buf			text;
 	bool		is_good;
 
 	buf_init(&text, NULL);
-	signing_encode(&question, &text);
+	signing_encode(&request, &text);
 	is_good = signing_decode(buf_bytes(&text), &decoded);
 	if (is_good)
-		assert_true(bytes_equal(question.message, decoded.message));
+		assert_true(bytes_equal(request.message, decoded.message));
 	buf_free(&text);
 	return is_good;
 }
@@ -340,14 +340,14 @@ test_messages(void **state)
 }
 
 static void
-test_bad_questions(void **state)
+test_bad_requests(void **state)
 {
-	SigningQuestion question = {.message = bytes_make(tls13, sizeof(tls13) - 1)};
-	SigningQuestion decoded;
+	SigningRequest request = {.message = bytes_make(tls13, sizeof(tls13) - 1)};
+	SigningRequest decoded;
 	Buf			text;
 
 	buf_init(&text, NULL);
-	signing_encode(&question, &text);
+	signing_encode(&request, &text);
 	for (size_t len = 0; len < text.len; len++)
 		assert_false(signing_decode(bytes_make(text.data, len), &decoded));
 	for (int i = 0; i < 2; i++)
@@ -370,20 +370,20 @@ static void
 test_vault(void **state)
 {
 	uint8_t		ids[2][SIGNING_ID_BYTES] = {"one", "two"};
-	int			fd = keyvault_create();
+	int			fd = keystore_create();
 	EVP_PKEY   *rsa = EVP_RSA_gen(2048);
 	EVP_PKEY   *found;
 
-	assert_null(keyvault_get(fd, ids[0]));
-	assert_true(keyvault_put(fd, 0, ids[0], rsa));
+	assert_null(keystore_get(fd, ids[0]));
+	assert_true(keystore_put(fd, 0, ids[0], rsa));
 	/* a shorter text in the same place */
-	assert_true(keyvault_put(fd, 0, ids[1], private_key));
-	assert_null(keyvault_get(fd, ids[0]));
-	found = keyvault_get(fd, ids[1]);
+	assert_true(keystore_put(fd, 0, ids[1], private_key));
+	assert_null(keystore_get(fd, ids[0]));
+	found = keystore_get(fd, ids[1]);
 	assert_int_equal(EVP_PKEY_eq(found, private_key), 1);
 	EVP_PKEY_free(found);
-	assert_true(keyvault_put(fd, KEYVAULT_PLACES - 1, ids[0], rsa));
-	found = keyvault_get(fd, ids[0]);
+	assert_true(keystore_put(fd, KEYSTORE_SLOTS - 1, ids[0], rsa));
+	found = keystore_get(fd, ids[0]);
 	assert_int_equal(EVP_PKEY_eq(found, rsa), 1);
 	EVP_PKEY_free(found);
 	EVP_PKEY_free(rsa);
@@ -399,7 +399,7 @@ main(void)
 		cmocka_unit_test(test_many_at_once),
 		cmocka_unit_test(test_refused),
 		cmocka_unit_test(test_messages),
-		cmocka_unit_test(test_bad_questions),
+		cmocka_unit_test(test_bad_requests),
 		cmocka_unit_test(test_vault),
 	};
 

@@ -172,7 +172,7 @@ user_add_hashes_then_proposes(void **state)
 
 	send_user_add("root", "bob", PASSWORD, false);
 	assert_int_equal(world.ninquiries, 1);
-	assert_int_equal(world.inquiry.kind, INQUIRY_HASH);
+	assert_int_equal(world.authreq.kind, AUTHREQ_HASH);
 	assert_string_equal(world.password, PASSWORD);
 	assert_int_equal(world.nsubmitted, 0);
 	double_hash_done();
@@ -611,7 +611,7 @@ looking_waits_for_its_point(void **state)
 
 /* ---- logging in ---- */
 
-static const Verdict auth_failed = {.error = ERR_AUTH_FAILED};
+static const AuthReply auth_failed = {.error = ERR_AUTH_FAILED};
 
 static void
 login_takes_its_road(void **state)
@@ -626,11 +626,11 @@ login_takes_its_road(void **state)
 	double_complete(&(Completion) {0});
 
 	assert_int_equal(world.ninquiries, 1);
-	assert_int_equal(world.inquiry.kind, INQUIRY_LOGIN);
-	assert_true(bytes_equal_cstr(world.inquiry.user, "alice"));
+	assert_int_equal(world.authreq.kind, AUTHREQ_LOGIN);
+	assert_true(bytes_equal_cstr(world.authreq.user, "alice"));
 	assert_string_equal(world.password, PASSWORD);
 	assert_int_equal(world.counters[COUNTER_LOGINS], 0);
-	double_verdict(&(Verdict) {.text = BYTES_LITERAL("token.31"),
+	double_verdict(&(AuthReply) {.text = BYTES_LITERAL("token.31"),
 				   .revision = 44});
 	/* the log entry is the authenticator's */
 	assert_int_equal(world.nsubmitted, 1);
@@ -714,7 +714,7 @@ static void
 login_queue_is_full(void **state)
 {
 	send_login(NULL, "alice", PASSWORD);
-	double_verdict(&(Verdict) {.error = ERR_TOO_MANY_LOGINS});
+	double_verdict(&(AuthReply) {.error = ERR_TOO_MANY_LOGINS});
 	expect(8, "claviger: too many logins are waiting to be checked");
 	assert_int_equal(world.nsubmitted, 0);
 }

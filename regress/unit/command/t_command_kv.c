@@ -851,7 +851,7 @@ duplicates_as_in_the_model(void **state)
 		roll_txn(&txn, 8 + roll(200), 0);
 		expected = model_has_duplicate(&txn);
 		nduplicates += expected;
-		assert_int_equal(kvrequest_check_duplicates(&txn),
+		assert_int_equal(txndup_check(&txn),
 						 expected ? ERR_DUPLICATE_KEY : ERR_NONE);
 	}
 	/* the test is one only if both happen */

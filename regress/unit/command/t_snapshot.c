@@ -125,7 +125,7 @@ snapshot_ends_for_who_takes_too_little(void **state)
 		requests_expire(clock_monotonic_ms());
 	world.backlog = REQUEST_BACKLOG_BYTES;
 	/* one who takes enough goes on */
-	guc_snapshot_max_age = 50;
+	guc_read_snapshot_max_age = 50;
 	guc_snapshot_min_rate = 1;
 	usleep(100 * 1000);
 	requests_expire(clock_monotonic_ms() + 600);
@@ -137,7 +137,7 @@ snapshot_ends_for_who_takes_too_little(void **state)
 	assert_string_equal(err_info(world.answer.error)->symbol,
 						"ERR_SNAPSHOT_TOO_OLD");
 	assert_int_equal(world.holds, 0);
-	guc_snapshot_max_age = 10000;
+	guc_read_snapshot_max_age = 10000;
 	guc_snapshot_min_rate = 1048576;
 }
 

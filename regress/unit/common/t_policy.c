@@ -65,18 +65,18 @@ test_like_a_search(void **state)
 		bool		covers = true;
 
 		buf_init(&limits, NULL);
-		limits_begin(&limits, 0);
+		policy_begin(&limits, 0);
 		for (int i = 0; i < n; i++)
 		{
 			Bytes		key = any_key(&seed);
 			Bytes		end = any_end(&seed);
 
 			items[i] = keyrange_make(key, end);
-			limits_add(&limits, LIMIT_READ | (is_allow ? LIMIT_ALLOW : 0), key, end);
+			policy_add(&limits, LIMIT_READ | (is_allow ? LIMIT_ALLOW : 0), key, end);
 			/* other kinds of access do not count */
-			limits_add(&limits, LIMIT_WRITE, BYTES_LITERAL("a"), BYTES_LITERAL("\0"));
+			policy_add(&limits, LIMIT_WRITE, BYTES_LITERAL("a"), BYTES_LITERAL("\0"));
 		}
-		assert_true(limits_are_sound(buf_bytes(&limits)));
+		assert_true(policy_is_valid(buf_bytes(&limits)));
 		for (size_t k = 1; k < nkeys; k++)
 		{
 			bool		is_in_item = false;
@@ -90,14 +90,14 @@ test_like_a_search(void **state)
 		}
 		/* between two short keys are longer ones, so the search may see too little */
 		if (!is_allow && touches)
-			assert_true(limits_deny(buf_bytes(&limits), LIMIT_READ, &range));
+			assert_true(policy_deny(buf_bytes(&limits), LIMIT_READ, &range));
 		if (is_allow && !covers)
-			assert_false(limits_allow(buf_bytes(&limits), LIMIT_READ, &range));
+			assert_false(policy_allow(buf_bytes(&limits), LIMIT_READ, &range));
 		if (range.kind == KEYRANGE_POINT)
-			assert_int_equal(is_allow ? limits_allow(buf_bytes(&limits), LIMIT_READ, &range) :
-							 limits_deny(buf_bytes(&limits), LIMIT_READ, &range),
+			assert_int_equal(is_allow ? policy_allow(buf_bytes(&limits), LIMIT_READ, &range) :
+							 policy_deny(buf_bytes(&limits), LIMIT_READ, &range),
 							 is_allow ? covers : touches);
-		assert_int_equal(limits_deny(buf_bytes(&limits), LIMIT_WRITE, &range),
+		assert_int_equal(policy_deny(buf_bytes(&limits), LIMIT_WRITE, &range),
 						 !keyrange_is_empty(&range));
 		buf_free(&limits);
 	}
@@ -111,15 +111,15 @@ test_ranges_together(void **state)
 	Buf			limits;
 
 	buf_init(&limits, NULL);
-	limits_begin(&limits, LIMITS_REPLACE_ROLES);
-	assert_false(limits_allow(buf_bytes(&limits), LIMIT_READ, &whole));
-	limits_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("b"), BYTES_LITERAL("d"));
-	limits_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("a"), BYTES_LITERAL("b"));
-	assert_true(limits_allow(buf_bytes(&limits), LIMIT_READ, &whole));
-	assert_false(limits_allow(buf_bytes(&limits), LIMIT_WRITE, &whole));
-	assert_false(limits_allow(buf_bytes(&limits), LIMIT_READ, &open));
-	limits_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("c"), BYTES_LITERAL("\0"));
-	assert_true(limits_allow(buf_bytes(&limits), LIMIT_READ, &open));
+	policy_begin(&limits, POLICY_REPLACE_ROLES);
+	assert_false(policy_allow(buf_bytes(&limits), LIMIT_READ, &whole));
+	policy_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("b"), BYTES_LITERAL("d"));
+	policy_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("a"), BYTES_LITERAL("b"));
+	assert_true(policy_allow(buf_bytes(&limits), LIMIT_READ, &whole));
+	assert_false(policy_allow(buf_bytes(&limits), LIMIT_WRITE, &whole));
+	assert_false(policy_allow(buf_bytes(&limits), LIMIT_READ, &open));
+	policy_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("c"), BYTES_LITERAL("\0"));
+	assert_true(policy_allow(buf_bytes(&limits), LIMIT_READ, &open));
 	buf_free(&limits);
 }
 
@@ -132,12 +132,12 @@ test_single_keys_are_part_of_ranges(void **state)
 	Buf			limits;
 
 	buf_init(&limits, NULL);
-	limits_begin(&limits, LIMITS_REPLACE_ROLES);
-	limits_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("a"), BYTES_EMPTY);
-	assert_true(limits_allow(buf_bytes(&limits), LIMIT_READ, &only));
-	assert_false(limits_allow(buf_bytes(&limits), LIMIT_READ, &more));
-	limits_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("a\0"), BYTES_LITERAL("b"));
-	assert_true(limits_allow(buf_bytes(&limits), LIMIT_READ, &more));
+	policy_begin(&limits, POLICY_REPLACE_ROLES);
+	policy_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("a"), BYTES_EMPTY);
+	assert_true(policy_allow(buf_bytes(&limits), LIMIT_READ, &only));
+	assert_false(policy_allow(buf_bytes(&limits), LIMIT_READ, &more));
+	policy_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("a\0"), BYTES_LITERAL("b"));
+	assert_true(policy_allow(buf_bytes(&limits), LIMIT_READ, &more));
 	buf_free(&limits);
 }
 
@@ -150,12 +150,12 @@ test_ranges_without_keys(void **state)
 	Buf			limits;
 
 	buf_init(&limits, NULL);
-	limits_begin(&limits, LIMITS_REPLACE_ROLES);
-	assert_false(limits_allow(buf_bytes(&limits), LIMIT_READ, &inside));
-	limits_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("d"), BYTES_LITERAL("d"));
-	limits_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("b"), BYTES_LITERAL("c"));
-	assert_true(limits_allow(buf_bytes(&limits), LIMIT_READ, &inside));
-	assert_false(limits_allow(buf_bytes(&limits), LIMIT_READ, &outside));
+	policy_begin(&limits, POLICY_REPLACE_ROLES);
+	assert_false(policy_allow(buf_bytes(&limits), LIMIT_READ, &inside));
+	policy_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("d"), BYTES_LITERAL("d"));
+	policy_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("b"), BYTES_LITERAL("c"));
+	assert_true(policy_allow(buf_bytes(&limits), LIMIT_READ, &inside));
+	assert_false(policy_allow(buf_bytes(&limits), LIMIT_READ, &outside));
 	buf_free(&limits);
 }
 
@@ -165,16 +165,16 @@ test_malformed(void **state)
 	Buf			limits;
 
 	buf_init(&limits, NULL);
-	limits_begin(&limits, 0);
-	limits_add(&limits, LIMIT_READ, BYTES_LITERAL("key"), BYTES_LITERAL("end"));
-	assert_true(limits_are_sound(BYTES_EMPTY));
+	policy_begin(&limits, 0);
+	policy_add(&limits, LIMIT_READ, BYTES_LITERAL("key"), BYTES_LITERAL("end"));
+	assert_true(policy_is_valid(BYTES_EMPTY));
 	for (size_t len = 2; len < limits.len; len++)
-		assert_false(limits_are_sound(bytes_make(limits.data, len)));
+		assert_false(policy_is_valid(bytes_make(limits.data, len)));
 	limits.data[0] = 2;
-	assert_false(limits_are_sound(buf_bytes(&limits)));
+	assert_false(policy_is_valid(buf_bytes(&limits)));
 	limits.data[0] = 0;
 	limits.data[1] = 8;
-	assert_false(limits_are_sound(buf_bytes(&limits)));
+	assert_false(policy_is_valid(buf_bytes(&limits)));
 	buf_free(&limits);
 }
 

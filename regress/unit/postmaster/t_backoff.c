@@ -21,9 +21,9 @@ life(RestartPause *pause, int64_t served_ms)
 {
 	static int64_t now_ms = 1000000;
 
-	restartpause_ready(pause, now_ms);
+	backoff_ready(pause, now_ms);
 	now_ms += served_ms;
-	return restartpause_died(pause, now_ms, LONGEST_MS);
+	return backoff_died(pause, now_ms, LONGEST_MS);
 }
 
 static void
@@ -60,13 +60,13 @@ test_limits(void **state)
 
 	for (int i = 0; i < 4; i++)
 	{
-		restartpause_ready(&pause, 1000);
-		assert_int_equal(restartpause_died(&pause, 1000, 0), 0);
+		backoff_ready(&pause, 1000);
+		assert_int_equal(backoff_died(&pause, 1000, 0), 0);
 	}
-	restartpause_ready(&pause, 1000);
-	(void) restartpause_died(&pause, 1001, 50);
-	restartpause_ready(&pause, 1000);
-	assert_int_equal(restartpause_died(&pause, 1001, 50), 50);
+	backoff_ready(&pause, 1000);
+	(void) backoff_died(&pause, 1001, 50);
+	backoff_ready(&pause, 1000);
+	assert_int_equal(backoff_died(&pause, 1001, 50), 50);
 }
 
 int

@@ -33,7 +33,7 @@ pass(Scene *s, int64_t ms, bool has_turns, int64_t *after_ms)
 
 		s->now_ms += STALL_LOOK_MS;
 		s->pulse.consensus_turns += has_turns;
-		event = stallwatch_look(&s->watch, &s->pulse, s->now_ms,
+		event = watchdog_check(&s->watch, &s->pulse, s->now_ms,
 								s->timeout_ms);
 		if (event != STALL_NONE)
 		{
@@ -122,7 +122,7 @@ test_pause_of_all(void **state)
 	for (int i = 0; i < 10; i++)
 	{
 		s.now_ms += 3600000;
-		assert_int_equal(stallwatch_look(&s.watch, &s.pulse, s.now_ms,
+		assert_int_equal(watchdog_check(&s.watch, &s.pulse, s.now_ms,
 										 TIMEOUT_MS), STALL_NONE);
 		assert_int_equal(pass(&s, 1000, true, NULL), STALL_NONE);
 	}
@@ -135,7 +135,7 @@ test_many_looks(void **state)
 	Scene		s = begin();
 
 	for (int i = 0; i < 100000; i++)
-		assert_int_equal(stallwatch_look(&s.watch, &s.pulse, s.now_ms,
+		assert_int_equal(watchdog_check(&s.watch, &s.pulse, s.now_ms,
 										 TIMEOUT_MS), STALL_NONE);
 }
 

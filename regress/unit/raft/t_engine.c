@@ -653,7 +653,7 @@ static void
 test_read_rounds(void **state)
 {
 	RaftEngine *engine = start_leader();
-	EngineMessage question = {.kind = MESSAGE_READ,.term = 2};
+	EngineMessage request = {.kind = MESSAGE_READ,.term = 2};
 	EngineMessage answer = {.kind = MESSAGE_READ_RESULT,.from = PEER,.term = 2};
 	ReadRound	round;
 	ReadRound	next;
@@ -684,14 +684,14 @@ test_read_rounds(void **state)
 	assert_false(engine_read_is_done(engine, &next));
 
 	/* asked by another one: only in its term */
-	question.read.seq = 9;
-	assert_true(receive(engine, question));
+	request.read.seq = 9;
+	assert_true(receive(engine, request));
 	assert_int_equal(sent(MESSAGE_READ_RESULT, PEER)->read.seq, 9);
-	question.term = 3;
-	assert_true(receive(engine, question));
+	request.term = 3;
+	assert_true(receive(engine, request));
 	assert_int_equal(update.nmessages, 0);
-	question.term = 1;
-	assert_true(receive(engine, question));
+	request.term = 1;
+	assert_true(receive(engine, request));
 	assert_int_equal(update.nmessages, 0);
 	/* no leader any more */
 	assert_true(receive(engine, append_result(PEER, 3, 5, 0)));

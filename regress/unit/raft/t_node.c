@@ -172,7 +172,7 @@ applied(uint64_t index)
 }
 
 static void
-expect_answer(uint32_t i, uint64_t request_id, NodeOutcome outcome)
+expect_response(uint32_t i, uint64_t request_id, NodeOutcome outcome)
 {
 	assert_true(i < update.nanswers);
 	assert_int_equal(update.answers[i].waiter.request_id, request_id);
@@ -255,7 +255,7 @@ test_sole_voter(void **state)
 	assert_int_equal(update.nanswers, 0);
 	applied(2);
 	assert_true(update.is_ready);
-	expect_answer(0, 7, OUTCOME_READ);
+	expect_response(0, 7, OUTCOME_READ);
 	assert_false(update.wants_applied);
 }
 
@@ -278,7 +278,7 @@ test_entries_go_from_log_to_apply(void **state)
 	assert_int_equal(update.nanswers, 0);
 	assert_true(update.wants_applied);
 	applied(5);
-	expect_answer(0, 8, OUTCOME_READ);
+	expect_response(0, 8, OUTCOME_READ);
 	/* the same news again is harmless */
 	persisted(first_write);
 	assert_null(update.committed);
@@ -415,14 +415,14 @@ test_one_round_for_all_reads_that_wait(void **state)
 	assert_null(sent(MESSAGE_READ, PEER));
 	answer_round(first);
 	assert_int_equal(update.nanswers, 1);
-	expect_answer(0, 1, OUTCOME_READ);
+	expect_response(0, 1, OUTCOME_READ);
 	second = sent(MESSAGE_READ, PEER)->read.seq;
 	answer_round(first);
 	assert_int_equal(update.nanswers, 0);
 	answer_round(second);
 	assert_int_equal(update.nanswers, 2);
-	expect_answer(0, 2, OUTCOME_READ);
-	expect_answer(1, 3, OUTCOME_READ);
+	expect_response(0, 2, OUTCOME_READ);
+	expect_response(1, 3, OUTCOME_READ);
 }
 
 static void
@@ -489,13 +489,13 @@ test_requests_go_to_the_next_leader(void **state)
 	assert_true(receive(result));
 	assert_int_equal(update.nanswers, 0);
 	applied(3);
-	expect_answer(0, 1, OUTCOME_READ);
+	expect_response(0, 1, OUTCOME_READ);
 
 	step((NodeEvent) {.kind = NODE_CONNECTED,.connected_to = OTHER});
 	assert_int_equal(sent(MESSAGE_FORWARD, OTHER)->forward.first_ticket, 1);
 	now += TIMEOUT_MS;
 	step((NodeEvent) {.kind = NODE_TIMER});
-	expect_answer(0, 100, OUTCOME_TIMEOUT);
+	expect_response(0, 100, OUTCOME_TIMEOUT);
 	assert_int_equal(update.held.bytes, 0);
 }
 
@@ -582,7 +582,7 @@ test_abandoned_proposal_is_not_sent_again(void **state)
 	persisted(written);
 	receive_commit(OTHER, 3, 3);
 	expect_committed(3, 3);
-	expect_answer(0, 101, OUTCOME_DROPPED);
+	expect_response(0, 101, OUTCOME_DROPPED);
 	assert_int_equal(sent(MESSAGE_FORWARD, OTHER)->forward.ncommands, 2);
 
 	/* the leader needs each ticket, so this one goes without its command */
@@ -593,7 +593,7 @@ test_abandoned_proposal_is_not_sent_again(void **state)
 	assert_true(bytes_equal(m->forward.commands[1], BYTES_LITERAL("operation")));
 	now += TIMEOUT_MS;
 	step((NodeEvent) {.kind = NODE_TIMER});
-	expect_answer(0, 100, OUTCOME_TIMEOUT);
+	expect_response(0, 100, OUTCOME_TIMEOUT);
 	assert_int_equal(update.held.bytes, 0);
 }
 
@@ -609,7 +609,7 @@ receive_result(uint64_t origin, uint64_t ticket)
 }
 
 static void
-test_result_of_the_leader_answers_once(void **state)
+test_result_of_the_leader_responses_once(void **state)
 {
 	uint64_t	origin;
 
@@ -625,16 +625,16 @@ test_result_of_the_leader_answers_once(void **state)
 	receive_result(origin + 1, 2);
 	assert_int_equal(update.nanswers, 0);
 	receive_result(origin, 2);
-	expect_answer(0, 101, OUTCOME_APPLIED);
+	expect_response(0, 101, OUTCOME_APPLIED);
 	assert_int_equal(update.answers[0].count, 60);
 	receive_result(origin, 2);
 	assert_int_equal(update.nanswers, 0);
 	receive_result(origin, 1);
-	expect_answer(0, 100, OUTCOME_APPLIED);
+	expect_response(0, 100, OUTCOME_APPLIED);
 	now += TIMEOUT_MS;
 	step((NodeEvent) {.kind = NODE_TIMER});
 	assert_int_equal(update.nanswers, 1);
-	expect_answer(0, 102, OUTCOME_TIMEOUT);
+	expect_response(0, 102, OUTCOME_TIMEOUT);
 	assert_int_equal(update.held.bytes, 0);
 }
 
@@ -702,13 +702,13 @@ test_requests_without_a_leader(void **state)
 	start(3, NULL, 0);
 	entry->has_waiter = entry->is_leader_only = true;
 	step((NodeEvent) {.kind = NODE_SUBMIT,.submit = {&entry, 1}});
-	expect_answer(0, 0, OUTCOME_NOT_LEADER);
+	expect_response(0, 0, OUTCOME_NOT_LEADER);
 	assert_false(submit(1));
 	read_begins(1);
 	now += TIMEOUT_MS;
 	step((NodeEvent) {.kind = NODE_TIMER});
-	expect_answer(0, 100, OUTCOME_NO_LEADER);
-	expect_answer(1, 1, OUTCOME_TIMEOUT);
+	expect_response(0, 100, OUTCOME_NO_LEADER);
+	expect_response(1, 1, OUTCOME_TIMEOUT);
 }
 
 /* Two of three are a majority, if they are in the same term. */
@@ -798,7 +798,7 @@ main(void)
 		NODE_TEST(test_replaced_proposal_is_committed_after_all),
 		NODE_TEST(test_leader_takes_tickets_once_and_in_order),
 		NODE_TEST(test_abandoned_proposal_is_not_sent_again),
-		NODE_TEST(test_result_of_the_leader_answers_once),
+		NODE_TEST(test_result_of_the_leader_responses_once),
 		NODE_TEST(test_leader_drops_overtaken_changes),
 		NODE_TEST(test_members_take_turns_at_an_object),
 		NODE_TEST(test_requests_without_a_leader),

@@ -87,7 +87,7 @@ status_of(void (*fn) (const char *data_dir))
 static void
 look(const char *data_dir)
 {
-	(void) raft_data_dir_is_initialised(data_dir);
+	(void) datadir_is_initialised(data_dir);
 }
 
 static void
@@ -102,55 +102,55 @@ touch(const char *name)
 static void
 test_ids_are_etcds(void **state)
 {
-	uint64_t	id = raft_member_id("http://localhost:2380", "etcd-cluster");
-	FirstMembers alone = {.members[0].id = id, .n = 1};
-	FirstMembers three = {.n = 3};
-	FirstMembers turned = {.n = 3};
+	uint64_t	id = bootstrap_member_id("http://localhost:2380", "etcd-cluster");
+	InitialCluster alone = {.members[0].id = id, .n = 1};
+	InitialCluster three = {.n = 3};
+	InitialCluster turned = {.n = 3};
 
 	/* what every etcd with default settings calls itself */
 	assert_true(id == UINT64_C(0x8e9e05c52164694d));
-	assert_true(firstmembers_cluster_id(&alone, BYTES_EMPTY) ==
+	assert_true(initial_cluster_cluster_id(&alone, BYTES_EMPTY) ==
 				UINT64_C(0xcdf818194e3a8c32));
 	/* the order of URLs and members does not count */
-	assert_true(raft_member_id("http://b:1,http://a:1", "t") ==
-				raft_member_id(" http://a:1 ,http://b:1", "t"));
-	assert_true(raft_member_id("http://a:1", "t") !=
-				raft_member_id("http://a:1", "u"));
+	assert_true(bootstrap_member_id("http://b:1,http://a:1", "t") ==
+				bootstrap_member_id(" http://a:1 ,http://b:1", "t"));
+	assert_true(bootstrap_member_id("http://a:1", "t") !=
+				bootstrap_member_id("http://a:1", "u"));
 	for (int i = 0; i < 3; i++)
 		three.members[i].id = turned.members[2 - i].id = id / (uint64_t) (i + 1);
-	assert_true(firstmembers_cluster_id(&three, BYTES_EMPTY) ==
-				firstmembers_cluster_id(&turned, BYTES_EMPTY));
+	assert_true(initial_cluster_cluster_id(&three, BYTES_EMPTY) ==
+				initial_cluster_cluster_id(&turned, BYTES_EMPTY));
 }
 
 static void
 test_directory(void **state)
 {
 	make_dir();
-	assert_false(raft_data_dir_is_initialised(dir));
+	assert_false(datadir_is_initialised(dir));
 	touch("claviger.conf");
 	touch("lost+found");
 	touch(".snapshot");
-	assert_false(raft_data_dir_is_initialised(dir));
+	assert_false(datadir_is_initialised(dir));
 	touch("letters");
 	assert_int_equal(status_of(look), ELOG_EXIT_FATAL);
 	remove_tree(dir);
-	assert_false(raft_data_dir_is_initialised(dir));
+	assert_false(datadir_is_initialised(dir));
 
 	/* cut short at each step, it begins again */
 	assert_int_equal(mkdir(dir, 0700), 0);
-	assert_int_equal(status_of(raft_initialise_data_dir), 0);
-	assert_true(raft_data_dir_is_initialised(dir));
+	assert_int_equal(status_of(bootstrap_initialise), 0);
+	assert_true(datadir_is_initialised(dir));
 	touch("claviger.init");
-	assert_true(raft_data_dir_is_initialised(dir));
+	assert_true(datadir_is_initialised(dir));
 	{
 		char		path[512];
 
 		snprintf(path, sizeof(path), "%s/claviger.version", dir);
 		assert_int_equal(unlink(path), 0);
 	}
-	assert_false(raft_data_dir_is_initialised(dir));
-	assert_int_equal(status_of(raft_initialise_data_dir), 0);
-	assert_true(raft_data_dir_is_initialised(dir));
+	assert_false(datadir_is_initialised(dir));
+	assert_int_equal(status_of(bootstrap_initialise), 0);
+	assert_true(datadir_is_initialised(dir));
 	remove_tree(dir);
 }
 
@@ -158,9 +158,9 @@ static void
 test_lock(void **state)
 {
 	make_dir();
-	assert_int_equal(status_of(raft_lock_data_dir), 0);
-	raft_lock_data_dir(dir);
-	assert_int_equal(status_of(raft_lock_data_dir), ELOG_EXIT_FATAL);
+	assert_int_equal(status_of(datadir_lock), 0);
+	datadir_lock(dir);
+	assert_int_equal(status_of(datadir_lock), ELOG_EXIT_FATAL);
 	remove_tree(dir);
 }
 
@@ -186,13 +186,13 @@ start_worker(void)
 	if (worker == 0)
 		RaftWorkerMain(worker_slot);
 	store_close_writer_fd();
-	while (!atomic_load(&store_raft_status()->is_ready))
+	while (!atomic_load(&raftstatus_get()->is_ready))
 	{
 		assert_int_equal(waitpid(worker, NULL, WNOHANG), 0);
 		assert_true(clock_monotonic_ms() < until);
 		usleep(1000);
 	}
-	assert_true(atomic_load(&store_raft_status()->reads_are_local));
+	assert_true(atomic_load(&raftstatus_get()->reads_are_local));
 	own_slot = control_claim_slot();
 	control_attach_slot(own_slot);
 	ring_attach_backend();
@@ -218,7 +218,7 @@ set_up(void **state)
 {
 	make_dir();
 	guc_data_dir = dir;
-	assert_int_equal(status_of(raft_initialise_data_dir), 0);
+	assert_int_equal(status_of(bootstrap_initialise), 0);
 	start_worker();
 	return 0;
 }
@@ -236,7 +236,7 @@ tear_down(void **state)
 /* ---- a backend's requests ---- */
 
 static Completion
-wait_for_answer(void)
+wait_for_response(void)
 {
 	int64_t		until = clock_monotonic_ms() + PATIENCE_MS;
 	Completion	c;
@@ -262,7 +262,7 @@ ask(SubmitKind kind, Bytes payload, Completion *answer)
 	Completion	c;
 
 	assert_true(ring_submit(kind, next_request, payload));
-	c = wait_for_answer();
+	c = wait_for_response();
 	assert_int_equal(c.request_id, next_request);
 	next_request++;
 	if (answer != NULL)
@@ -314,7 +314,7 @@ holds(const char *key, const char *value)
 }
 
 static void
-test_answers(void **state)
+test_responses(void **state)
 {
 	LogOp		op = put_op("a", "1");
 	Completion	c;
@@ -544,10 +544,10 @@ test_rights_are_checked_again(void **state)
 	assert_int_equal(renew_as(&root, 1, &ttl), ERR_INTERNAL);
 	assert_int_equal(defragment_as(&root), ERR_INTERNAL);
 
-	proof_set_token(slot, control_generation(slot), 0, &alice);
+	sessionauth_set_token(slot, control_generation(slot), 0, &alice);
 	assert_int_equal(renew_as(&alice, 1, &ttl), ERR_PERMISSION_DENIED);
 	assert_int_equal(defragment_as(&alice), ERR_PERMISSION_DENIED);
-	proof_set_token(slot, control_generation(slot), 0, &root);
+	sessionauth_set_token(slot, control_generation(slot), 0, &root);
 	assert_int_equal(renew_as(&root, 1, &ttl), ERR_NONE);
 	assert_int_equal(ttl, 100);
 	assert_int_equal(defragment_as(&root), ERR_NONE);
@@ -571,7 +571,7 @@ test_watches(void **state)
 	buf_init(&ops, NULL);
 	registry_put_op(&ops, REGISTRY_ADD, &range);
 	assert_int_equal(ask(SUBMIT_WATCH, buf_bytes(&ops), NULL), ERR_NONE);
-	assert_int_equal(atomic_load(&store_raft_status()->watch_ranges), 1);
+	assert_int_equal(atomic_load(&raftstatus_get()->watch_ranges), 1);
 	assert_int_equal(ask_op(&other, NULL), ERR_NONE);
 	assert_int_equal(ask_op(&other, NULL), ERR_NONE);
 	assert_int_equal(atomic_load(&control_self()->watch_from), 0);
@@ -591,7 +591,7 @@ test_watches(void **state)
 	ops.len = 0;
 	registry_put_op(&ops, REGISTRY_REMOVE, &range);
 	assert_int_equal(ask(SUBMIT_WATCH, buf_bytes(&ops), NULL), ERR_NONE);
-	assert_int_equal(atomic_load(&store_raft_status()->watch_ranges), 0);
+	assert_int_equal(atomic_load(&raftstatus_get()->watch_ranges), 0);
 	assert_int_equal(ask_op(&mine, NULL), ERR_NONE);
 	assert_int_equal(ask_op(&other, NULL), ERR_NONE);
 	assert_int_equal(atomic_load(&control_self()->watch_from), 0);
@@ -619,15 +619,15 @@ test_restart(void **state)
 			snprintf(key, sizeof(key), "k%d", n++);
 			put(key, key);
 		}
-		assert_true(atomic_load(&store_raft_status()->term) > term);
-		term = atomic_load(&store_raft_status()->term);
-		index = atomic_load(&store_raft_status()->last_index);
+		assert_true(atomic_load(&raftstatus_get()->term) > term);
+		term = atomic_load(&raftstatus_get()->term);
+		index = atomic_load(&raftstatus_get()->last_index);
 		status = stop_worker(signals[round % 3]);
 		if (signals[round % 3] == CONTROL_STOP_SIGNAL)
 			assert_true(WIFEXITED(status) && WEXITSTATUS(status) == 0);
 		start_worker();
 		/* one barrier; the member was published once and for all */
-		assert_int_equal(atomic_load(&store_raft_status()->last_index),
+		assert_int_equal(atomic_load(&raftstatus_get()->last_index),
 						 index + 1);
 		for (int i = 0; i < n; i++)
 		{
@@ -657,7 +657,7 @@ test_many_at_once(void **state)
 		while (next_request < first + 30000 &&
 			   ring_submit(SUBMIT_LOGOP, next_request, buf_bytes(&encoded)))
 			next_request++;
-		c = wait_for_answer();
+		c = wait_for_response();
 		assert_int_equal(c.request_id, expected);
 		assert_int_equal(c.error, ERR_NONE);
 		assert_true(c.index > last_index);
@@ -677,7 +677,7 @@ main(void)
 		cmocka_unit_test(test_ids_are_etcds),
 		cmocka_unit_test(test_directory),
 		cmocka_unit_test(test_lock),
-		WORKER_TEST(test_answers),
+		WORKER_TEST(test_responses),
 		WORKER_TEST(test_nonsense_is_refused),
 		WORKER_TEST(test_backend_cannot_submit_internal_operations),
 		WORKER_TEST(test_leases),

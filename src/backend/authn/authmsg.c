@@ -13,35 +13,35 @@
 #include "authn/sessionauth.h"
 #include "common/modulewire.h"
 
-/* see inquiry_loggable_name() */
+/* see authmsg_loggable_name() */
 #define MAX_LOGGED_BYTES 128
 #define BEGIN_BYTES 8
 
 void
-inquiry_encode(const Inquiry *inquiry, Buf *out)
+authmsg_encode_request(const AuthRequest *authreq, Buf *out)
 {
-	Assert(inquiry->kind >= INQUIRY_LOGIN && inquiry->kind <= INQUIRY_CONNECTION_USER);
-	buf_put_u8(out, (uint8_t) inquiry->kind);
-	buf_put_u8(out, (uint8_t) inquiry->place);
-	buf_put_bytes(out, inquiry->user);
-	buf_put_bytes(out, inquiry->secret);
+	Assert(authreq->kind >= AUTHREQ_LOGIN && authreq->kind <= AUTHREQ_CONNECTION_USER);
+	buf_put_u8(out, (uint8_t) authreq->kind);
+	buf_put_u8(out, (uint8_t) authreq->place);
+	buf_put_bytes(out, authreq->user);
+	buf_put_bytes(out, authreq->secret);
 }
 
 bool
-inquiry_decode(Bytes text, Inquiry *inquiry)
+authmsg_decode_request(Bytes text, AuthRequest *authreq)
 {
 	Cursor		cur = cursor_make(text);
 	uint8_t		kind;
 	uint8_t		place;
 
 	if (!cursor_get_u8(&cur, &kind) ||
-		kind < INQUIRY_LOGIN || kind > INQUIRY_CONNECTION_USER ||
-		!cursor_get_u8(&cur, &place) || place >= PROOF_TOKENS ||
-		!cursor_get_bytes(&cur, &inquiry->user) ||
-		!cursor_get_bytes(&cur, &inquiry->secret) || cursor_left(&cur) != 0)
+		kind < AUTHREQ_LOGIN || kind > AUTHREQ_CONNECTION_USER ||
+		!cursor_get_u8(&cur, &place) || place >= SESSIONAUTH_TOKENS ||
+		!cursor_get_bytes(&cur, &authreq->user) ||
+		!cursor_get_bytes(&cur, &authreq->secret) || cursor_left(&cur) != 0)
 		return false;
-	inquiry->kind = (InquiryKind) kind;
-	inquiry->place = place;
+	authreq->kind = (AuthRequestKind) kind;
+	authreq->place = place;
 	return true;
 }
 
@@ -51,7 +51,7 @@ inquiry_decode(Bytes text, Inquiry *inquiry)
  * a space or an @, which no token does.
  */
 Bytes
-inquiry_loggable_name(MemContext *mcx, Bytes name, bool is_stored)
+authmsg_loggable_name(MemContext *mcx, Bytes name, bool is_stored)
 {
 	size_t		n = BEGIN_BYTES;
 
@@ -66,21 +66,21 @@ inquiry_loggable_name(MemContext *mcx, Bytes name, bool is_stored)
 }
 
 void
-verdict_encode(const Verdict *verdict, Buf *out)
+authmsg_encode_reply(const AuthReply *reply, Buf *out)
 {
-	buf_put_u32(out, (uint32_t) verdict->error);
-	buf_put_bytes(out, verdict->text);
-	buf_put_u64(out, (uint64_t) verdict->revision);
-	buf_put_u64(out, (uint64_t) verdict->good_ms);
-	buf_put_u8(out, verdict->is_revocable);
-	identity_encode(&verdict->identity, out);
+	buf_put_u32(out, (uint32_t) reply->error);
+	buf_put_bytes(out, reply->text);
+	buf_put_u64(out, (uint64_t) reply->revision);
+	buf_put_u64(out, (uint64_t) reply->good_ms);
+	buf_put_u8(out, reply->is_revocable);
+	identity_encode(&reply->identity, out);
 }
 
 /*
  * Returns false if the text is malformed.  The verdict borrows from the text.
  */
 bool
-verdict_decode(Bytes text, Verdict *verdict)
+authmsg_decode_reply(Bytes text, AuthReply *reply)
 {
 	Cursor		cur = cursor_make(text);
 	uint32_t	error;
@@ -90,15 +90,15 @@ verdict_decode(Bytes text, Verdict *verdict)
 	Bytes		rest;
 
 	if (!cursor_get_u32(&cur, &error) || error >= ERR_COUNT ||
-		!cursor_get_bytes(&cur, &verdict->text) ||
+		!cursor_get_bytes(&cur, &reply->text) ||
 		!cursor_get_u64(&cur, &revision) ||
 		!cursor_get_u64(&cur, &good_ms) || !cursor_get_u8(&cur, &is_revocable) ||
 		!cursor_get_raw(&cur, cursor_left(&cur), &rest) ||
-		!identity_decode(&rest, &verdict->identity) || rest.len != 0)
+		!identity_decode(&rest, &reply->identity) || rest.len != 0)
 		return false;
-	verdict->error = (ErrCode) error;
-	verdict->revision = (int64_t) revision;
-	verdict->good_ms = (int64_t) good_ms;
-	verdict->is_revocable = is_revocable != 0;
+	reply->error = (ErrCode) error;
+	reply->revision = (int64_t) revision;
+	reply->good_ms = (int64_t) good_ms;
+	reply->is_revocable = is_revocable != 0;
 	return true;
 }

@@ -37,7 +37,7 @@ connuser_prepare(const Conn *conn)
 	struct passwd *found = NULL;
 	char		text[4096];
 
-	if (!rules_need(HBA_PEER) || !proof_origin(control_own_slot()).is_local)
+	if (!hba_uses_method(HBA_PEER) || !sessionauth_origin(control_own_slot()).is_local)
 		return;
 	if (getsockopt(conn_fd(conn), SOL_SOCKET, SO_PEERCRED, &peer, &len) != 0 ||
 		getpwuid_r(peer.uid, &entry, text, sizeof(text), &found) != 0 || found == NULL)
@@ -52,7 +52,7 @@ connuser_prepare(const Conn *conn)
 Bytes
 connuser_find(const Conn *conn)
 {
-	Bytes		name = rules_current() == NULL ? conn_common_name(conn) : find_by_rules(conn);
+	Bytes		name = hba_current() == NULL ? conn_common_name(conn) : find_by_rules(conn);
 
 	/* a certificate may have any name, but audit events and proofs have no room for it */
 	if (name.len <= AUTH_MAX_NAME_BYTES)
@@ -69,7 +69,7 @@ find_by_rules(const Conn *conn)
 	HbaOrigin	origin;
 	Buf			names;
 
-	origin = proof_origin(control_own_slot());
+	origin = sessionauth_origin(control_own_slot());
 	/* the postmaster cannot know it of a listener for both */
 	origin.is_tls = conn_is_tls(conn);
 	origin.is_plain = !origin.is_tls;
@@ -80,7 +80,7 @@ find_by_rules(const Conn *conn)
 	user.len = 0;
 	v = store_pin();
 	auth_stamp = store_auth_stamp(v);
-	rules_connection_user(v, &origin, buf_bytes(&names), &user);
+	hba_connection_user(v, &origin, buf_bytes(&names), &user);
 	store_unpin();
 	buf_free(&names);
 	return buf_bytes(&user);
@@ -91,7 +91,7 @@ connuser_is_stale(void)
 {
 	bool		is_stale;
 
-	if (user.len == 0 || !rules_name_roles())
+	if (user.len == 0 || !hba_uses_roles())
 		return false;
 	is_stale = store_auth_stamp(store_pin()) != auth_stamp;
 	store_unpin();

@@ -39,7 +39,7 @@ identity_resolve(const StoreVersion *v, const Credentials *credentials,
 	*is_due = false;
 	if (!v->auth_enabled)
 		return true;
-	if (!credentials_need_check(credentials))
+	if (!identity_needs_check(credentials))
 	{
 		/* an empty token */
 		if (credentials->has_token)
@@ -67,22 +67,22 @@ bool
 identity_resolve_shared(const StoreVersion *v, Bytes token, MemContext *mcx,
 						Identity *identity)
 {
-	Verdict		found;
+	AuthReply		found;
 
 	/*
 	 * Only the authenticator gets the policy of modules, and an audit event
 	 * names a user only after the authenticator has accepted the token.
 	 */
 	if (control_hooks_have(MODULE_LIMIT) || control_hooks_have(MODULE_AUDIT) ||
-		!rules_are_up_to_date())
+		!hba_is_up_to_date())
 		return false;
-	if (!token_lookup(v, token, NULL, &found) || found.error != ERR_NONE)
+	if (!tokenlookup_find(v, token, NULL, &found) || found.error != ERR_NONE)
 		return false;
 	/* the authenticator watches over the identities that modules have issued */
 	if (found.identity.kind != IDENTITY_TOKEN || found.is_revocable ||
 		!passes_rules(v, &found.identity))
 		return false;
-	proof_note_hit(found.identity.user);
+	sessionauth_note_hit(found.identity.user);
 	*identity = identity_copy(mcx, &found.identity);
 	return true;
 }
@@ -97,7 +97,7 @@ identity_passes_rules(const Identity *identity)
 }
 
 bool
-credentials_need_check(const Credentials *credentials)
+identity_needs_check(const Credentials *credentials)
 {
 	return credentials_text(credentials).len > 0 &&
 		(credentials->has_token || control_hooks_have(MODULE_LIMIT));
@@ -108,8 +108,8 @@ passes_rules(const StoreVersion *v, const Identity *identity)
 {
 	HbaOrigin	origin;
 
-	if (rules_current() == NULL)
+	if (hba_current() == NULL)
 		return true;
-	origin = proof_origin(control_own_slot());
-	return rules_permit_token(v, &origin, identity);
+	origin = sessionauth_origin(control_own_slot());
+	return hba_permits_token(v, &origin, identity);
 }

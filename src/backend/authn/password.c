@@ -137,7 +137,7 @@ password_check(Bytes password, Bytes phc)
 }
 
 bool
-password_phc_is_sound(Bytes phc)
+password_phc_is_valid(Bytes phc)
 {
 	Phc			parsed;
 

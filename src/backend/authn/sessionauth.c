@@ -3,7 +3,7 @@
  *	  Which identities the client of each slot has proved.
  *
  *	for each slot:  a page with the Handshake
- *	then for each slot:  tokens[PROOF_TOKENS]
+ *	then for each slot:  tokens[SESSIONAUTH_TOKENS]
  *	then for each slot:  SlotNote
  *
  * Each entry names the generation of the slot that it is for, which is written last
@@ -42,7 +42,7 @@ typedef struct SessionAuth
 	uint64_t	cred_rev;
 	uint64_t	login_index;	/* only the authenticator uses it */
 	char		user[AUTH_MAX_NAME_BYTES];
-	uint8_t		rights[PROOF_MAX_RIGHTS_BYTES]; /* roles, then limits */
+	uint8_t		rights[SESSIONAUTH_MAX_PRIVILEGE_BYTES]; /* roles, then limits */
 } SessionAuth;
 
 /* The record that the slot's process writes after the TLS handshake. */
@@ -55,10 +55,10 @@ typedef struct Handshake
 
 static_assert(sizeof(Handshake) <= PAGE_MIN_BYTES, "a process can write one page");
 
-typedef struct SlotProofs
+typedef struct SlotAuths
 {
-	SessionAuth tokens[PROOF_TOKENS];
-} SlotProofs;
+	SessionAuth tokens[SESSIONAUTH_TOKENS];
+} SlotAuths;
 
 typedef struct SlotNote
 {
@@ -71,13 +71,13 @@ typedef struct SlotNote
 
 /* set before the first fork, the same in all processes */
 static uint8_t *handshakes;
-static SlotProofs *records;
+static SlotAuths *records;
 static SlotNote *notes;
 
 /* of the own slot, writable; NULL: the name has been set */
 static Handshake *own_handshake;
 
-/* see proof_note_hit(); 0: none */
+/* see sessionauth_note_hit(); 0: none */
 static uint64_t hit_key;
 
 static Handshake *handshake_of(int slot);
@@ -88,24 +88,24 @@ static bool matches(const SessionAuth *proof, uint64_t generation,
 					const Identity *identity);
 
 size_t
-proof_shmem_size(const ControlSizes *sizes)
+sessionauth_shmem_size(const ControlSizes *sizes)
 {
-	return sizes->nslots * (page_size() + sizeof(SlotProofs) + sizeof(SlotNote));
+	return sizes->nslots * (page_size() + sizeof(SlotAuths) + sizeof(SlotNote));
 }
 
 void
-proof_shmem_init(void *memory, const ControlSizes *sizes)
+sessionauth_shmem_init(void *memory, const ControlSizes *sizes)
 {
 	handshakes = memory;
-	records = (SlotProofs *) (handshakes + sizes->nslots * page_size());
+	records = (SlotAuths *) (handshakes + sizes->nslots * page_size());
 	notes = (SlotNote *) (records + sizes->nslots);
 }
 
 /* Postmaster.  The generation tells that nothing is valid; the names go, too. */
 void
-proof_reap(int slot)
+sessionauth_reap(int slot)
 {
-	SlotProofs *record = &records[slot];
+	SlotAuths *record = &records[slot];
 
 	if (atomic_exchange(&handshake_of(slot)->certificate.generation, 0) != 0)
 		memset(handshake_of(slot)->certificate.user, 0, sizeof(handshake_of(slot)->certificate.user));
@@ -118,13 +118,13 @@ proof_reap(int slot)
 }
 
 void
-proof_set_origin(int slot, const HbaOrigin *origin)
+sessionauth_set_origin(int slot, const HbaOrigin *origin)
 {
 	notes[slot].origin = *origin;
 }
 
 HbaOrigin
-proof_origin(int slot)
+sessionauth_origin(int slot)
 {
 	const Handshake *handshake = handshake_of(slot);
 	HbaOrigin	origin = notes[slot].origin;
@@ -140,7 +140,7 @@ proof_origin(int slot)
 }
 
 void
-proof_prepare(void)
+sessionauth_prepare(void)
 {
 	Handshake  *handshake = handshake_of(control_own_slot());
 
@@ -152,7 +152,7 @@ proof_prepare(void)
 }
 
 void
-proof_set_handshake(bool is_tls, Bytes name)
+sessionauth_set_handshake(bool is_tls, Bytes name)
 {
 	uint64_t	generation = control_generation(control_own_slot());
 
@@ -167,13 +167,13 @@ proof_set_handshake(bool is_tls, Bytes name)
 }
 
 void
-proof_set_token(int slot, uint64_t generation, uint32_t place,
+sessionauth_set_token(int slot, uint64_t generation, uint32_t place,
 				const Identity *identity)
 {
 	SessionAuth *proof = &records[slot].tokens[place];
 
-	Assert(place < PROOF_TOKENS && identity->user.len <= AUTH_MAX_NAME_BYTES);
-	Assert(identity->roles.len + identity->limits.len <= PROOF_MAX_RIGHTS_BYTES);
+	Assert(place < SESSIONAUTH_TOKENS && identity->user.len <= AUTH_MAX_NAME_BYTES);
+	Assert(identity->roles.len + identity->limits.len <= SESSIONAUTH_MAX_PRIVILEGE_BYTES);
 
 	/*
 	 * A token that is renewed is proved again.  Rewriting the same proof would
@@ -188,23 +188,23 @@ proof_set_token(int slot, uint64_t generation, uint32_t place,
 }
 
 void
-proof_set_login(int slot, uint32_t place, uint64_t login_index)
+sessionauth_set_login(int slot, uint32_t place, uint64_t login_index)
 {
-	Assert(place < PROOF_TOKENS);
+	Assert(place < SESSIONAUTH_TOKENS);
 	records[slot].tokens[place].login_index = login_index;
 }
 
 uint64_t
-proof_login(int slot, uint32_t place)
+sessionauth_login(int slot, uint32_t place)
 {
-	Assert(place < PROOF_TOKENS);
+	Assert(place < SESSIONAUTH_TOKENS);
 	return records[slot].tokens[place].login_index;
 }
 
 void
-proof_revoke_token(int slot, uint32_t place)
+sessionauth_revoke_token(int slot, uint32_t place)
 {
-	Assert(place < PROOF_TOKENS);
+	Assert(place < SESSIONAUTH_TOKENS);
 	atomic_store(&records[slot].tokens[place].is_revoked, 1);
 	atomic_store(&records[slot].tokens[place].revocation,
 				 atomic_load(&notes[slot].revocations) + 1);
@@ -214,7 +214,7 @@ proof_revoke_token(int slot, uint32_t place)
 
 /* Each turn of a backend calls this, so the flag is in a page that it uses anyway. */
 uint32_t
-proof_take_revoked(void)
+sessionauth_take_revoked(void)
 {
 	static uint32_t seen;
 	static bool has_seen;
@@ -228,7 +228,7 @@ proof_take_revoked(void)
 	atomic_store(&control_slot(slot)->has_revocations, false);
 	now = atomic_load(&notes[slot].revocations);
 	/* the count goes on from the slot's last owner, whose proofs are void */
-	for (uint32_t i = 0; i < proof_count(slot) && (!has_seen || now != seen); i++)
+	for (uint32_t i = 0; i < sessionauth_count(slot) && (!has_seen || now != seen); i++)
 	{
 		const SessionAuth *proof = &records[slot].tokens[i];
 
@@ -242,7 +242,7 @@ proof_take_revoked(void)
 
 /* A late verdict for an earlier owner must not replace that for the present one. */
 void
-proof_note_accepted(int slot, uint64_t generation, Bytes user)
+sessionauth_note_accepted(int slot, uint64_t generation, Bytes user)
 {
 	if (generation < atomic_load(&notes[slot].accepted_generation))
 		return;
@@ -251,7 +251,7 @@ proof_note_accepted(int slot, uint64_t generation, Bytes user)
 }
 
 bool
-proof_has_any(int slot)
+sessionauth_has_any(int slot)
 {
 	uint64_t	generation = control_generation(slot);
 
@@ -260,58 +260,58 @@ proof_has_any(int slot)
 }
 
 uint64_t
-proof_user_key(int slot)
+sessionauth_user_key(int slot)
 {
-	ProofCopy	copy;
+	SessionAuthCopy	copy;
 	Identity	identity;
 
 	if (atomic_load(&notes[slot].accepted_generation) == control_generation(slot))
 		return atomic_load(&notes[slot].accepted_key);
 	if (hit_key != 0 && slot == control_own_slot())
 		return hit_key;
-	return proof_get(slot, PROOF_TOKENS, &copy, &identity) ? key_of(identity.user) : 0;
+	return sessionauth_get(slot, SESSIONAUTH_TOKENS, &copy, &identity) ? key_of(identity.user) : 0;
 }
 
 void
-proof_note_hit(Bytes user)
+sessionauth_note_hit(Bytes user)
 {
 	hit_key = key_of(user);
 }
 
 uint32_t
-proof_count(int slot)
+sessionauth_count(int slot)
 {
 	return atomic_load(&notes[slot].nplaces);
 }
 
 bool
-proof_covers(int slot, uint64_t generation, const Identity *identity)
+sessionauth_covers(int slot, uint64_t generation, const Identity *identity)
 {
 	return is_proved(slot, generation, identity, false);
 }
 
 bool
-proof_has_covered(int slot, uint64_t generation, const Identity *identity)
+sessionauth_has_covered(int slot, uint64_t generation, const Identity *identity)
 {
 	return is_proved(slot, generation, identity, true);
 }
 
 /*
- * Copy the proof at a place; PROOF_TOKENS is the place of the certificate.
+ * Copy the proof at a place; SESSIONAUTH_TOKENS is the place of the certificate.
  * *identity borrows from *copy.  Returns false if the slot's current client has
  * no valid proof there.
  */
 bool
-proof_get(int slot, uint32_t place, ProofCopy *copy, Identity *identity)
+sessionauth_get(int slot, uint32_t place, SessionAuthCopy *copy, Identity *identity)
 {
 	uint64_t	generation = control_generation(slot);
-	const SessionAuth *proof = place == PROOF_TOKENS ? &handshake_of(slot)->certificate :
+	const SessionAuth *proof = place == SESSIONAUTH_TOKENS ? &handshake_of(slot)->certificate :
 		&records[slot].tokens[place];
 	uint32_t	user_len;
 	uint32_t	roles_len;
 	uint32_t	limits_len;
 
-	Assert(place <= PROOF_TOKENS);
+	Assert(place <= SESSIONAUTH_TOKENS);
 	if (atomic_load(&proof->generation) != generation ||
 		atomic_load(&proof->is_revoked) != 0)
 		return false;
@@ -322,7 +322,7 @@ proof_get(int slot, uint32_t place, ProofCopy *copy, Identity *identity)
 	memcpy(copy->user, proof->user, user_len);
 	memcpy(copy->rights, proof->rights, roles_len + limits_len);
 	*identity = (Identity) {
-		.kind = place == PROOF_TOKENS ? IDENTITY_CN : (IdentityKind) proof->kind,
+		.kind = place == SESSIONAUTH_TOKENS ? IDENTITY_CN : (IdentityKind) proof->kind,
 		.user = bytes_make(copy->user, user_len),
 		.cred_rev = proof->cred_rev,
 		.roles = bytes_make(copy->rights, roles_len),
@@ -332,15 +332,15 @@ proof_get(int slot, uint32_t place, ProofCopy *copy, Identity *identity)
 }
 
 bool
-proof_permits(int slot, uint64_t generation, const AccessList *access)
+sessionauth_permits(int slot, uint64_t generation, const AccessList *access)
 {
-	static ProofCopy copy;
+	static SessionAuthCopy copy;
 	Identity	identity = {.kind = IDENTITY_NONE};
 	const StoreVersion *v = store_pin();
 	bool		is_permitted = authorize(v, &identity, access) == ERR_NONE;
 
-	for (uint32_t i = 0; i <= PROOF_TOKENS && !is_permitted; i++)
-		is_permitted = proof_get(slot, i, &copy, &identity) &&
+	for (uint32_t i = 0; i <= SESSIONAUTH_TOKENS && !is_permitted; i++)
+		is_permitted = sessionauth_get(slot, i, &copy, &identity) &&
 			authorize(v, &identity, access) == ERR_NONE;
 	store_unpin();
 	/*
@@ -357,14 +357,14 @@ proof_permits(int slot, uint64_t generation, const AccessList *access)
 static bool
 is_proved(int slot, uint64_t generation, const Identity *identity, bool revoked_counts)
 {
-	const SlotProofs *record = &records[slot];
+	const SlotAuths *record = &records[slot];
 
 	if (identity->kind == IDENTITY_NONE)
 		return true;
 	if (identity->kind == IDENTITY_CN && !control_hooks_have(MODULE_LIMIT))
 		return matches(&handshake_of(slot)->certificate, generation, identity);
 	/* nobody proves IDENTITY_INTERNAL */
-	for (int i = 0; i < PROOF_TOKENS; i++)
+	for (int i = 0; i < SESSIONAUTH_TOKENS; i++)
 	{
 		if (matches(&record->tokens[i], generation, identity) &&
 			(revoked_counts || atomic_load(&record->tokens[i].is_revoked) == 0))

@@ -25,7 +25,7 @@
 #include "authn/token_simple.h"
 
 /* these entries are not evicted, and each has a request in the mailbox queue */
-#define MAX_HITS (PROOF_TOKENS / 4)
+#define MAX_HITS (SESSIONAUTH_TOKENS / 4)
 
 typedef struct SessionToken
 {
@@ -43,7 +43,7 @@ typedef struct SessionToken
 	int64_t		used_ms;
 } SessionToken;
 
-static SessionToken table[PROOF_TOKENS];
+static SessionToken table[SESSIONAUTH_TOKENS];
 static uint32_t nhits;			/* entries with is_hit */
 
 static SessionToken *find(const Credentials *credentials);
@@ -57,7 +57,7 @@ static SessionToken take_out(SessionToken *entry);
 static void destroy(SessionToken *removed);
 
 bool
-credentials_equal(const Credentials *a, const Credentials *b)
+sessiontoken_same_credentials(const Credentials *a, const Credentials *b)
 {
 	Bytes		a_text = credentials_text(a);
 	Bytes		b_text = credentials_text(b);
@@ -92,7 +92,7 @@ sessiontoken_assign(const Credentials *credentials, SessionTokenEndFn end)
 }
 
 bool
-sessiontoken_keep(const Credentials *credentials, const Verdict *reply)
+sessiontoken_keep(const Credentials *credentials, const AuthReply *reply)
 {
 	SessionToken *entry = find(credentials);
 	int64_t		now = clock_coarse_ms();
@@ -126,7 +126,7 @@ sessiontoken_keep(const Credentials *credentials, const Verdict *reply)
 void
 sessiontoken_revoke(uint32_t slot, SessionTokenEndFn end)
 {
-	Assert(slot < PROOF_TOKENS);
+	Assert(slot < SESSIONAUTH_TOKENS);
 	if (table[slot].text.len > 0)
 		discard(&table[slot], end);
 }
@@ -190,7 +190,7 @@ void
 sessiontoken_review(bool (*passes) (const Identity *identity),
 					SessionTokenEndFn end)
 {
-	for (int i = 0; i < PROOF_TOKENS && nhits > 0; i++)
+	for (int i = 0; i < SESSIONAUTH_TOKENS && nhits > 0; i++)
 	{
 		if (table[i].is_provisional && !passes(&table[i].identity))
 			discard(&table[i], end);
@@ -200,10 +200,10 @@ sessiontoken_review(bool (*passes) (const Identity *identity),
 static SessionToken *
 find(const Credentials *credentials)
 {
-	for (int i = 0; i < PROOF_TOKENS; i++)
+	for (int i = 0; i < SESSIONAUTH_TOKENS; i++)
 	{
 		if (table[i].text.len > 0 &&
-			credentials_equal(&table[i].credentials, credentials))
+			sessiontoken_same_credentials(&table[i].credentials, credentials))
 			return &table[i];
 	}
 	return NULL;
@@ -245,7 +245,7 @@ choose_victim(void)
 {
 	SessionToken *oldest = NULL;
 
-	for (int i = 0; i < PROOF_TOKENS; i++)
+	for (int i = 0; i < SESSIONAUTH_TOKENS; i++)
 	{
 		if (table[i].text.len == 0)
 			return &table[i];

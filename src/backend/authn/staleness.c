@@ -24,25 +24,25 @@ typedef struct Freshness
 static Freshness *shared;
 
 size_t
-freshness_shmem_size(const ControlSizes *sizes)
+staleness_shmem_size(const ControlSizes *sizes)
 {
 	return sizeof(*shared);
 }
 
 void
-freshness_shmem_init(void *memory, const ControlSizes *sizes)
+staleness_shmem_init(void *memory, const ControlSizes *sizes)
 {
 	shared = memory;
 }
 
 void
-freshness_note(int64_t time_ms)
+staleness_note_up_to_date(int64_t time_ms)
 {
 	atomic_store(&shared->confirmed_ms, time_ms);
 }
 
 int64_t
-freshness_age_ms(void)
+staleness_ms(void)
 {
 	int64_t		time_ms = atomic_load(&shared->confirmed_ms);
 
@@ -50,14 +50,14 @@ freshness_age_ms(void)
 }
 
 void
-freshness_note_asking(int64_t time_ms)
+staleness_note_probe(int64_t time_ms)
 {
 	if (atomic_load(&shared->first_asked_ms) == 0)
 		atomic_store(&shared->first_asked_ms, time_ms);
 }
 
 int64_t
-freshness_silence_ms(void)
+staleness_silence_ms(void)
 {
 	int64_t		time_ms = atomic_load(&shared->confirmed_ms);
 

@@ -8,7 +8,7 @@
 #include "authn/tokenlist.h"
 
 void
-listed_token_put(const ListedToken *token, Buf *out)
+tokenlist_put(const ListedToken *token, Buf *out)
 {
 	buf_append(out, token->hash, TOKEN_HASH_BYTES);
 	buf_put_bytes(out, token->user);
@@ -18,7 +18,7 @@ listed_token_put(const ListedToken *token, Buf *out)
 }
 
 bool
-listed_token_get(Cursor *list, ListedToken *token)
+tokenlist_get(Cursor *list, ListedToken *token)
 {
 	Bytes		hash;
 	uint8_t		is_granted;

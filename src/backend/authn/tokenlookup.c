@@ -26,7 +26,7 @@
 #include "authn/tokenlookup.h"
 #include "authstore/tokenvalid.h"
 
-/* token_left_ms() of a token that has ended, however it is used */
+/* tokenlookup_left_ms() of a token that has ended, however it is used */
 #define ENDED_MS INT64_MIN
 #define NOT_UP_TO_DATE UINT64_MAX
 
@@ -44,9 +44,9 @@ typedef struct TokenClock
 static TokenClock *shared;
 
 static void look_up_simple(const StoreVersion *v, const SimpleToken *token,
-						   const TokenLookupOps *ops, Verdict *reply);
+						   const TokenLookupOps *ops, AuthReply *reply);
 static bool look_up_jwt(const StoreVersion *v, Bytes token,
-						const TokenLookupOps *ops, Verdict *reply);
+						const TokenLookupOps *ops, AuthReply *reply);
 
 size_t
 tokenlookup_shmem_size(const ControlSizes *sizes)
@@ -62,10 +62,10 @@ tokenlookup_shmem_init(void *memory, const ControlSizes *sizes)
 }
 
 bool
-token_lookup(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
-			 Verdict *reply)
+tokenlookup_find(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
+			 AuthReply *reply)
 {
-	const Verdict refusal = {.error = ERR_INVALID_AUTH_TOKEN};
+	const AuthReply refusal = {.error = ERR_INVALID_AUTH_TOKEN};
 	uint8_t		hash[TOKEN_HASH_BYTES];
 	uint64_t	index;
 	bool		is_up_to_date;
@@ -74,7 +74,7 @@ token_lookup(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
 	/* even where the provider is jwt, the users of modules get simple tokens */
 	if (token_parse(token, hash, &index))
 	{
-		const SimpleToken *row = login_find(v, index);
+		const SimpleToken *row = simpletoken_find(v, index);
 
 		/* a member without a provider accepts no tokens of other members */
 		if (row != NULL && atomic_load(&shared->has_provider) &&
@@ -94,7 +94,7 @@ token_lookup(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
  * start, may be much older than it looks.
  */
 int64_t
-token_age_ms(const StoreVersion *v, const SimpleToken *token)
+tokenlookup_age_ms(const StoreVersion *v, const SimpleToken *token)
 {
 	int64_t		born_ms = token->born_ms;
 	int64_t		issued_ms = token->issued_ms - atomic_load(&shared->offset_ms);
@@ -106,7 +106,7 @@ token_age_ms(const StoreVersion *v, const SimpleToken *token)
 }
 
 int64_t
-token_left_ms(const StoreVersion *v, const SimpleToken *token,
+tokenlookup_left_ms(const StoreVersion *v, const SimpleToken *token,
 			  int64_t unreported_use_ms)
 {
 	int64_t		ttl_ms = (int64_t) token->ttl_sec * 1000;
@@ -118,7 +118,7 @@ token_left_ms(const StoreVersion *v, const SimpleToken *token,
 		return ENDED_MS;
 	if (token->expires_s != 0 && token->expires_s <= clock_realtime_ms() / 1000)
 		return ENDED_MS;
-	return used_ms + ttl_ms + token_renewal_ms(ttl_ms) - token_age_ms(v, token);
+	return used_ms + ttl_ms + token_renewal_ms(ttl_ms) - tokenlookup_age_ms(v, token);
 }
 
 void
@@ -140,14 +140,14 @@ tokenlookup_note_up_to_date(uint64_t applied_index)
 /* Leaves the reply as it is if the token has expired. */
 static void
 look_up_simple(const StoreVersion *v, const SimpleToken *token,
-			   const TokenLookupOps *ops, Verdict *reply)
+			   const TokenLookupOps *ops, AuthReply *reply)
 {
 	int64_t		use_ms = ops != NULL ? ops->unreported_use_ms(token) : 0;
-	int64_t		left_ms = token_left_ms(v, token, use_ms);
+	int64_t		left_ms = tokenlookup_left_ms(v, token, use_ms);
 
 	if (left_ms <= 0)
 		return;
-	*reply = (Verdict) {
+	*reply = (AuthReply) {
 		.identity = token->owner,
 		.good_ms = left_ms,
 		.is_revocable = token->expires_s != 0,
@@ -159,7 +159,7 @@ look_up_simple(const StoreVersion *v, const SimpleToken *token,
 /* Leaves the reply as it is unless the signature is known to be right. */
 static bool
 look_up_jwt(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
-			Verdict *reply)
+			AuthReply *reply)
 {
 	static JwtClaims claims;	/* the reply borrows from it */
 	int64_t		now_ms = clock_realtime_ms();
@@ -169,7 +169,7 @@ look_up_jwt(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
 	if (!tokencache_find(token, now_s, &claims) &&
 		(ops == NULL || !ops->verify_jwt(token, now_s, &claims)))
 		return true;
-	*reply = (Verdict) {
+	*reply = (AuthReply) {
 		.identity.kind = IDENTITY_TOKEN,
 		.identity.user = bytes_make(claims.user, claims.user_len),
 		.identity.cred_rev = claims.revision,

@@ -362,7 +362,7 @@ role_grant_permission(const Change *change, const LogOp *op)
 	const RoleEntry *old;
 	RoleEntry  *role;
 
-	if (!perm_range_is_valid(range))
+	if (!auth_range_is_valid(range))
 		return ERR_INVALID_AUTH_MGMT;
 	if (range->begin.len > AUTH_MAX_PERM_KEY_BYTES ||
 		range->end.len > AUTH_MAX_PERM_KEY_BYTES)

@@ -41,9 +41,9 @@ static void permentry_retire(const PermEntry *perm);
 static size_t pair_size(const KeyRange *range);
 static void pair_write(const KeyRange *range, uint8_t *out);
 static size_t count_zeros(Bytes b);
-static void move_interval(PermTree *tree, const KeyRange *range, bool was_in,
+static void move_interval(IntervalTree *tree, const KeyRange *range, bool was_in,
 						  bool is_in);
-static void build_intervals(PermTree *tree, const RolePerm *perms, size_t n,
+static void build_intervals(IntervalTree *tree, const RolePerm *perms, size_t n,
 							bool (*wanted) (uint32_t perm_type));
 static bool perm_reads(uint32_t perm_type);
 static bool perm_writes(uint32_t perm_type);
@@ -284,8 +284,8 @@ role_drop(const RoleEntry *role)
 	for (; item != NULL; item = cowtree_next(&cursor))
 		store_retire(item, sizeof(ByteLimit) + item->key_len);
 	cowtree_drop(&trees.limits);
-	permtree_drop(&trees.read);
-	permtree_drop(&trees.write);
+	intervaltree_drop(&trees.read);
+	intervaltree_drop(&trees.write);
 	role_retire(role);
 }
 
@@ -298,7 +298,7 @@ role_put_perm(RoleEntry *mine, uint32_t perm_type, const KeyRange *range)
 	bool		was_read = false;
 	bool		was_write = false;
 
-	Assert(perm_range_is_valid(range));
+	Assert(auth_range_is_valid(range));
 	old = (const PermEntry *) cowtree_put(&mine->perms, &perm->item);
 	if (old != NULL)
 	{
@@ -382,7 +382,7 @@ role_fill(RoleEntry *mine, const RolePerm *perms, size_t n)
 }
 
 bool
-perm_range_is_valid(const KeyRange *range)
+auth_range_is_valid(const KeyRange *range)
 {
 	if (range->begin.len == 0)
 		return false;
@@ -471,17 +471,17 @@ count_zeros(Bytes b)
 
 /* Keep one interval tree in step with a permission that has changed. */
 static void
-move_interval(PermTree *tree, const KeyRange *range, bool was_in, bool is_in)
+move_interval(IntervalTree *tree, const KeyRange *range, bool was_in, bool is_in)
 {
 	if (is_in && !was_in)
-		permtree_insert(tree, range);
+		intervaltree_insert(tree, range);
 	else if (was_in && !is_in)
-		permtree_delete(tree, range);
+		intervaltree_delete(tree, range);
 }
 
 /* Build the tree of the permissions whose type is wanted. */
 static void
-build_intervals(PermTree *tree, const RolePerm *perms, size_t n,
+build_intervals(IntervalTree *tree, const RolePerm *perms, size_t n,
 				bool (*wanted) (uint32_t perm_type))
 {
 	KeyRange   *ranges = xmalloc(n * sizeof(*ranges) + 1);
@@ -492,7 +492,7 @@ build_intervals(PermTree *tree, const RolePerm *perms, size_t n,
 		if (wanted(perms[i].perm_type))
 			ranges[nranges++] = perms[i].range;
 	}
-	permtree_build(tree, ranges, nranges);
+	intervaltree_build(tree, ranges, nranges);
 	free(ranges);
 }
 

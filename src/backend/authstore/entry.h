@@ -50,7 +50,7 @@ typedef struct PermEntry
 } PermEntry;
 
 /* a range that a permission may have (doc/reference/etcd-auth.md 5) */
-extern bool perm_range_is_valid(const KeyRange *range);
+extern bool auth_range_is_valid(const KeyRange *range);
 
 /* a role without permissions */
 extern RoleEntry *role_make(Bytes name);

@@ -8,7 +8,7 @@
  *	           /      \                         and the node itself
  *	      [a, b)      [c]
  *
- * permtree_reach(key) walks down one path.  If a node begins at or before the
+ * intervaltree_reach(key) walks down one path.  If a node begins at or before the
  * key, then so do all nodes to its left.  Their greatest end (low_max) is a
  * candidate, and the walk continues to the right.  Otherwise it continues to
  * the left.
@@ -67,14 +67,14 @@ static void discard(const PermNode *node);
 static uint32_t height(const PermNode *node);
 static size_t node_size(const PermNode *node);
 
-static const PermNode *furthest(const PermTree *tree, Bound at);
-static const PermNode *furthest_of(const PermTree *const *trees, uint32_t n,
+static const PermNode *furthest(const IntervalTree *tree, Bound at);
+static const PermNode *furthest_of(const IntervalTree *const *trees, uint32_t n,
 								   Bound at);
-static bool covers_point(const PermTree *const *trees, uint32_t n, Bytes key);
-static bool covers_stretch(const PermTree *const *trees, uint32_t n,
+static bool covers_point(const IntervalTree *const *trees, uint32_t n, Bytes key);
+static bool covers_stretch(const IntervalTree *const *trees, uint32_t n,
 						   const KeyRange *range);
 
-static const PermNode *find(const PermTree *tree, const KeyRange *range);
+static const PermNode *find(const IntervalTree *tree, const KeyRange *range);
 static const PermNode *later_end(const PermNode *a, const PermNode *b);
 static bool ends_behind(const PermNode *node, Bound bound);
 static Bound node_end(const PermNode *node);
@@ -86,7 +86,7 @@ static const char *check_subtree(const PermNode *node, const PermNode **prev,
 								 uint64_t *count);
 
 void
-permtree_insert(PermTree *tree, const KeyRange *range)
+intervaltree_insert(IntervalTree *tree, const KeyRange *range)
 {
 	Assert(range->begin.len <= UINT32_MAX && range->end.len <= UINT32_MAX);
 	Assert(!keyrange_is_empty(range));
@@ -97,7 +97,7 @@ permtree_insert(PermTree *tree, const KeyRange *range)
 }
 
 bool
-permtree_delete(PermTree *tree, const KeyRange *range)
+intervaltree_delete(IntervalTree *tree, const KeyRange *range)
 {
 	Assert(!keyrange_is_empty(range));
 	if (find(tree, range) == NULL)
@@ -108,7 +108,7 @@ permtree_delete(PermTree *tree, const KeyRange *range)
 }
 
 void
-permtree_build(PermTree *tree, const KeyRange *ranges, size_t n)
+intervaltree_build(IntervalTree *tree, const KeyRange *ranges, size_t n)
 {
 	for (size_t i = 1; i < n; i++)
 		Assert(compare_ranges(&ranges[i - 1], &ranges[i]) < 0);
@@ -117,14 +117,14 @@ permtree_build(PermTree *tree, const KeyRange *ranges, size_t n)
 }
 
 void
-permtree_drop(PermTree *tree)
+intervaltree_drop(IntervalTree *tree)
 {
 	drop_subtree(tree->root);
-	*tree = (PermTree) {0};
+	*tree = (IntervalTree) {0};
 }
 
 PermReach
-permtree_reach(const PermTree *tree, Bytes key, bool key_plus_zero)
+intervaltree_reach(const IntervalTree *tree, Bytes key, bool key_plus_zero)
 {
 	const PermNode *best = furthest(tree, (Bound) {key, key_plus_zero});
 	Bound		end;
@@ -138,7 +138,7 @@ permtree_reach(const PermTree *tree, Bytes key, bool key_plus_zero)
 }
 
 bool
-permtree_union_covers(const PermTree *const *trees, uint32_t n,
+intervaltree_union_covers(const IntervalTree *const *trees, uint32_t n,
 					  const KeyRange *range)
 {
 	switch (range->kind)
@@ -157,7 +157,7 @@ permtree_union_covers(const PermTree *const *trees, uint32_t n,
 }
 
 const char *
-permtree_check(const PermTree *tree)
+intervaltree_check(const IntervalTree *tree)
 {
 	const PermNode *prev = NULL;
 	uint64_t	count = 0;
@@ -413,7 +413,7 @@ node_size(const PermNode *node)
  * NULL.
  */
 static const PermNode *
-furthest(const PermTree *tree, Bound at)
+furthest(const IntervalTree *tree, Bound at)
 {
 	const PermNode *node = tree->root;
 	const PermNode *best = NULL;
@@ -436,7 +436,7 @@ furthest(const PermTree *tree, Bound at)
 
 /* The same over several trees. */
 static const PermNode *
-furthest_of(const PermTree *const *trees, uint32_t n, Bound at)
+furthest_of(const IntervalTree *const *trees, uint32_t n, Bound at)
 {
 	const PermNode *best = NULL;
 
@@ -452,7 +452,7 @@ furthest_of(const PermTree *const *trees, uint32_t n, Bound at)
 
 /* Has one of the trees a range that holds this key? */
 static bool
-covers_point(const PermTree *const *trees, uint32_t n, Bytes key)
+covers_point(const IntervalTree *const *trees, uint32_t n, Bytes key)
 {
 	Bound		at = {key, false};
 
@@ -475,7 +475,7 @@ covers_point(const PermTree *const *trees, uint32_t n, Bytes key)
  * many touching grants (a..b, b..c, ...) needs as many steps.
  */
 static bool
-covers_stretch(const PermTree *const *trees, uint32_t n, const KeyRange *range)
+covers_stretch(const IntervalTree *const *trees, uint32_t n, const KeyRange *range)
 {
 	Bound		at = {range->begin, false};
 
@@ -498,7 +498,7 @@ covers_stretch(const PermTree *const *trees, uint32_t n, const KeyRange *range)
 
 /* The node with exactly this range, or NULL. */
 static const PermNode *
-find(const PermTree *tree, const KeyRange *range)
+find(const IntervalTree *tree, const KeyRange *range)
 {
 	const PermNode *node = tree->root;
 

@@ -60,7 +60,7 @@ static bool perm_is_behind(const RolePerm *perm, const RolePerm *before);
 static bool get_count(Cursor *cur, size_t min_bytes, uint64_t max,
 					  uint64_t *n);
 static bool get_bytes(Cursor *cur, size_t max, Bytes *b);
-static bool name_is_sound(Bytes name);
+static bool name_is_valid(Bytes name);
 
 void
 user_encode(const UserEntry *user, Buf *out)
@@ -203,7 +203,7 @@ authrecord_open(Bytes name, Bytes record, Cursor *cur)
 	uint32_t	crc;
 	uint8_t		version;
 
-	if (!name_is_sound(name) || record.len < CRC_BYTES)
+	if (!name_is_valid(name) || record.len < CRC_BYTES)
 		return false;
 	body = bytes_make(record.data, record.len - CRC_BYTES);
 	tail = cursor_make(bytes_make(record.data + body.len, CRC_BYTES));
@@ -296,7 +296,7 @@ get_role_names(Cursor *cur, Bytes *names, uint32_t n)
 	for (uint32_t i = 0; i < n; i++)
 	{
 		if (!get_bytes(cur, AUTH_MAX_NAME_BYTES, &names[i]) ||
-			!name_is_sound(names[i]) ||
+			!name_is_valid(names[i]) ||
 			(i > 0 && bytes_compare(names[i - 1], names[i]) >= 0))
 			return false;
 	}
@@ -329,7 +329,7 @@ get_perm(Cursor *cur, RolePerm *perm)
 		return false;
 	perm->perm_type = (uint32_t) perm_type;
 	perm->range = keyrange_make(begin, end);
-	return perm_range_is_valid(&perm->range);
+	return auth_range_is_valid(&perm->range);
 }
 
 /* The order of permissions in a record. */
@@ -362,7 +362,7 @@ get_bytes(Cursor *cur, size_t max, Bytes *b)
 }
 
 static bool
-name_is_sound(Bytes name)
+name_is_valid(Bytes name)
 {
 	return name.len > 0 && name.len <= AUTH_MAX_NAME_BYTES;
 }

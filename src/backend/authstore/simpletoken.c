@@ -88,7 +88,7 @@ static int64_t bounded_time(uint64_t time);
 /* ---- looking ---- */
 
 const SimpleToken *
-login_find(const StoreVersion *v, uint64_t index)
+simpletoken_find(const StoreVersion *v, uint64_t index)
 {
 	const CowItem *item = item_at(&v->logins.by_index, index);
 
@@ -96,13 +96,13 @@ login_find(const StoreVersion *v, uint64_t index)
 }
 
 const SimpleToken *
-login_after(const StoreVersion *v, uint64_t index)
+simpletoken_after(const StoreVersion *v, uint64_t index)
 {
-	return login_find(v, index_after(&v->logins.by_index, index));
+	return simpletoken_find(v, index_after(&v->logins.by_index, index));
 }
 
 const SimpleToken *
-login_find_hash(const StoreVersion *v, const uint8_t hash[TOKEN_HASH_BYTES])
+simpletoken_find_hash(const StoreVersion *v, const uint8_t hash[TOKEN_HASH_BYTES])
 {
 	CowCursor	cursor;
 	const CowItem *item = cowtree_seek(&v->logins.by_index, &cursor, BYTES_EMPTY);
@@ -118,11 +118,11 @@ login_find_hash(const StoreVersion *v, const uint8_t hash[TOKEN_HASH_BYTES])
 }
 
 uint64_t
-login_count_fresher(const StoreVersion *v, const SimpleToken *login)
+simpletoken_count_newer(const StoreVersion *v, const SimpleToken *login)
 {
 	Bytes		key = cowitem_key(&container_of(login, LoginEntry, info)->by_use);
 
-	return v->logins.by_use.nitems - 1 - cowtree_living_below(&v->logins.by_use, key);
+	return v->logins.by_use.nitems - 1 - cowtree_live_below(&v->logins.by_use, key);
 }
 
 /*
@@ -130,7 +130,7 @@ login_count_fresher(const StoreVersion *v, const SimpleToken *login)
  * that list which has ended counts as revoked, even if it has only expired.
  */
 bool
-login_is_revoked(const StoreVersion *v, uint64_t index)
+simpletoken_is_revoked(const StoreVersion *v, uint64_t index)
 {
 	const CowTree *revoked = &v->logins.revoked;
 
@@ -139,13 +139,13 @@ login_is_revoked(const StoreVersion *v, uint64_t index)
 	if (item_at(revoked, index) != NULL)
 		return true;
 	return revoked->nitems >= LOGIN_MAX_REVOKED &&
-		index < index_after(revoked, 0) && login_find(v, index) == NULL;
+		index < index_after(revoked, 0) && simpletoken_find(v, index) == NULL;
 }
 
 /* ---- changing ---- */
 
 void
-login_add(const LoginChange *change, const LogOp *op, bool is_inherited)
+simpletoken_add(const LoginChange *change, const LogOp *op, bool is_inherited)
 {
 	bool		is_stored = op->authenticate.is_stored;
 	SimpleToken login = {
@@ -172,7 +172,7 @@ login_add(const LoginChange *change, const LogOp *op, bool is_inherited)
 }
 
 void
-login_note_uses(const LoginChange *change, Bytes uses)
+simpletoken_note_uses(const LoginChange *change, Bytes uses)
 {
 	Cursor		cur = cursor_make(uses);
 	const SimpleToken *old;
@@ -197,7 +197,7 @@ login_note_uses(const LoginChange *change, Bytes uses)
 }
 
 void
-login_expire(const LoginChange *change, Bytes uses)
+simpletoken_expire(const LoginChange *change, Bytes uses)
 {
 	Cursor		cur = cursor_make(uses);
 	const SimpleToken *login;
@@ -211,9 +211,9 @@ login_expire(const LoginChange *change, Bytes uses)
 }
 
 bool
-login_revoke(const LoginChange *change, const uint8_t hash[TOKEN_HASH_BYTES])
+simpletoken_revoke(const LoginChange *change, const uint8_t hash[TOKEN_HASH_BYTES])
 {
-	const SimpleToken *login = login_find_hash(change->draft, hash);
+	const SimpleToken *login = simpletoken_find_hash(change->draft, hash);
 	CowTree    *revoked = &change->draft->logins.revoked;
 
 	if (login == NULL)
@@ -233,7 +233,7 @@ login_revoke(const LoginChange *change, const uint8_t hash[TOKEN_HASH_BYTES])
 }
 
 void
-login_void(const LoginChange *change, Bytes user)
+simpletoken_invalidate_all(const LoginChange *change, Bytes user)
 {
 	LoginTable *logins = &change->draft->logins;
 
@@ -243,21 +243,21 @@ login_void(const LoginChange *change, Bytes user)
 		return;
 	}
 	trim_all(change, 0);
-	if (logins->void_index != 0)
-		remove_row(change, ROW_VOID, logins->void_index);
-	logins->void_index = change->index;
-	put_row(change, ROW_VOID, logins->void_index);
+	if (logins->invalid_up_to != 0)
+		remove_row(change, ROW_VOID, logins->invalid_up_to);
+	logins->invalid_up_to = change->index;
+	put_row(change, ROW_VOID, logins->invalid_up_to);
 }
 
 /* ---- rows ---- */
 
 bool
-login_walk_next(LoginWalk *walk, const StoreVersion *v, Bytes *key, Buf *record)
+simpletoken_walk_next(LoginWalk *walk, const StoreVersion *v, Bytes *key, Buf *record)
 {
 	for (; walk->kind < ROW_KINDS; walk->kind++)
 	{
 		if (walk->kind == ROW_VOID)
-			walk->index = walk->index == 0 ? v->logins.void_index : 0;
+			walk->index = walk->index == 0 ? v->logins.invalid_up_to : 0;
 		else
 			walk->index = index_after(walk->kind == ROW_LOGIN ? &v->logins.by_index :
 									  &v->logins.revoked, walk->index);
@@ -271,13 +271,13 @@ login_walk_next(LoginWalk *walk, const StoreVersion *v, Bytes *key, Buf *record)
 }
 
 bool
-login_owns_row(Bytes key)
+simpletoken_owns_row(Bytes key)
 {
 	return row_kind(key) != ROW_KINDS;
 }
 
 const char *
-login_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms)
+simpletoken_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms)
 {
 	RowKind		kind = row_kind(key);
 	SimpleToken login;
@@ -291,12 +291,12 @@ login_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms)
 	else if (kind == ROW_REVOKED)
 		link_revoked(draft, login.index);
 	else
-		draft->logins.void_index = login.index;
+		draft->logins.invalid_up_to = login.index;
 	return NULL;
 }
 
 const char *
-login_check_row(Bytes key, Bytes record, uint64_t applied_index)
+simpletoken_check_row(Bytes key, Bytes record, uint64_t applied_index)
 {
 	SimpleToken login;
 
@@ -331,7 +331,7 @@ next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms)
 
 	while (cursor_get_u64(uses, &index) && cursor_get_u64(uses, &age))
 	{
-		const SimpleToken *login = login_find(v, index);
+		const SimpleToken *login = simpletoken_find(v, index);
 
 		*age_ms = bounded_time(age);
 		if (login != NULL)
@@ -369,7 +369,7 @@ trim_owner(const LoginChange *change, const Identity *owner, uint64_t keep)
 	put_owner_key(owner, &end);
 	buf_put_u64be(&end, UINT64_MAX);
 	begin = bytes_make(end.data, end.len - INDEX_BYTES);
-	n = cowtree_living_below(tree, buf_bytes(&end)) - cowtree_living_below(tree, begin);
+	n = cowtree_live_below(tree, buf_bytes(&end)) - cowtree_live_below(tree, begin);
 	for (; n > keep; n--)
 	{
 		const CowItem *item = cowtree_seek(tree, &cursor, begin);
@@ -396,7 +396,7 @@ link_login(StoreVersion *draft, const SimpleToken *login)
 	size_t		key_len;
 	size_t		key_end;		/* from the start of the entry */
 
-	Assert(login_find(draft, login->index) == NULL);
+	Assert(simpletoken_find(draft, login->index) == NULL);
 	buf_init(&text, NULL);
 	put_owner_key(owner, &text);
 	buf_put_u64be(&text, login->used_index);
@@ -539,7 +539,7 @@ encode_row(const StoreVersion *v, Bytes key, Buf *out)
 	buf_put_u8(out, AUTH_RECORD_VERSION);
 	if (row_kind(key) == ROW_LOGIN)
 	{
-		const SimpleToken *login = login_find(v, index_in(key));
+		const SimpleToken *login = simpletoken_find(v, index_in(key));
 
 		buf_append(out, login->hash, TOKEN_HASH_BYTES);
 		buf_put_u32(out, login->ttl_sec);

@@ -22,7 +22,7 @@ token_is_valid(const StoreVersion *v, const Identity *identity,
 		*user = stored;
 	/* a simple token ends when authentication is disabled, or by REVOKE TOKEN */
 	if (index != 0 &&
-		(index <= v->logins.void_index || login_is_revoked(v, index)))
+		(index <= v->logins.invalid_up_to || simpletoken_is_revoked(v, index)))
 		return false;
 	/* the user may have been deleted, added again, or given a new password */
 	if (identity->kind == IDENTITY_TOKEN)

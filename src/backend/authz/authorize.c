@@ -47,10 +47,10 @@ typedef struct RoleTrees
 {
 	bool		collected;
 	uint32_t	n;
-	const PermTree **read;
-	const PermTree **write;
-	const PermTree *few_read[FEW_ROLES];
-	const PermTree *few_write[FEW_ROLES];
+	const IntervalTree **read;
+	const IntervalTree **write;
+	const IntervalTree *few_read[FEW_ROLES];
+	const IntervalTree *few_write[FEW_ROLES];
 } RoleTrees;
 
 typedef struct Caller
@@ -69,7 +69,7 @@ typedef struct Caller
 
 static ErrCode check_list(const StoreVersion *v, const Identity *identity,
 						  const Bytes *roles, const AccessList *list);
-static ErrCode check_list_is_sound(const AccessList *list, bool is_internal);
+static ErrCode check_list_is_valid(const AccessList *list, bool is_internal);
 static void caller_find(Caller *caller, const Identity *identity);
 static void caller_set_user(Caller *caller, const UserEntry *user);
 static void caller_set_roles(Caller *caller, Bytes roles);
@@ -85,7 +85,7 @@ static void collect_roles(Caller *caller);
 static bool covers_every_lease(Caller *caller);
 static bool covers_lease(Caller *caller, AccessNeed need,
 						 const LeaseEntry *lease);
-static PermReach furthest_reach(const PermTree *const *trees, uint32_t n,
+static PermReach furthest_reach(const IntervalTree *const *trees, uint32_t n,
 								Bytes key);
 static ErrCode allowed_if(bool condition);
 
@@ -127,7 +127,7 @@ check_list(const StoreVersion *v, const Identity *identity, const Bytes *roles,
 		   const AccessList *list)
 {
 	bool		is_internal = identity->kind == IDENTITY_INTERNAL;
-	ErrCode		error = check_list_is_sound(list, is_internal);
+	ErrCode		error = check_list_is_valid(list, is_internal);
 	Caller		caller;
 
 	if (error != ERR_NONE || is_internal || !v->auth_enabled)
@@ -149,7 +149,7 @@ check_list(const StoreVersion *v, const Identity *identity, const Bytes *roles,
 
 /* An empty list means that no code has judged the request. */
 static ErrCode
-check_list_is_sound(const AccessList *list, bool is_internal)
+check_list_is_valid(const AccessList *list, bool is_internal)
 {
 	if (list->n == 0)
 		return ERR_PERMISSION_DENIED;
@@ -174,7 +174,7 @@ caller_find(Caller *caller, const Identity *identity)
 	Assert(caller->v->auth_enabled);
 	caller->limits = identity->limits;
 	caller->roles_are_replaced =
-		(limits_open(identity->limits, &items) & LIMITS_REPLACE_ROLES) != 0;
+		(policy_open(identity->limits, &items) & POLICY_REPLACE_ROLES) != 0;
 	caller->error = ERR_USER_EMPTY;
 	caller->has_name = false;
 	if (!token_is_valid(caller->v, identity, &user))
@@ -282,9 +282,9 @@ is_denied(const Caller *caller, const AccessOp *op)
 			 * an administrator of users can create another user, or turn
 			 * authentication off
 			 */
-			return limits_deny_everything(caller->limits);
+			return policy_deny_everything(caller->limits);
 		case NEED_SELF_OR_ADMIN:
-			return !bytes_equal(op->name, caller->name) && limits_deny_everything(caller->limits);
+			return !bytes_equal(op->name, caller->name) && policy_deny_everything(caller->limits);
 		case NEED_ROLE_OR_ADMIN:
 			/* a snapshot has all keys */
 			return bytes_equal_cstr(op->name, AUTH_ROLE_SNAPSHOT) &&
@@ -318,9 +318,9 @@ limits_permit_lease(const Caller *caller, uint8_t access, const LeaseEntry *leas
 static bool
 limits_permit_key(const Caller *caller, uint8_t access, const KeyRange *range)
 {
-	return !limits_deny(caller->limits, access, range) &&
+	return !policy_deny(caller->limits, access, range) &&
 		(!caller->roles_are_replaced || caller->is_admin ||
-		 limits_allow(caller->limits, access, range));
+		 policy_allow(caller->limits, access, range));
 }
 
 /* Check one need of a user who is not an administrator. */
@@ -342,11 +342,11 @@ check_user_op(Caller *caller, const AccessOp *op)
 			return ERR_NONE;
 		case NEED_READ:
 			collect_roles(caller);
-			return allowed_if(permtree_union_covers(
+			return allowed_if(intervaltree_union_covers(
 				caller->roles.read, caller->roles.n, &op->range));
 		case NEED_WRITE:
 			collect_roles(caller);
-			return allowed_if(permtree_union_covers(
+			return allowed_if(intervaltree_union_covers(
 				caller->roles.write, caller->roles.n, &op->range));
 		case NEED_SELF_OR_ADMIN:
 			return allowed_if(bytes_equal(op->name, caller->name));
@@ -411,7 +411,7 @@ covers_every_lease(Caller *caller)
 static bool
 covers_lease(Caller *caller, AccessNeed need, const LeaseEntry *lease)
 {
-	const PermTree *const *trees;
+	const IntervalTree *const *trees;
 	LeaseKeyCursor cursor;
 	const KvVersion *kv;
 
@@ -445,13 +445,13 @@ covers_lease(Caller *caller, AccessNeed need, const LeaseEntry *lease)
  * it.
  */
 static PermReach
-furthest_reach(const PermTree *const *trees, uint32_t n, Bytes key)
+furthest_reach(const IntervalTree *const *trees, uint32_t n, Bytes key)
 {
 	PermReach	best = {.kind = REACH_NOTHING};
 
 	for (uint32_t i = 0; i < n && best.kind != REACH_OPEN; i++)
 	{
-		PermReach	reach = permtree_reach(trees[i], key, false);
+		PermReach	reach = intervaltree_reach(trees[i], key, false);
 		int			c;
 
 		if (reach.kind == REACH_OPEN)

@@ -36,7 +36,7 @@ denials_note(uint16_t rpc, Bytes user, const AccessOp *failed, ErrCode error)
 	}
 	control_copy_user(denial.user, user);
 	copy_text(denial.peer, SLOT_PEER_BYTES, bytes_from_cstr(control_self()->peer));
-	board_put(BOARD_DENIALS, place++, &denial, sizeof(denial));
+	procstat_put(PROCSTAT_DENIALS, place++, &denial, sizeof(denial));
 }
 
 bool
@@ -45,7 +45,7 @@ denials_next(uint32_t *position, Denial *denial)
 	int			slot;
 	bool		is_current;
 
-	if (!board_next(BOARD_DENIALS, position, denial, sizeof(*denial), &slot, &is_current))
+	if (!procstat_next(PROCSTAT_DENIALS, position, denial, sizeof(*denial), &slot, &is_current))
 		return false;
 	denial->begin_len = (uint8_t) size_min(denial->begin_len, DENIAL_KEY_BYTES);
 	denial->end_len = (uint8_t) size_min(denial->end_len, DENIAL_KEY_BYTES);

@@ -25,7 +25,7 @@ static bool reaches_further(const KeyRange *a, const KeyRange *b);
  * Decide as authorize() does, then check each need alone to find the reasons.
  */
 ErrCode
-authorize_report(const StoreVersion *v, const Identity *identity,
+explain_decision(const StoreVersion *v, const Identity *identity,
 				 const AccessList *list, AccessReport *report)
 {
 	ErrCode		error = authorize(v, identity, list);

@@ -41,13 +41,13 @@ static UserUsage *find_user(Bytes user);
 static KeyRange usage_prefix(Bytes text);
 
 size_t
-usage_shmem_size(const ControlSizes *sizes)
+keyusage_shmem_size(const ControlSizes *sizes)
 {
 	return USERS * sizeof(UserUsage);
 }
 
 void
-usage_shmem_init(void *memory, const ControlSizes *sizes)
+keyusage_shmem_init(void *memory, const ControlSizes *sizes)
 {
 	users = memory;
 }
@@ -55,7 +55,7 @@ usage_shmem_init(void *memory, const ControlSizes *sizes)
 /* ---- items ---- */
 
 UsageItem
-usage_item(uint8_t access, const KeyRange *range)
+keyusage_item(uint8_t access, const KeyRange *range)
 {
 	UsageItem	item = {.access = access,.is_prefix = range->kind != KEYRANGE_POINT};
 	Bytes		text = range->begin;
@@ -83,7 +83,7 @@ usage_item(uint8_t access, const KeyRange *range)
 }
 
 KeyRange
-usage_range(const UsageItem *item)
+keyusage_range(const UsageItem *item)
 {
 	Bytes		text = bytes_make(item->text, item->len);
 
@@ -98,7 +98,7 @@ usage_range(const UsageItem *item)
 
 /* More than KEYS_PER_DIRECTORY keys of one directory become its prefix. */
 bool
-usage_add(UsageSet *set, const UsageItem *item)
+keyusage_add(UsageSet *set, const UsageItem *item)
 {
 	UsageItem	fresh;
 
@@ -239,7 +239,7 @@ count_in(const UsageSet *set, const UsageItem *directory)
 
 /* Add the item to a copy of the user's set, and publish the copy. */
 void
-usage_keep(Bytes user, const UsageItem *item)
+keyusage_keep(Bytes user, const UsageItem *item)
 {
 	UserUsage  *place = find_user(user);
 	uint32_t	current;
@@ -248,13 +248,13 @@ usage_keep(Bytes user, const UsageItem *item)
 		return;
 	current = atomic_load(&place->version) % 2;
 	place->sets[1 - current] = place->sets[current];
-	if (usage_add(&place->sets[1 - current], item))
+	if (keyusage_add(&place->sets[1 - current], item))
 		atomic_fetch_add(&place->version, 1);
 }
 
 /* Takes no lock: the copy is repeated if the writer was at work meanwhile. */
 uint32_t
-usage_get(Bytes user, UsageItem items[USAGE_MAX_ITEMS])
+keyusage_get(Bytes user, UsageItem items[USAGE_MAX_ITEMS])
 {
 	for (uint32_t i = 0; i < USERS; i++)
 	{

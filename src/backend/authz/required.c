@@ -31,45 +31,45 @@ static void add_kvops(AccessList *list, const KvOp *ops, uint32_t n,
 static void add_kvop(AccessList *list, const KvOp *op, unsigned depth);
 
 void
-access_init(AccessList *list, MemContext *mcx)
+required_init(AccessList *list, MemContext *mcx)
 {
 	Assert(mcx != NULL);
 	*list = (AccessList) {.mcx = mcx};
 }
 
 void
-access_add(AccessList *list, AccessNeed need)
+required_add(AccessList *list, AccessNeed need)
 {
 	add_op(list, &(AccessOp) {.need = need});
 }
 
 void
-access_add_range(AccessList *list, AccessNeed need, const KeyRange *range)
+required_add_range(AccessList *list, AccessNeed need, const KeyRange *range)
 {
 	add_op(list, &(AccessOp) {.need = need, .range = *range});
 }
 
 void
-access_add_name(AccessList *list, AccessNeed need, Bytes name)
+required_add_name(AccessList *list, AccessNeed need, Bytes name)
 {
 	add_op(list, &(AccessOp) {.need = need, .name = name});
 }
 
 void
-access_add_lease(AccessList *list, AccessNeed need, int64_t lease)
+required_add_lease(AccessList *list, AccessNeed need, int64_t lease)
 {
 	add_op(list, &(AccessOp) {.need = need, .lease = lease});
 }
 
 void
-access_add_kvop(AccessList *list, const KvOp *op)
+required_add_kvop(AccessList *list, const KvOp *op)
 {
 	add_kvop(list, op, 1);
 }
 
 /* Add the rights that a log operation needs.  An unknown kind is refused. */
 void
-access_add_logop(AccessList *list, const LogOp *op)
+required_add_logop(AccessList *list, const LogOp *op)
 {
 	list->op = op;
 	switch (op->kind)
@@ -84,18 +84,18 @@ access_add_logop(AccessList *list, const LogOp *op)
 			add_txn(list, &op->txn, 1);
 			return;
 		case LOGOP_LEASE_GRANT:
-			access_add(list, NEED_IDENTITY);
+			required_add(list, NEED_IDENTITY);
 			return;
 		case LOGOP_LEASE_REVOKE:
 		case LOGOP_LEASE_RENEW:
-			access_add(list, NEED_IDENTITY);
-			access_add_lease(list, NEED_LEASE_WRITE, op->lease.id);
+			required_add(list, NEED_IDENTITY);
+			required_add_lease(list, NEED_LEASE_WRITE, op->lease.id);
 			return;
 		case LOGOP_LEASE_CHECKPOINT:
-			access_add(list, NEED_INTERNAL);
+			required_add(list, NEED_INTERNAL);
 			return;
 		case LOGOP_COMPACT:
-			access_add_name(list, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_COMPACT));
+			required_add_name(list, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_COMPACT));
 			return;
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
@@ -115,11 +115,11 @@ access_add_logop(AccessList *list, const LogOp *op)
 		case LOGOP_MEMBER_UPDATE:
 		case LOGOP_MEMBER_PROMOTE:
 		case LOGOP_ALARM:
-			access_add(list, NEED_ADMIN);
+			required_add(list, NEED_ADMIN);
 			return;
 		case LOGOP_QUOTA_REACHED:
 			/* a backend reports it for a client that was permitted to write */
-			access_add(list, NEED_IDENTITY);
+			required_add(list, NEED_IDENTITY);
 			return;
 		case LOGOP_LOGIN:
 		case LOGOP_LOGINS_USED:
@@ -127,10 +127,10 @@ access_add_logop(AccessList *list, const LogOp *op)
 		case LOGOP_USER_REHASH:
 		case LOGOP_MEMBER_PUBLISH:
 		case LOGOP_COMPARE:
-			access_add(list, NEED_INTERNAL);
+			required_add(list, NEED_INTERNAL);
 			return;
 	}
-	access_add(list, NEED_REFUSED);
+	required_add(list, NEED_REFUSED);
 }
 
 /* ---- static ---- */
@@ -154,14 +154,14 @@ add_kvop(AccessList *list, const KvOp *op, unsigned depth)
 			add_txn(list, &op->txn, depth);
 			return;
 	}
-	access_add(list, NEED_REFUSED);
+	required_add(list, NEED_REFUSED);
 }
 
 /* count_only and keys_only need READ too, because they reveal keys. */
 static void
 add_range_op(AccessList *list, const RangeOp *op)
 {
-	access_add_range(list, NEED_READ, &op->range);
+	required_add_range(list, NEED_READ, &op->range);
 }
 
 /* prev_kv and the lease need permissions of their own. */
@@ -170,19 +170,19 @@ add_put(AccessList *list, const PutOp *op)
 {
 	KeyRange	key = keyrange_make(op->key, BYTES_EMPTY);
 
-	access_add_range(list, NEED_WRITE, &key);
+	required_add_range(list, NEED_WRITE, &key);
 	if (op->lease != 0)
 		add_op(list, &(AccessOp) {.need = NEED_LEASE_WRITE, .lease = op->lease, .range = key});
 	if (op->prev_kv)
-		access_add_range(list, NEED_READ, &key);
+		required_add_range(list, NEED_READ, &key);
 }
 
 static void
 add_delete(AccessList *list, const DeleteOp *op)
 {
 	if (op->prev_kv)
-		access_add_range(list, NEED_READ, &op->range);
-	access_add_range(list, NEED_WRITE, &op->range);
+		required_add_range(list, NEED_READ, &op->range);
+	required_add_range(list, NEED_WRITE, &op->range);
 }
 
 /*
@@ -196,11 +196,11 @@ add_txn(AccessList *list, const TxnOp *txn, unsigned depth)
 	Assert(depth > 0);
 	if (depth > LOGOP_MAX_TXN_DEPTH)
 	{
-		access_add(list, NEED_REFUSED);
+		required_add(list, NEED_REFUSED);
 		return;
 	}
 	for (uint32_t i = 0; i < txn->ncompares; i++)
-		access_add_range(list, NEED_READ, &txn->compares[i].range);
+		required_add_range(list, NEED_READ, &txn->compares[i].range);
 	add_kvops(list, txn->success, txn->nsuccess, depth);
 	add_kvops(list, txn->failure, txn->nfailure, depth);
 
@@ -209,7 +209,7 @@ add_txn(AccessList *list, const TxnOp *txn, unsigned depth)
 	 * there is no anonymous access.  (etcd answers it to any client.)
 	 */
 	if (list->n == before)
-		access_add(list, NEED_IDENTITY);
+		required_add(list, NEED_IDENTITY);
 }
 
 static void

@@ -49,7 +49,7 @@ typedef struct Reply
 typedef struct PendingKill
 {
 	LIST_ENTRY(PendingKill) link;
-	MailboxQuestion question;	/* its text is no longer valid */
+	MailboxRequest request;	/* its text is no longer valid */
 	int32_t		pid;
 	int			pidfd;
 	int64_t		began_ms;
@@ -66,15 +66,15 @@ static pid_t postmaster;
 static LIST_HEAD(, PendingKill) kills;
 
 static int64_t note_calls(void);
-static void serve(const MailboxQuestion *question);
-static void send_reply(const MailboxQuestion *question, const Reply *reply);
-static void refuse_question(Reply *reply, const char *sqlstate, const char *text);
-static bool may_administer(const MailboxQuestion *question, Reply *reply);
-static void cancel(const Inquiry *inquiry);
-static bool begin_kill(const MailboxQuestion *question, const Inquiry *inquiry, Reply *reply);
+static void serve(const MailboxRequest *request);
+static void send_reply(const MailboxRequest *request, const Reply *reply);
+static void refuse_request(Reply *reply, const char *sqlstate, const char *text);
+static bool may_administer(const MailboxRequest *request, Reply *reply);
+static void cancel(const AuthRequest *authreq);
+static bool begin_kill(const MailboxRequest *request, const AuthRequest *authreq, Reply *reply);
 static int64_t advance_kills(void);
 static bool is_kill_over(PendingKill *pending, Reply *reply);
-static void set(const Inquiry *inquiry, Reply *reply);
+static void set(const AuthRequest *authreq, Reply *reply);
 static void reload(Reply *reply);
 static int32_t pid_of(Bytes text);
 static int	find_client(int32_t pid);
@@ -84,19 +84,19 @@ static int	signal_client(int32_t pid, int signo);
  * Do for console sessions what their sandbox forbids, until the server stops.
  */
 void
-StewardMain(const AuxiliaryStart *start)
+AdminWorkerMain(const AuxiliaryStart *start)
 {
-	MailboxQuestion question;
+	MailboxRequest request;
 
 	postmaster = getppid();
-	auxiliary_begin(start, "steward");
-	mailbox_serve(MAILBOX_STEWARD);
+	auxprocess_begin(start, "steward");
+	mailbox_serve(MAILBOX_ADMIN);
 	do
 	{
-		while (mailbox_next(MAILBOX_STEWARD, &question))
-			serve(&question);
-	} while (auxiliary_wait(clock_earlier(note_calls(), advance_kills())));
-	auxiliary_end();
+		while (mailbox_next(MAILBOX_ADMIN, &request))
+			serve(&request);
+	} while (auxprocess_wait(clock_earlier(note_calls(), advance_kills())));
+	auxprocess_end();
 }
 
 /* Returns after how many milliseconds to call it again. */
@@ -124,33 +124,33 @@ note_calls(void)
  * an administrator.
  */
 static void
-serve(const MailboxQuestion *question)
+serve(const MailboxRequest *request)
 {
-	Inquiry		inquiry;
+	AuthRequest		authreq;
 	Reply		reply = {.sqlstate = "00000"};
 	bool		is_pending = false;
 
-	if (!inquiry_decode(question->text, &inquiry))
-		refuse_question(&reply, "XX000", "the question makes no sense");
-	else if (inquiry.kind == INQUIRY_CANCEL)
-		cancel(&inquiry);
-	else if (may_administer(question, &reply))
+	if (!authmsg_decode_request(request->text, &authreq))
+		refuse_request(&reply, "XX000", "the question makes no sense");
+	else if (authreq.kind == AUTHREQ_CANCEL)
+		cancel(&authreq);
+	else if (may_administer(request, &reply))
 	{
-		if (inquiry.kind == INQUIRY_KILL)
-			is_pending = begin_kill(question, &inquiry, &reply);
-		else if (inquiry.kind == INQUIRY_SET)
-			set(&inquiry, &reply);
-		else if (inquiry.kind == INQUIRY_RELOAD)
+		if (authreq.kind == AUTHREQ_KILL)
+			is_pending = begin_kill(request, &authreq, &reply);
+		else if (authreq.kind == AUTHREQ_SET)
+			set(&authreq, &reply);
+		else if (authreq.kind == AUTHREQ_RELOAD)
 			reload(&reply);
 		else
-			refuse_question(&reply, "XX000", "the question makes no sense");
+			refuse_request(&reply, "XX000", "the question makes no sense");
 	}
 	if (!is_pending)
-		send_reply(question, &reply);
+		send_reply(request, &reply);
 }
 
 static void
-send_reply(const MailboxQuestion *question, const Reply *reply)
+send_reply(const MailboxRequest *request, const Reply *reply)
 {
 	Buf			text;
 	Buf			answer;
@@ -158,14 +158,14 @@ send_reply(const MailboxQuestion *question, const Reply *reply)
 	buf_init(&text, NULL);
 	buf_init(&answer, NULL);
 	buf_printf(&text, "%s%s", reply->sqlstate, reply->text);
-	verdict_encode(&(Verdict) {.text = buf_bytes(&text)}, &answer);
-	mailbox_answer(MAILBOX_STEWARD, question->slot, question->id, buf_bytes(&answer));
+	authmsg_encode_reply(&(AuthReply) {.text = buf_bytes(&text)}, &answer);
+	mailbox_reply(MAILBOX_ADMIN, request->slot, request->id, buf_bytes(&answer));
 	buf_free(&text);
 	buf_free(&answer);
 }
 
 static void
-refuse_question(Reply *reply, const char *sqlstate, const char *text)
+refuse_request(Reply *reply, const char *sqlstate, const char *text)
 {
 	reply->sqlstate = sqlstate;
 	snprintf(reply->text, sizeof(reply->text), "%s", text);
@@ -176,28 +176,28 @@ refuse_question(Reply *reply, const char *sqlstate, const char *text)
  * refusal.
  */
 static bool
-may_administer(const MailboxQuestion *question, Reply *reply)
+may_administer(const MailboxRequest *request, Reply *reply)
 {
 	AccessOp	need = {.need = NEED_ADMIN};
 
-	if (proof_permits(question->slot, question->generation, &(AccessList) {.ops = &need,.n = 1}))
+	if (sessionauth_permits(request->slot, request->generation, &(AccessList) {.ops = &need,.n = 1}))
 		return true;
-	refuse_question(reply, "42501", "permission denied");
+	refuse_request(reply, "42501", "permission denied");
 	return false;
 }
 
 /* The client learns nothing of the result, as with PostgreSQL. */
 static void
-cancel(const Inquiry *inquiry)
+cancel(const AuthRequest *authreq)
 {
-	int32_t		pid = pid_of(inquiry->user);
+	int32_t		pid = pid_of(authreq->user);
 	int			slot = find_client(pid);
 	uint32_t	key;
 	int			fd;
 
-	if (slot < 0 || inquiry->secret.len != sizeof(key))
+	if (slot < 0 || authreq->secret.len != sizeof(key))
 		return;
-	memcpy(&key, inquiry->secret.data, sizeof(key));
+	memcpy(&key, authreq->secret.data, sizeof(key));
 	if (key != 0 && atomic_load(&control_slot(slot)->cancel_key) == key &&
 		(fd = signal_client(pid, CONTROL_CANCEL_SIGNAL)) >= 0)
 		close(fd);
@@ -208,21 +208,21 @@ cancel(const Inquiry *inquiry)
  * refusal set if there is no such session.
  */
 static bool
-begin_kill(const MailboxQuestion *question, const Inquiry *inquiry, Reply *reply)
+begin_kill(const MailboxRequest *request, const AuthRequest *authreq, Reply *reply)
 {
-	int32_t		pid = pid_of(inquiry->user);
+	int32_t		pid = pid_of(authreq->user);
 	/* SIGTERM would wait for a query without end, or for a client that does not read */
 	int			pidfd = signal_client(pid, SIGINT);
 	PendingKill *pending;
 
 	if (pidfd < 0)
 	{
-		refuse_question(reply, "42704", "there is no such session");
+		refuse_request(reply, "42704", "there is no such session");
 		return false;
 	}
 	pending = xmalloc(sizeof(*pending));
 	*pending = (PendingKill) {
-		.question = *question,.pid = pid,.pidfd = pidfd,.began_ms = clock_monotonic_ms()};
+		.request = *request,.pid = pid,.pidfd = pidfd,.began_ms = clock_monotonic_ms()};
 	LIST_INSERT_HEAD(&kills, pending, link);
 	return true;
 }
@@ -243,7 +243,7 @@ advance_kills(void)
 		next = LIST_NEXT(pending, link);
 		if (!is_kill_over(pending, &reply))
 			continue;
-		send_reply(&pending->question, &reply);
+		send_reply(&pending->request, &reply);
 		LIST_REMOVE(pending, link);
 		close(pending->pidfd);
 		free(pending);
@@ -267,7 +267,7 @@ is_kill_over(PendingKill *pending, Reply *reply)
 	}
 	if (pending->is_forced && waited_ms >= KILL_TIMEOUT_MS)
 	{
-		refuse_question(reply, "58000", "the process of the session was killed, but has not ended yet");
+		refuse_request(reply, "58000", "the process of the session was killed, but has not ended yet");
 		return true;
 	}
 	if (!pending->is_forced && waited_ms >= KILL_GRACE_MS)
@@ -283,12 +283,12 @@ is_kill_over(PendingKill *pending, Reply *reply)
  * value; place 1 means RESET.
  */
 static void
-set(const Inquiry *inquiry, Reply *reply)
+set(const AuthRequest *authreq, Reply *reply)
 {
-	char	   *name = strndup((const char *) inquiry->user.data, inquiry->user.len);
-	char	   *value = strndup((const char *) inquiry->secret.data, inquiry->secret.len);
+	char	   *name = strndup((const char *) authreq->user.data, authreq->user.len);
+	char	   *value = strndup((const char *) authreq->secret.data, authreq->secret.len);
 
-	if (guc_alter_system(name, inquiry->place == 1 ? NULL : value, reply->text,
+	if (guc_alter_system(name, authreq->place == 1 ? NULL : value, reply->text,
 						 sizeof(reply->text)))
 		elog_info("setting %s was changed in claviger.auto.conf, by the console", name);
 	else
@@ -303,7 +303,7 @@ reload(Reply *reply)
 	elog_info("reload, by the console");
 	/* if it has ended, this process has another parent */
 	if (getppid() != postmaster || kill(postmaster, SIGHUP) != 0)
-		refuse_question(reply, "58000", "the postmaster does not answer");
+		refuse_request(reply, "58000", "the postmaster does not answer");
 }
 
 /* 0: it is no number */

@@ -38,15 +38,15 @@ static void on_compacted(void *arg, const Completion *done);
 void
 CompactorMain(const AuxiliaryStart *start)
 {
-	auxiliary_begin(start, "compactor");
+	auxprocess_begin(start, "compactor");
 	compactpolicy_init(&policy,
 					   strcmp(guc_auto_compaction_mode, "revision") == 0,
 					   guc_effective_auto_compaction_retention(),
 					   guc_auto_compaction_interval, clock_monotonic_ms());
-	while (auxiliary_wait(look()))
+	while (auxprocess_wait(look()))
 		continue;
 	compactpolicy_fini(&policy);
-	auxiliary_end();
+	auxprocess_end();
 }
 
 /*
@@ -63,12 +63,12 @@ look(void)
 	if (policy.retention == 0)
 		return -1;
 	/* until the store is loaded its revision is 1, which must not be noted */
-	if (!atomic_load(&store_raft_status()->is_ready))
+	if (!atomic_load(&raftstatus_get()->is_ready))
 		return NOT_READY_MS;
 	revision = store_pin()->kv_revision;
 	store_unpin();
 	up_to = compactpolicy_look(&policy, now_ms, revision);
-	if (up_to > 0 && proposed == 0 && auxiliary_is_leader())
+	if (up_to > 0 && proposed == 0 && auxprocess_is_leader())
 		propose(up_to);
 	return policy.next_ms > now_ms ? policy.next_ms - now_ms : 0;
 }
@@ -84,7 +84,7 @@ propose(int64_t revision)
 
 	Assert(revision > 0 && proposed == 0);
 	(void) INJECTION_POINT("compactor-before-compact");
-	if (auxiliary_propose(&op, on_compacted, NULL))
+	if (auxprocess_propose(&op, on_compacted, NULL))
 		proposed = revision;
 	(void) INJECTION_POINT("compactor-proposed");
 }

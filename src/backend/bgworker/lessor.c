@@ -163,12 +163,12 @@ static void heap_pop(DueHeap *heap);
 void
 LessorMain(const AuxiliaryStart *start)
 {
-	auxiliary_begin(start, "lessor");
+	auxprocess_begin(start, "lessor");
 	next_checkpoint_ms = clock_monotonic_ms() + guc_lease_checkpoint_interval;
-	while (auxiliary_wait(look()))
+	while (auxprocess_wait(look()))
 		continue;
 	last_word();
-	auxiliary_end();
+	auxprocess_end();
 }
 
 /* Do what is due now.  Returns the ms until there is more to do. */
@@ -178,7 +178,7 @@ look(void)
 	int64_t		now_ms = clock_monotonic_ms();
 	int64_t		next_ms;
 
-	if (!auxiliary_is_leader())
+	if (!auxprocess_is_leader())
 	{
 		forget_due();
 		next_scan_ms = 0;
@@ -194,7 +194,7 @@ look(void)
 	next_ms = revoke_due(clock_monotonic_ms());
 	if (next_ms > next_scan_ms)
 		next_ms = next_scan_ms;
-	if (!atomic_load(&store_raft_status()->reads_are_local))
+	if (!atomic_load(&raftstatus_get()->reads_are_local))
 		next_ms = clock_earlier(next_ms, now_ms + PEERS_MS);
 	now_ms = clock_monotonic_ms();
 	return next_ms <= now_ms ? 0 : next_ms - now_ms;
@@ -411,7 +411,7 @@ revoke(Owner *owner, int64_t id)
 	(void) INJECTION_POINT("lessor-before-revoke");
 	sent = xmalloc(sizeof(*sent));
 	*sent = (Revoke) {.owner = owner,.nkeys = nkeys};
-	if (!auxiliary_propose(&op, on_revoked, sent))
+	if (!auxprocess_propose(&op, on_revoked, sent))
 	{
 		free(sent);
 		return false;
@@ -492,7 +492,7 @@ propose_checkpoint(void)
 		.checkpoint = {.n = ncheckpoints,.leases = checkpoints},
 	};
 
-	if (ncheckpoints > 0 && auxiliary_propose(&op, NULL, NULL))
+	if (ncheckpoints > 0 && auxprocess_propose(&op, NULL, NULL))
 		(void) INJECTION_POINT("lessor-checkpointed");
 	ncheckpoints = 0;
 }
@@ -501,7 +501,7 @@ propose_checkpoint(void)
 static bool
 take_newcomers(void)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	bool		has_newcomer = false;
 
 	for (size_t i = 0; i < lengthof(status->members); i++)
@@ -535,10 +535,10 @@ note_all_rests(void)
 static void
 last_word(void)
 {
-	if (!auxiliary_is_leader())
+	if (!auxprocess_is_leader())
 		return;
 	note_all_rests();
-	if (!auxiliary_wait_outstanding(LAST_WORD_MS))
+	if (!auxprocess_wait_outstanding(LAST_WORD_MS))
 		elog_warning("stops without having noted how much is left of leases");
 }
 

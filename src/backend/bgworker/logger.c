@@ -23,12 +23,12 @@
 void
 LoggerMain(const AuxiliaryStart *start)
 {
-	auxiliary_begin(start, "logger");
-	auxiliary_watch(start->log_fd);
+	auxprocess_begin(start, "logger");
+	auxprocess_watch(start->log_fd);
 	do
 		(void) elog_copy_lines(start->log_fd);
-	while (auxiliary_wait(-1));
+	while (auxprocess_wait(-1));
 	while (elog_copy_lines(start->log_fd))
 		continue;
-	auxiliary_end();
+	auxprocess_end();
 }

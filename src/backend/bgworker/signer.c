@@ -52,14 +52,14 @@ typedef struct Task
 	int			slot;
 	uint64_t	id;
 	size_t		text_bytes;
-	uint8_t		text[SIGNING_MAX_QUESTION_BYTES];
+	uint8_t		text[SIGNING_MAX_REQUEST_BYTES];
 } Task;
 
 static int	vault_fd;
 
 /* protects the mailboxes' answering side, and keys */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static SignerKey keys[KEYVAULT_PLACES];
+static SignerKey keys[KEYSTORE_SLOTS];
 
 /* posted when a question is taken and others wait behind it */
 static sem_t more;
@@ -88,7 +88,7 @@ SignerMain(const AuxiliaryStart *start)
 	if (prctl(PR_SET_DUMPABLE, 0) != 0)
 		elog_fatal("could not protect the memory of the signer: %s",
 				   strerror(errno));
-	auxiliary_begin(start, "signer");
+	auxprocess_begin(start, "signer");
 	vault_fd = start->vault_fd;
 	served = xcalloc(control_sizes()->nslots, sizeof(*served));
 	refused = xcalloc(control_sizes()->nslots, sizeof(*refused));
@@ -98,8 +98,8 @@ SignerMain(const AuxiliaryStart *start)
 	{
 		while (answer_next())
 			continue;
-	} while (auxiliary_wait(-1));
-	auxiliary_end();
+	} while (auxprocess_wait(-1));
+	auxprocess_end();
 }
 
 /* ---- threads ---- */
@@ -146,7 +146,7 @@ answer_next(void)
 	(void) INJECTION_POINT("signer-asked");
 	len = answer(&task, signature, sizeof(signature));
 	pthread_mutex_lock(&lock);
-	mailbox_answer(MAILBOX_SIGNATURES, task.slot, task.id,
+	mailbox_reply(MAILBOX_SIGNATURES, task.slot, task.id,
 				   bytes_make(signature, len));
 	pthread_mutex_unlock(&lock);
 	return true;
@@ -156,18 +156,18 @@ answer_next(void)
 static bool
 take(Task *task)
 {
-	MailboxQuestion question;
+	MailboxRequest request;
 	bool		is_there;
 
 	pthread_mutex_lock(&lock);
-	is_there = mailbox_next(MAILBOX_SIGNATURES, &question);
+	is_there = mailbox_next(MAILBOX_SIGNATURES, &request);
 	if (is_there)
 	{
-		*task = (Task) {.slot = question.slot,.id = question.id};
-		if (question.text.len <= sizeof(task->text))
+		*task = (Task) {.slot = request.slot,.id = request.id};
+		if (request.text.len <= sizeof(task->text))
 		{
-			memcpy(task->text, question.text.data, question.text.len);
-			task->text_bytes = question.text.len;
+			memcpy(task->text, request.text.data, request.text.len);
+			task->text_bytes = request.text.len;
 		}
 	}
 	pthread_mutex_unlock(&lock);
@@ -180,20 +180,20 @@ take(Task *task)
 static size_t
 answer(const Task *task, uint8_t *signature, size_t size)
 {
-	SigningQuestion question;
+	SigningRequest request;
 	EVP_PKEY   *key;
 	size_t		len;
 
-	if (!signing_decode(bytes_make(task->text, task->text_bytes), &question))
+	if (!signing_decode(bytes_make(task->text, task->text_bytes), &request))
 		return refuse_signature(task->slot, "it is not for a TLS handshake");
 	if (!is_first(task->slot))
 		return refuse_signature(task->slot, "the connection had its signature");
 	pthread_mutex_lock(&lock);
-	key = find_key(question.key_id);
+	key = find_key(request.key_id);
 	pthread_mutex_unlock(&lock);
 	if (key == NULL)
 		return refuse_signature(task->slot, "the key is not in force");
-	len = signing_sign(key, &question, signature, size);
+	len = signing_sign(key, &request, signature, size);
 	EVP_PKEY_free(key);
 	return len;
 }
@@ -241,7 +241,7 @@ find_key(const uint8_t id[SIGNING_ID_BYTES])
 		if (key != NULL && memcmp(keys[i].id, id, SIGNING_ID_BYTES) == 0)
 			return EVP_PKEY_up_ref(key) == 1 ? key : NULL;
 	}
-	key = keyvault_get(vault_fd, id);
+	key = keystore_get(vault_fd, id);
 	if (key == NULL || EVP_PKEY_up_ref(key) != 1)
 		return NULL;
 	next = (next + 1) % lengthof(keys);

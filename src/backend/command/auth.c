@@ -47,20 +47,20 @@ static ReqResult propose_kind(Request *req, LogOpKind kind);
 static ErrCode check_new_user(const LogOp *op, Bytes password);
 static ErrCode check_new_phc(Bytes password, Bytes phc);
 static ReqResult propose_hashed(Request *req, const LogOp *op, Bytes password);
-static ReqResult on_hashed(Request *req, const Verdict *verdict);
+static ReqResult on_hashed(Request *req, const AuthReply *reply);
 static Bytes with_grace(Request *req, Bytes phc);
 static ErrCode check_permission(const Etcdserverpb__AuthRoleGrantPermissionRequest *m);
 
 static ReqResult auth_status_at_point(Request *req);
-static ErrCode auth_status_answer(Request *req, const StoreVersion *v);
+static ErrCode auth_status_response(Request *req, const StoreVersion *v);
 static ReqResult user_get_at_point(Request *req);
-static ErrCode user_get_answer(Request *req, const StoreVersion *v);
+static ErrCode user_get_response(Request *req, const StoreVersion *v);
 static ReqResult user_list_at_point(Request *req);
-static ErrCode user_list_answer(Request *req, const StoreVersion *v);
+static ErrCode user_list_response(Request *req, const StoreVersion *v);
 static ReqResult role_get_at_point(Request *req);
-static ErrCode role_get_answer(Request *req, const StoreVersion *v);
+static ErrCode role_get_response(Request *req, const StoreVersion *v);
 static ReqResult role_list_at_point(Request *req);
-static ErrCode role_list_answer(Request *req, const StoreVersion *v);
+static ErrCode role_list_response(Request *req, const StoreVersion *v);
 static void put_names(Buf *out, unsigned field, const CowTree *tree);
 static void put_permission(Buf *out, MemContext *mcx, uint32_t perm_type,
 						   const KeyRange *range);
@@ -316,7 +316,7 @@ check_new_phc(Bytes password, Bytes phc)
 		return ERR_PASSWORD_TOO_LONG;
 	if (password.len > 0 || phc.len == 0)
 		return ERR_NONE;
-	if (phc.len >= PASSWORD_PHC_BYTES || !password_phc_is_sound(phc))
+	if (phc.len >= PASSWORD_PHC_BYTES || !password_phc_is_valid(phc))
 		return ERR_BAD_HASHED_PASSWORD;
 	return ERR_NONE;
 }
@@ -325,14 +325,14 @@ check_new_phc(Bytes password, Bytes phc)
 static ReqResult
 propose_hashed(Request *req, const LogOp *op, Bytes password)
 {
-	Inquiry		inquiry = {
-		.kind = INQUIRY_HASH,.user = op->user.name,.secret = password
+	AuthRequest		authreq = {
+		.kind = AUTHREQ_HASH,.user = op->user.name,.secret = password
 	};
 	ReqResult	result;
 
 	Assert(req->auth.was_permitted);
 	req->handler.state = mcx_memdup(req->mcx, op, sizeof(*op));
-	result = request_consult(req, &inquiry, on_hashed);
+	result = request_call_service(req, &authreq, on_hashed);
 	secret_forget(password);
 	return result;
 }
@@ -342,20 +342,20 @@ propose_hashed(Request *req, const LogOp *op, Bytes password)
  * with the hash.
  */
 static ReqResult
-on_hashed(Request *req, const Verdict *verdict)
+on_hashed(Request *req, const AuthReply *reply)
 {
 	LogOp	   *op = req->handler.state;
 
 	Assert(op->kind == LOGOP_USER_ADD ||
 		   op->kind == LOGOP_USER_CHANGE_PASSWORD);
-	if (verdict->error == ERR_PASSWORD_REFUSED && verdict->text.len > 0)
-		return request_fail_text(req, verdict->error, GRPC_INVALID_ARGUMENT, "claviger: %.*s",
-								 (int) verdict->text.len, verdict->text.data);
-	if (verdict->error != ERR_NONE)
-		return request_fail(req, verdict->error);
+	if (reply->error == ERR_PASSWORD_REFUSED && reply->text.len > 0)
+		return request_fail_text(req, reply->error, GRPC_INVALID_ARGUMENT, "claviger: %.*s",
+								 (int) reply->text.len, reply->text.data);
+	if (reply->error != ERR_NONE)
+		return request_fail(req, reply->error);
 	/* the verdict ends with this call, but the entry is encoded in it */
 	op->user.phc = op->kind == LOGOP_USER_CHANGE_PASSWORD ?
-		with_grace(req, verdict->text) : verdict->text;
+		with_grace(req, reply->text) : reply->text;
 	return request_propose(req, op, NULL);
 }
 
@@ -387,12 +387,12 @@ check_permission(const Etcdserverpb__AuthRoleGrantPermissionRequest *m)
 static ReqResult
 auth_status_at_point(Request *req)
 {
-	return answer_pinned_need(req, NEED_NOBODY, BYTES_EMPTY,
-							  auth_status_answer);
+	return readpinned_run_need(req, NEED_NOBODY, BYTES_EMPTY,
+							  auth_status_response);
 }
 
 static ErrCode
-auth_status_answer(Request *req, const StoreVersion *v)
+auth_status_response(Request *req, const StoreVersion *v)
 {
 	pbwire_put_uint(&req->response.body, AUTH_STATUS_ENABLED, v->auth_enabled);
 	pbwire_put_uint(&req->response.body, AUTH_STATUS_REVISION, v->auth_revision);
@@ -404,12 +404,12 @@ user_get_at_point(Request *req)
 {
 	const Etcdserverpb__AuthUserGetRequest *message = req->message;
 
-	return answer_pinned_need(req, NEED_SELF_OR_ADMIN,
-							  bytes_from_cstr(message->name), user_get_answer);
+	return readpinned_run_need(req, NEED_SELF_OR_ADMIN,
+							  bytes_from_cstr(message->name), user_get_response);
 }
 
 static ErrCode
-user_get_answer(Request *req, const StoreVersion *v)
+user_get_response(Request *req, const StoreVersion *v)
 {
 	const Etcdserverpb__AuthUserGetRequest *message = req->message;
 	const UserEntry *user = auth_user(v, bytes_from_cstr(message->name));
@@ -427,11 +427,11 @@ user_get_answer(Request *req, const StoreVersion *v)
 static ReqResult
 user_list_at_point(Request *req)
 {
-	return answer_pinned_need(req, NEED_ADMIN, BYTES_EMPTY, user_list_answer);
+	return readpinned_run_need(req, NEED_ADMIN, BYTES_EMPTY, user_list_response);
 }
 
 static ErrCode
-user_list_answer(Request *req, const StoreVersion *v)
+user_list_response(Request *req, const StoreVersion *v)
 {
 	put_names(&req->response.body, USER_LIST_USERS, &v->users);
 	return ERR_NONE;
@@ -442,13 +442,13 @@ role_get_at_point(Request *req)
 {
 	const Etcdserverpb__AuthRoleGetRequest *message = req->message;
 
-	return answer_pinned_need(req, NEED_ROLE_OR_ADMIN,
-							  bytes_from_cstr(message->role), role_get_answer);
+	return readpinned_run_need(req, NEED_ROLE_OR_ADMIN,
+							  bytes_from_cstr(message->role), role_get_response);
 }
 
 /* Write the permissions of the role to the answer of RoleGet. */
 static ErrCode
-role_get_answer(Request *req, const StoreVersion *v)
+role_get_response(Request *req, const StoreVersion *v)
 {
 	const Etcdserverpb__AuthRoleGetRequest *message = req->message;
 	Bytes		name = bytes_from_cstr(message->role);
@@ -475,11 +475,11 @@ role_get_answer(Request *req, const StoreVersion *v)
 static ReqResult
 role_list_at_point(Request *req)
 {
-	return answer_pinned_need(req, NEED_ADMIN, BYTES_EMPTY, role_list_answer);
+	return readpinned_run_need(req, NEED_ADMIN, BYTES_EMPTY, role_list_response);
 }
 
 static ErrCode
-role_list_answer(Request *req, const StoreVersion *v)
+role_list_response(Request *req, const StoreVersion *v)
 {
 	put_names(&req->response.body, ROLE_LIST_ROLES, &v->roles);
 	return ERR_NONE;

@@ -7,7 +7,7 @@
  *	ask                     is authentication on?
  *	  |  the authenticator hashes the password, and makes the token known to all
  *	  |  members (authn/authenticator/authenticator.c)
- *	on_verdict              answers with the token, or with one error for an unknown
+ *	on_reply              answers with the token, or with one error for an unknown
  *	                        user, a user without a password and a wrong password
  */
 #include "server.h"
@@ -38,7 +38,7 @@ typedef struct Login
 
 static ReqResult ask(Request *req);
 static ErrCode check_login(Request *req, const StoreVersion *v);
-static ReqResult on_verdict(Request *req, const Verdict *verdict);
+static ReqResult on_reply(Request *req, const AuthReply *reply);
 
 /* Authenticate.  The read barrier makes the login see the newest password. */
 ReqResult
@@ -49,7 +49,7 @@ command_authenticate(Request *req)
 
 	login->name = bytes_from_cstr(message->name);
 	login->password = secret_take(req, message->password);
-	login->loggable_name = inquiry_loggable_name(req->mcx, login->name,
+	login->loggable_name = authmsg_loggable_name(req->mcx, login->name,
 												 auth_user(store_pin(), login->name) != NULL);
 	store_unpin();
 	req->audit.login_name = mcx_strndup(req->mcx, login->loggable_name.data, login->loggable_name.len);
@@ -63,13 +63,13 @@ ask(Request *req)
 {
 	Login	   *login = req->handler.state;
 	ErrCode		error = check_login(req, store_pin());
-	Inquiry		inquiry = {.kind = INQUIRY_LOGIN,.secret = login->password};
+	AuthRequest		authreq = {.kind = AUTHREQ_LOGIN,.secret = login->password};
 	ReqResult	result;
 
 	store_unpin();
 	/* only now, because check_login() may have dropped the name */
-	inquiry.user = login->name;
-	result = error == ERR_NONE ? request_consult(req, &inquiry, on_verdict) :
+	authreq.user = login->name;
+	result = error == ERR_NONE ? request_call_service(req, &authreq, on_reply) :
 		request_fail(req, error);
 	secret_forget(login->password);
 	return result;
@@ -87,16 +87,16 @@ check_login(Request *req, const StoreVersion *v)
 	AccessList	access;
 	ErrCode		error;
 
-	access_init(&access, req->mcx);
-	access_add(&access, NEED_NOBODY);
+	required_init(&access, req->mcx);
+	required_add(&access, NEED_NOBODY);
 	error = request_authorize(req, v, &access);
 	if (error != ERR_NONE)
 		return error;
 	if (!v->auth_enabled)
 		return ERR_AUTH_NOT_ENABLED;
 	/* a module may accept a token as password or as user name */
-	if (rules_need(HBA_MODULE))
-		return login->name.len + login->password.len <= INQUIRY_MAX_BYTES ? ERR_NONE :
+	if (hba_uses_method(HBA_MODULE))
+		return login->name.len + login->password.len <= AUTHREQ_MAX_BYTES ? ERR_NONE :
 			ERR_PASSWORD_TOO_LONG;
 	if (login->password.len > AUTH_MAX_PASSWORD_BYTES)
 		return ERR_PASSWORD_TOO_LONG;
@@ -110,18 +110,18 @@ check_login(Request *req, const StoreVersion *v)
  * the log.
  */
 static ReqResult
-on_verdict(Request *req, const Verdict *verdict)
+on_reply(Request *req, const AuthReply *reply)
 {
 	const Login *login = req->handler.state;
 
-	if (verdict->error != ERR_NONE)
+	if (reply->error != ERR_NONE)
 	{
-		denials_note((uint16_t) req->rpc->id, login->loggable_name, NULL, verdict->error);
-		return request_fail(req, verdict->error);
+		denials_note((uint16_t) req->rpc->id, login->loggable_name, NULL, reply->error);
+		return request_fail(req, reply->error);
 	}
 	counter_add(COUNTER_LOGINS, 1);
 	request_note_identity();
-	req->response.header_revision = verdict->revision;
-	pbwire_put_bytes(&req->response.body, RESPONSE_TOKEN, verdict->text);
+	req->response.header_revision = reply->revision;
+	pbwire_put_bytes(&req->response.body, RESPONSE_TOKEN, reply->text);
 	return REQ_DONE;
 }

@@ -67,7 +67,7 @@ static void gather_witnesses(Change *change);
 static bool is_fit_to_grow(const StoreVersion *v);
 static bool is_caught_up(uint64_t id);
 static bool raft_has_followed(const LogOp *op);
-static void put_answer(Buf *out, const LogOp *op);
+static void put_response(Buf *out, const LogOp *op);
 static void begin_wait(Change *change);
 static Bytes normal_urls(MemContext *mcx, char *const *urls, size_t n);
 static uint64_t choose_id(void);
@@ -85,7 +85,7 @@ command_member_add(Request *req)
 	if (add->peer_urls.len == 0)
 		return request_fail(req, ERR_MEMBER_BAD_URLS);
 	/* The answer is then "unhealthy cluster", not the timeout of a barrier. */
-	if (atomic_load(&store_raft_status()->leader_id) == 0)
+	if (atomic_load(&raftstatus_get()->leader_id) == 0)
 		return change_begin(req);
 	return request_read_barrier(req, change_begin);
 }
@@ -176,7 +176,7 @@ on_applied(Request *req, const Completion *done)
 	}
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
-	put_answer(&req->response.body, &change->op);
+	put_response(&req->response.body, &change->op);
 	change->until_ms = clock_monotonic_ms() + guc_request_timeout_ms();
 	return answer_when_followed(req);
 }
@@ -235,7 +235,7 @@ may_pass_soon(const LogOp *op, ErrCode error)
 static void
 gather_witnesses(Change *change)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	MemberChangeOp *op = &change->op.change;
 
 	Assert(change->probe_index != 0);
@@ -268,7 +268,7 @@ gather_witnesses(Change *change)
 static bool
 is_fit_to_grow(const StoreVersion *v)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	uint32_t	nvoters = member_count(v, 0).voters;
 	uint32_t	nconnected = 0;
 
@@ -295,7 +295,7 @@ is_caught_up(uint64_t id)
 static bool
 raft_has_followed(const LogOp *op)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	const MemberStatus *member = member_status(op->change.id);
 
 	switch (op->kind)
@@ -316,7 +316,7 @@ raft_has_followed(const LogOp *op)
 /* ---- small parts ---- */
 
 static void
-put_answer(Buf *out, const LogOp *op)
+put_response(Buf *out, const LogOp *op)
 {
 	bool		is_add = op->kind == LOGOP_MEMBER_ADD;
 	MemberInfo	added = {

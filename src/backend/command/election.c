@@ -50,7 +50,7 @@ static ReqResult change_own(Request *req, const V3electionpb__LeaderKey *leader,
 static ReqResult on_proclaimed(Request *req, const Completion *done);
 static ReqResult on_resigned(Request *req, const Completion *done);
 static ReqResult leader_at_point(Request *req);
-static ErrCode leader_answer(Request *req, const StoreVersion *v);
+static ErrCode leader_response(Request *req, const StoreVersion *v);
 static ReqResult observe_at_point(Request *req);
 static ReqResult observe_on_writable(Request *req);
 static void observe_event(Observer *o, const StoreVersion *v,
@@ -78,7 +78,7 @@ ReqResult
 command_campaign(Request *req)
 {
 	const V3electionpb__CampaignRequest *message = req->message;
-	ContendAsk	ask = {
+	MutexRequest	ask = {
 		.name = pb_bytes(message->name),
 		.lease = message->lease,
 		.value = pb_bytes(message->value),
@@ -86,7 +86,7 @@ command_campaign(Request *req)
 		.held = elected,
 	};
 
-	return contend(req, &ask);
+	return mutex_acquire(req, &ask);
 }
 
 /* Write the LeaderKey to the answer of Campaign. */
@@ -199,17 +199,17 @@ leader_at_point(Request *req)
 	KeyRange   *range = mcx_alloc(req->mcx, sizeof(*range));
 	AccessList	access;
 
-	*range = contend_range(req->mcx, pb_bytes(message->name));
+	*range = mutex_range(req->mcx, pb_bytes(message->name));
 	req->handler.state = range;
-	access_init(&access, req->mcx);
-	access_add_range(&access, NEED_READ, range);
-	return answer_pinned(req, &access, leader_answer);
+	required_init(&access, req->mcx);
+	required_add_range(&access, NEED_READ, range);
+	return readpinned_run(req, &access, leader_response);
 }
 
 static ErrCode
-leader_answer(Request *req, const StoreVersion *v)
+leader_response(Request *req, const StoreVersion *v)
 {
-	const KvVersion *kv = contend_first(v, req->handler.state, 0);
+	const KvVersion *kv = mutex_first_waiter(v, req->handler.state, 0);
 
 	Assert(req->handler.state != NULL);
 	if (kv == NULL)
@@ -241,20 +241,20 @@ observe_at_point(Request *req)
 
 	o->req = req;
 	buf_init(&o->leader, req->mcx);
-	o->range = contend_range(req->mcx, pb_bytes(message->name));
+	o->range = mutex_range(req->mcx, pb_bytes(message->name));
 	o->watch.ops = &observe_ops;
 	o->watch.owner = o;
 	o->watch.range = o->range;
 	o->watch.start_revision = v->kv_revision + 1;
-	access_init(&access, req->mcx);
-	access_add_range(&access, NEED_READ, &o->range);
+	required_init(&access, req->mcx);
+	required_add_range(&access, NEED_READ, &o->range);
 	error = request_authorize(req, v, &access);
 	if (error == ERR_NONE)
 	{
 		req->handler.state = o;
 		req->handler.on_writable = observe_on_writable;
 		mcx_on_reset(req->mcx, on_observer_gone, o);
-		observe_leader(o, v, contend_first(v, &o->range, 0));
+		observe_leader(o, v, mutex_first_waiter(v, &o->range, 0));
 		watch_start(&o->watch, v);
 	}
 	store_unpin();
@@ -293,7 +293,7 @@ observe_event(Observer *o, const StoreVersion *v, const KvVersion *kv)
 			kv->mod_revision;
 
 		o->created = 0;
-		observe_leader(o, v, contend_first(v, &o->range, revision));
+		observe_leader(o, v, mutex_first_waiter(v, &o->range, revision));
 	}
 }
 

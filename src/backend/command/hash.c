@@ -84,12 +84,12 @@ hash_begin(Request *req, int64_t revision, bool keys_only)
 	ErrCode		error;
 
 	mcx_on_reset(req->mcx, hash_end, state);
-	access_init(&access, req->mcx);
-	access_add_name(&access, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_STATUS));
+	required_init(&access, req->mcx);
+	required_add_name(&access, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_STATUS));
 	if (keys_only)
-		access_add_range(&access, NEED_READ, &all_keys);
+		required_add_range(&access, NEED_READ, &all_keys);
 	else
-		access_add_name(&access, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT));
+		required_add_name(&access, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT));
 	error = request_authorize(req, v, &access);
 	if (error == ERR_NONE)
 		error = check_revision(v, revision);
@@ -135,8 +135,8 @@ hash_slice(Request *req)
 	SnapRecord	record;
 	size_t		bytes = 0;
 
-	if (store_hold_is_recalled(&state->hold))
-		return request_fail(req, ERR_VERSION_RECALLED);
+	if (store_hold_is_too_old(&state->hold))
+		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
 	for (uint32_t n = 0; n < SLICE_RECORDS && bytes < SLICE_BYTES; n++)
 	{
 		if (!snapshot_walk_next(&state->walk, &record))

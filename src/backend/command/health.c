@@ -35,20 +35,20 @@ enum
 };
 
 static ReqResult read_at_point(Request *req);
-static ErrCode read_answer(Request *req, const StoreVersion *v);
-static ErrCode check_answer(Request *req, const StoreVersion *v);
-static ErrCode list_answer(Request *req, const StoreVersion *v);
+static ErrCode read_response(Request *req, const StoreVersion *v);
+static ErrCode check_response(Request *req, const StoreVersion *v);
+static ErrCode list_response(Request *req, const StoreVersion *v);
 
 ReqResult
 command_health_check(Request *req)
 {
-	return answer_pinned_need(req, NEED_NOBODY, BYTES_EMPTY, check_answer);
+	return readpinned_run_need(req, NEED_NOBODY, BYTES_EMPTY, check_response);
 }
 
 ReqResult
 command_health_list(Request *req)
 {
-	return answer_pinned_need(req, NEED_NOBODY, BYTES_EMPTY, list_answer);
+	return readpinned_run_need(req, NEED_NOBODY, BYTES_EMPTY, list_response);
 }
 
 /* For the page /readyz: does the raft worker answer a linearizable read? */
@@ -71,8 +71,8 @@ command_health_watch(Request *req)
 	ErrCode		error;
 	Buf			fields;
 
-	access_init(&access, req->mcx);
-	access_add(&access, NEED_NOBODY);
+	required_init(&access, req->mcx);
+	required_add(&access, NEED_NOBODY);
 	error = request_authorize(req, store_pin(), &access);
 	store_unpin();
 	if (error != ERR_NONE)
@@ -87,21 +87,21 @@ command_health_watch(Request *req)
 static ReqResult
 read_at_point(Request *req)
 {
-	return answer_pinned_need(req, NEED_NOBODY, BYTES_EMPTY, read_answer);
+	return readpinned_run_need(req, NEED_NOBODY, BYTES_EMPTY, read_response);
 }
 
 /*
  * The answer has no fields: a pinned version after the barrier is proof enough.
  */
 static ErrCode
-read_answer(Request *req, const StoreVersion *v)
+read_response(Request *req, const StoreVersion *v)
 {
 	return ERR_NONE;
 }
 
 /* Only the empty service name, the server as a whole, is known. */
 static ErrCode
-check_answer(Request *req, const StoreVersion *v)
+check_response(Request *req, const StoreVersion *v)
 {
 	const Grpc__Health__V1__HealthCheckRequest *message = req->message;
 
@@ -112,7 +112,7 @@ check_answer(Request *req, const StoreVersion *v)
 }
 
 static ErrCode
-list_answer(Request *req, const StoreVersion *v)
+list_response(Request *req, const StoreVersion *v)
 {
 	Buf			status;
 	Buf			entry;

@@ -31,10 +31,10 @@
 static ReqResult compact_applied(Request *req, const Completion *done);
 static ReqResult compact_look(Request *req);
 static ReqResult range_at_point(Request *req);
-static ErrCode range_answer(Request *req, const StoreVersion *v);
+static ErrCode range_response(Request *req, const StoreVersion *v);
 static ReqResult txn_at_point(Request *req);
-static ErrCode txn_answer(Request *req, const StoreVersion *v);
-static ReqResult read_kvop(Request *req, AnswerFn answer);
+static ErrCode txn_response(Request *req, const StoreVersion *v);
+static ReqResult read_kvop(Request *req, ReadPinnedFn answer);
 static ReqResult txn_propose(Request *req, const TxnOp *txn);
 
 ReqResult
@@ -86,7 +86,7 @@ command_txn(Request *req)
 									  req->mcx, &op->txn);
 
 	if (error == ERR_NONE)
-		error = kvrequest_check_duplicates(&op->txn);
+		error = txndup_check(&op->txn);
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	if (!mvcc_txn_is_readonly(&op->txn))
@@ -134,7 +134,7 @@ compact_look(Request *req)
 	const Etcdserverpb__CompactionRequest *message = req->message;
 	int64_t		revision = message->revision > 0 ? message->revision : 1;
 
-	if (atomic_load(&store_raft_status()->removed_revision) >= revision)
+	if (atomic_load(&raftstatus_get()->removed_revision) >= revision)
 		return REQ_DONE;
 	return request_wait_until(req, clock_monotonic_ms() + REMOVAL_POLL_MS,
 							  compact_look);
@@ -143,32 +143,32 @@ compact_look(Request *req)
 static ReqResult
 range_at_point(Request *req)
 {
-	return read_kvop(req, range_answer);
+	return read_kvop(req, range_response);
 }
 
 static ErrCode
-range_answer(Request *req, const StoreVersion *v)
+range_response(Request *req, const StoreVersion *v)
 {
 	const KvOp *op = req->handler.state;
 
 	Assert(op->kind == KVOP_RANGE);
 	counter_add(COUNTER_RANGES, 1);
-	return mvcc_range(v, &op->range, answer_deadline_ms(req), req->mcx,
+	return mvcc_range(v, &op->range, readpinned_deadline_ms(req), req->mcx,
 					  &req->response.body);
 }
 
 static ReqResult
 txn_at_point(Request *req)
 {
-	return read_kvop(req, txn_answer);
+	return read_kvop(req, txn_response);
 }
 
 static ErrCode
-txn_answer(Request *req, const StoreVersion *v)
+txn_response(Request *req, const StoreVersion *v)
 {
 	const KvOp *op = req->handler.state;
 	MvccCounts	counts = {0};
-	ErrCode		error = mvcc_txn_readonly(v, &op->txn, answer_deadline_ms(req),
+	ErrCode		error = mvcc_txn_readonly(v, &op->txn, readpinned_deadline_ms(req),
 										  req->mcx, &req->response.body, &counts);
 
 	Assert(op->kind == KVOP_TXN);
@@ -181,14 +181,14 @@ txn_answer(Request *req, const StoreVersion *v)
  * Check the rights that the operation in handler_state needs, and execute it.
  */
 static ReqResult
-read_kvop(Request *req, AnswerFn answer)
+read_kvop(Request *req, ReadPinnedFn answer)
 {
 	AccessList	access;
 
 	Assert(req->handler.state != NULL);
-	access_init(&access, req->mcx);
-	access_add_kvop(&access, req->handler.state);
-	return answer_pinned(req, &access, answer);
+	required_init(&access, req->mcx);
+	required_add_kvop(&access, req->handler.state);
+	return readpinned_run(req, &access, answer);
 }
 
 static ReqResult

@@ -36,6 +36,6 @@ extern ErrCode kvrequest_txn(const Etcdserverpb__TxnRequest *message,
  * ERR_DUPLICATE_KEY if a branch of the transaction puts a key twice, or puts
  * and deletes the same key (txndup.c).
  */
-extern ErrCode kvrequest_check_duplicates(const TxnOp *txn);
+extern ErrCode txndup_check(const TxnOp *txn);
 
 #endif							/* COMMAND_KVREQUEST_H */

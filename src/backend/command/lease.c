@@ -58,10 +58,10 @@ typedef struct Listed
 static ReqResult grant_propose(Request *req);
 static ReqResult on_granted(Request *req, const Completion *done);
 static ReqResult time_to_live_at_point(Request *req);
-static ErrCode time_to_live_answer(Request *req, const StoreVersion *v);
+static ErrCode time_to_live_response(Request *req, const StoreVersion *v);
 static ReqResult leases_at_point(Request *req);
 static bool is_hidden(const StoreVersion *v, const Identity *identity, const LeaseEntry *lease);
-static ErrCode leases_answer(Request *req, const StoreVersion *v);
+static ErrCode leases_response(Request *req, const StoreVersion *v);
 static int	compare_listed(const void *a, const void *b);
 
 int64_t
@@ -93,7 +93,7 @@ command_lease_grant(Request *req)
 {
 	const Etcdserverpb__LeaseGrantRequest *message = req->message;
 	Grant	   *grant = mcx_alloc0(req->mcx, sizeof(*grant));
-	ErrCode		error = answer_check_need(req, NEED_IDENTITY, BYTES_EMPTY);
+	ErrCode		error = readpinned_check_need(req, NEED_IDENTITY, BYTES_EMPTY);
 
 	if (error == ERR_NONE && message->ttl > LEASE_MAX_TTL_SEC)
 		error = ERR_LEASE_TTL_TOO_LARGE;
@@ -128,7 +128,7 @@ command_lease_time_to_live(Request *req)
 ReqResult
 command_lease_leases(Request *req)
 {
-	if (atomic_load(&store_raft_status()->leader_id) == 0)
+	if (atomic_load(&raftstatus_get()->leader_id) == 0)
 		return leases_at_point(req);
 	return request_read_barrier(req, leases_at_point);
 }
@@ -177,16 +177,16 @@ time_to_live_at_point(Request *req)
 	const Etcdserverpb__LeaseTimeToLiveRequest *message = req->message;
 	AccessList	access;
 
-	access_init(&access, req->mcx);
-	access_add(&access, NEED_IDENTITY);
+	required_init(&access, req->mcx);
+	required_add(&access, NEED_IDENTITY);
 	if (message->keys)
-		access_add_lease(&access, NEED_LEASE_READ, message->id);
-	return answer_pinned(req, &access, time_to_live_answer);
+		required_add_lease(&access, NEED_LEASE_READ, message->id);
+	return readpinned_run(req, &access, time_to_live_response);
 }
 
 /* An unknown lease is no error, but has a time of -1. */
 static ErrCode
-time_to_live_answer(Request *req, const StoreVersion *v)
+time_to_live_response(Request *req, const StoreVersion *v)
 {
 	const Etcdserverpb__LeaseTimeToLiveRequest *message = req->message;
 	const LeaseEntry *lease = lease_find(v, message->id);
@@ -216,10 +216,10 @@ leases_at_point(Request *req)
 {
 	AccessList	access;
 
-	access_init(&access, req->mcx);
-	access_add(&access, NEED_IDENTITY);
-	access_add(&access, NEED_EVERY_LEASE_READ);
-	return answer_pinned(req, &access, leases_answer);
+	required_init(&access, req->mcx);
+	required_add(&access, NEED_IDENTITY);
+	required_add(&access, NEED_EVERY_LEASE_READ);
+	return readpinned_run(req, &access, leases_response);
 }
 
 /* Every user who knows its id could revoke a lease without keys. */
@@ -236,7 +236,7 @@ is_hidden(const StoreVersion *v, const Identity *identity, const LeaseEntry *lea
 
 /* The lease that expires first comes first. */
 static ErrCode
-leases_answer(Request *req, const StoreVersion *v)
+leases_response(Request *req, const StoreVersion *v)
 {
 	Listed	   *listed = mcx_alloc(req->mcx,
 								   v->leases.nitems * sizeof(*listed));

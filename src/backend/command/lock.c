@@ -26,7 +26,7 @@ ReqResult
 command_lock(Request *req)
 {
 	const V3lockpb__LockRequest *message = req->message;
-	ContendAsk	ask = {
+	MutexRequest	ask = {
 		.name = pb_bytes(message->name),
 		.lease = message->lease,
 		.keeps_value = true,
@@ -34,7 +34,7 @@ command_lock(Request *req)
 		.held = locked,
 	};
 
-	return contend(req, &ask);
+	return mutex_acquire(req, &ask);
 }
 
 /* Unlocking a key that does not exist succeeds, as in etcd. */

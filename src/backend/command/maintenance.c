@@ -45,20 +45,20 @@ enum
 
 static ReqResult defragment_begun(Request *req, const Completion *done);
 static ReqResult defragment_look(Request *req);
-static ErrCode status_answer(Request *req, const StoreVersion *v);
+static ErrCode status_response(Request *req, const StoreVersion *v);
 static void put_alarm_errors(Buf *out, const StoreVersion *v);
 static void put_peer_errors(Buf *out, const RaftStatus *status);
 static ErrCode alarm_list(Request *req, const StoreVersion *v);
 static ReqResult transfer_begun(Request *req, const Completion *done);
 static ReqResult transfer_look(Request *req);
 static ErrCode downgrade(Request *req, const StoreVersion *v);
-static bool version_is_sound(const char *version);
+static bool version_is_valid(const char *version);
 
 /* Reports the state of this member, so it needs no linearizable point. */
 ReqResult
 command_status(Request *req)
 {
-	return answer_pinned_need(req, NEED_IDENTITY, BYTES_EMPTY, status_answer);
+	return readpinned_run_need(req, NEED_IDENTITY, BYTES_EMPTY, status_response);
 }
 
 /* List the active alarms that this member knows. */
@@ -97,7 +97,7 @@ command_alarm(Request *req)
 	switch ((int) message->action)
 	{
 		case ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET:
-			return answer_pinned_need(req, NEED_ANY_NAME, BYTES_EMPTY,
+			return readpinned_run_need(req, NEED_ANY_NAME, BYTES_EMPTY,
 									  alarm_list);
 		case ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE:
 		case ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE:
@@ -115,7 +115,7 @@ command_alarm(Request *req)
 ReqResult
 command_defragment(Request *req)
 {
-	ErrCode		error = answer_check_need(req, NEED_ROLE_OR_ADMIN,
+	ErrCode		error = readpinned_check_need(req, NEED_ROLE_OR_ADMIN,
 										  BYTES_LITERAL(AUTH_ROLE_COMPACT));
 
 	if (error != ERR_NONE)
@@ -143,7 +143,7 @@ defragment_look(Request *req)
 {
 	const uint64_t *ticket = req->handler.state;
 
-	if (atomic_load(&store_raft_status()->defragmented) >= *ticket)
+	if (atomic_load(&raftstatus_get()->defragmented) >= *ticket)
 		return REQ_DONE;
 	return request_wait_until(req, clock_monotonic_ms() + DEFRAGMENT_POLL_MS,
 							  defragment_look);
@@ -154,9 +154,9 @@ ReqResult
 command_move_leader(Request *req)
 {
 	const Etcdserverpb__MoveLeaderRequest *message = req->message;
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	uint64_t	own_id = atomic_load(&status->member_id);
-	ErrCode		error = answer_check_need(req, NEED_ADMIN, BYTES_EMPTY);
+	ErrCode		error = readpinned_check_need(req, NEED_ADMIN, BYTES_EMPTY);
 	Buf			target;
 
 	if (error != ERR_NONE)
@@ -187,7 +187,7 @@ transfer_look(Request *req)
 	const Etcdserverpb__MoveLeaderRequest *message = req->message;
 	int64_t		now_ms = clock_monotonic_ms();
 
-	if (atomic_load(&store_raft_status()->leader_id) == message->targetid)
+	if (atomic_load(&raftstatus_get()->leader_id) == message->targetid)
 		return REQ_DONE;
 	if (now_ms >= req->started_ms + guc_request_timeout_ms())
 		return request_fail(req, ERR_TIMEOUT_LEADER_TRANSFER);
@@ -201,7 +201,7 @@ transfer_look(Request *req)
 ReqResult
 command_downgrade(Request *req)
 {
-	return answer_pinned_need(req, NEED_ADMIN, BYTES_EMPTY, downgrade);
+	return readpinned_run_need(req, NEED_ADMIN, BYTES_EMPTY, downgrade);
 }
 
 static ErrCode
@@ -213,7 +213,7 @@ downgrade(Request *req, const StoreVersion *v)
 	{
 		case ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__VALIDATE:
 		case ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__ENABLE:
-			return version_is_sound(message->version) ?
+			return version_is_valid(message->version) ?
 				ERR_INVALID_DOWNGRADE_TARGET_VERSION :
 				ERR_WRONG_DOWNGRADE_VERSION_FORMAT;
 		case ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__CANCEL:
@@ -228,7 +228,7 @@ downgrade(Request *req, const StoreVersion *v)
  * patch.
  */
 static bool
-version_is_sound(const char *version)
+version_is_valid(const char *version)
 {
 	int			nparts = 0;
 
@@ -295,9 +295,9 @@ put_peer_errors(Buf *out, const RaftStatus *status)
 }
 
 static ErrCode
-status_answer(Request *req, const StoreVersion *v)
+status_response(Request *req, const StoreVersion *v)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	uint64_t	leader = atomic_load(&status->leader_id);
 	Buf		   *out = &req->response.body;
 

@@ -29,7 +29,7 @@ enum
 };
 
 static ReqResult list_at_point(Request *req);
-static ErrCode list_answer(Request *req, const StoreVersion *v);
+static ErrCode list_response(Request *req, const StoreVersion *v);
 static void put_urls(Buf *out, unsigned field, Bytes urls);
 
 /*
@@ -79,11 +79,11 @@ memberlist_put_all(Buf *out, unsigned field, const StoreVersion *v)
 static ReqResult
 list_at_point(Request *req)
 {
-	return answer_pinned_need(req, NEED_IDENTITY, BYTES_EMPTY, list_answer);
+	return readpinned_run_need(req, NEED_IDENTITY, BYTES_EMPTY, list_response);
 }
 
 static ErrCode
-list_answer(Request *req, const StoreVersion *v)
+list_response(Request *req, const StoreVersion *v)
 {
 	memberlist_put_all(&req->response.body, LIST_MEMBERS, v);
 	return ERR_NONE;

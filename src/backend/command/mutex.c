@@ -53,7 +53,7 @@
 typedef struct Contender
 {
 	Request    *req;
-	ContendAsk	ask;
+	MutexRequest	ask;
 	Bytes		key;			/* the client's key */
 	KeyRange	range;			/* all keys of the name */
 	AccessList	access;			/* rights that look() needs */
@@ -118,7 +118,7 @@ static const RequestOps withdraw_ops = {
 
 /* Check the rights first, so that no lease is granted in vain. */
 ReqResult
-contend(Request *req, const ContendAsk *ask)
+mutex_acquire(Request *req, const MutexRequest *ask)
 {
 	Contender  *c = mcx_alloc0(req->mcx, sizeof(*c));
 	LogOp		op = {.kind = LOGOP_TXN};
@@ -129,9 +129,9 @@ contend(Request *req, const ContendAsk *ask)
 	buf_init(&c->blocker_key, req->mcx);
 	c->own.ops = c->blocker.ops = &watch_ops;
 	c->own.owner = c->blocker.owner = c;
-	c->range = contend_range(req->mcx, ask->name);
-	access_init(&c->access, req->mcx);
-	access_add_range(&c->access, NEED_READ, &c->range);
+	c->range = mutex_range(req->mcx, ask->name);
+	required_init(&c->access, req->mcx);
+	required_add_range(&c->access, NEED_READ, &c->range);
 	req->handler.state = c;
 	make_key(c);
 	op.txn = *put_txn(c, 0);
@@ -143,7 +143,7 @@ contend(Request *req, const ContendAsk *ask)
 }
 
 KeyRange
-contend_range(MemContext *mcx, Bytes name)
+mutex_range(MemContext *mcx, Bytes name)
 {
 	uint8_t    *begin = mcx_alloc(mcx, name.len + 1);
 	uint8_t    *end = mcx_alloc(mcx, name.len + 1);
@@ -161,7 +161,7 @@ contend_range(MemContext *mcx, Bytes name)
 }
 
 const KvVersion *
-contend_first(const StoreVersion *v, const KeyRange *range, int64_t revision)
+mutex_first_waiter(const StoreVersion *v, const KeyRange *range, int64_t revision)
 {
 	const KvVersion *first = NULL;
 	CowCursor	cursor;
@@ -523,7 +523,7 @@ make_heir(Request *req)
 
 	copy->req = heir;
 	copy->ask.lease = c->ask.lease;
-	copy->range = contend_range(heir->mcx, c->ask.name);
+	copy->range = mutex_range(heir->mcx, c->ask.name);
 	make_key(copy);
 	heir->handler.state = copy;
 	heir->wait.on_completion = on_inherited_put;

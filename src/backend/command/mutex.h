@@ -17,36 +17,36 @@
  * Called once, when the client's key is the first.  Writes the fields of the
  * response to req->response.body.  `own` is valid during the call.
  */
-typedef void (*ContendHeldFn) (Request *req, const StoreVersion *v,
+typedef void (*MutexHeldFn) (Request *req, const StoreVersion *v,
 							   const KvVersion *own);
 
-typedef struct ContendAsk
+typedef struct MutexRequest
 {
 	Bytes		name;			/* lives as long as the request, like value */
 	int64_t		lease;			/* 0: a lease of 60 s is granted */
 	Bytes		value;
 	bool		keeps_value;	/* do not change the value of an existing key */
 	ErrCode		expired;		/* the error if the key is deleted meanwhile */
-	ContendHeldFn held;
-} ContendAsk;
+	MutexHeldFn held;
+} MutexRequest;
 
 /*
  * Create the client's key, and wait until it is the first.  If the request ends
  * before that, for whatever reason, the key is deleted again.
  */
-extern ReqResult contend(Request *req, const ContendAsk *ask);
+extern ReqResult mutex_acquire(Request *req, const MutexRequest *ask);
 
 /*
  * The range of all keys that begin with "name/".  Its bytes are allocated in
  * mcx.
  */
-extern KeyRange contend_range(MemContext *mcx, Bytes name);
+extern KeyRange mutex_range(MemContext *mcx, Bytes name);
 
 /*
  * The key in the range that was created first, at a revision (0: the newest).
  * NULL if the range was empty.
  */
-extern const KvVersion *contend_first(const StoreVersion *v,
+extern const KvVersion *mutex_first_waiter(const StoreVersion *v,
 									  const KeyRange *range, int64_t revision);
 
 #endif							/* COMMAND_MUTEX_H */

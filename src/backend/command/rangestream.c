@@ -14,7 +14,7 @@
  * Each following one has twice or half as many, so that the size of messages
  * approaches max_request_bytes, as in etcd 3.7.  A held version keeps old data
  * in memory, so the stream ends if the client reads too slowly
- * (answer_is_too_slow()), or if the raft worker recalls the version.
+ * (readpinned_is_too_slow()), or if the raft worker recalls the version.
  *
  * A sort target without an order sorts in ascending order, as it does in Range.
  * etcd sorts each chunk by itself, and may then leave out keys or send them
@@ -114,8 +114,8 @@ range_begin(Request *req)
 	AccessList	access;
 	ErrCode		error;
 
-	access_init(&access, req->mcx);
-	access_add_kvop(&access, &op);
+	required_init(&access, req->mcx);
+	required_add_kvop(&access, &op);
 	error = request_authorize(req, v, &access);
 	if (error == ERR_NONE && state->op.revision > v->kv_revision)
 		error = ERR_FUTURE_REV;
@@ -151,9 +151,9 @@ range_slice(Request *req)
 	ErrCode		error;
 
 	Assert(state->began_ms > 0 && state->hold.version != NULL);
-	if (store_hold_is_recalled(&state->hold))
-		return request_fail(req, ERR_VERSION_RECALLED);
-	if (answer_is_too_slow(req, state->began_ms, state->sent_bytes, &taken))
+	if (store_hold_is_too_old(&state->hold))
+		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
+	if (readpinned_is_too_slow(req, state->began_ms, state->sent_bytes, &taken))
 		return request_fail(req, ERR_SNAPSHOT_TOO_OLD);
 	while (!state->is_over && bytes < SLICE_BYTES)
 	{
@@ -193,7 +193,7 @@ read_chunk(RangeStream *state)
 	Assert(!state->is_over && state->left > 0);
 	state->chunk.len = 0;
 	error = mvcc_range_part(state->hold.version, &state->op, &state->part, n,
-							clock_monotonic_ms() + guc_snapshot_max_age,
+							clock_monotonic_ms() + guc_read_snapshot_max_age,
 							&state->chunk);
 	if (error != ERR_NONE)
 		return error;
@@ -214,7 +214,7 @@ count_rest(RangeStream *state)
 	ErrCode		error = mvcc_range_part(state->hold.version, &state->op,
 										&state->part, SLICE_COUNT,
 										clock_monotonic_ms() +
-										guc_snapshot_max_age, NULL);
+										guc_read_snapshot_max_age, NULL);
 
 	state->count += state->part.nkeys;
 	return error;

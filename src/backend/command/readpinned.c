@@ -13,10 +13,10 @@
 #include "request/handler.h"
 
 /* most answers fit, and then their buffer never moves */
-#define USUAL_ANSWER_BYTES 1024
+#define USUAL_RESPONSE_BYTES 1024
 
 ReqResult
-answer_pinned(Request *req, const AccessList *access, AnswerFn answer)
+readpinned_run(Request *req, const AccessList *access, ReadPinnedFn answer)
 {
 	const StoreVersion *v = store_pin();
 	ErrCode		error = request_authorize(req, v, access);
@@ -26,7 +26,7 @@ answer_pinned(Request *req, const AccessList *access, AnswerFn answer)
 	if (error == ERR_NONE)
 	{
 		req->response.header_revision = v->kv_revision;
-		(void) buf_reserve(&req->response.body, USUAL_ANSWER_BYTES);
+		(void) buf_reserve(&req->response.body, USUAL_RESPONSE_BYTES);
 		error = answer(req, v);
 	}
 	store_unpin();
@@ -34,36 +34,36 @@ answer_pinned(Request *req, const AccessList *access, AnswerFn answer)
 }
 
 ReqResult
-answer_pinned_need(Request *req, AccessNeed need, Bytes name, AnswerFn answer)
+readpinned_run_need(Request *req, AccessNeed need, Bytes name, ReadPinnedFn answer)
 {
 	AccessList	access;
 
-	access_init(&access, req->mcx);
+	required_init(&access, req->mcx);
 	if (need == NEED_SELF_OR_ADMIN || need == NEED_ROLE_OR_ADMIN)
-		access_add_name(&access, need, name);
+		required_add_name(&access, need, name);
 	else
-		access_add(&access, need);
-	return answer_pinned(req, &access, answer);
+		required_add(&access, need);
+	return readpinned_run(req, &access, answer);
 }
 
 ErrCode
-answer_check_need(Request *req, AccessNeed need, Bytes name)
+readpinned_check_need(Request *req, AccessNeed need, Bytes name)
 {
 	const StoreVersion *v = store_pin();
 	AccessList	access;
 	ErrCode		error;
 
-	access_init(&access, req->mcx);
-	access_add_name(&access, need, name);
+	required_init(&access, req->mcx);
+	required_add_name(&access, need, name);
 	error = request_authorize(req, v, &access);
 	store_unpin();
 	return error;
 }
 
 int64_t
-answer_deadline_ms(const Request *req)
+readpinned_deadline_ms(const Request *req)
 {
-	int64_t		deadline = clock_coarse_ms() + guc_snapshot_max_age;
+	int64_t		deadline = clock_coarse_ms() + guc_read_snapshot_max_age;
 
 	if (req->protocol.deadline_ms > 0 && req->protocol.deadline_ms < deadline)
 		return req->protocol.deadline_ms;
@@ -71,10 +71,10 @@ answer_deadline_ms(const Request *req)
 }
 
 bool
-answer_is_too_slow(const Request *req, int64_t began_ms, uint64_t sent_bytes,
+readpinned_is_too_slow(const Request *req, int64_t began_ms, uint64_t sent_bytes,
 				   uint64_t *taken)
 {
-	int64_t		due_ms = clock_monotonic_ms() - began_ms - guc_snapshot_max_age;
+	int64_t		due_ms = clock_monotonic_ms() - began_ms - guc_read_snapshot_max_age;
 	uint64_t	backlog = req->protocol.ops->backlog(req);
 
 	Assert(began_ms > 0);

@@ -9,42 +9,42 @@
 #include "storage/cow/store.h"
 
 /* Writes the fields of the response to req->response.body, from the pinned version v. */
-typedef ErrCode (*AnswerFn) (Request *req, const StoreVersion *v);
+typedef ErrCode (*ReadPinnedFn) (Request *req, const StoreVersion *v);
 
 /*
  * Check the client's rights and call `answer`, both on the same pinned version.
  * The header of the response gets the revision of that version.
  */
-extern ReqResult answer_pinned(Request *req, const AccessList *access,
-							   AnswerFn answer);
+extern ReqResult readpinned_run(Request *req, const AccessList *access,
+							   ReadPinnedFn answer);
 
 /*
  * The same for a single need.  `name` is the user or role for
  * NEED_SELF_OR_ADMIN and NEED_ROLE_OR_ADMIN, otherwise it is not used.
  */
-extern ReqResult answer_pinned_need(Request *req, AccessNeed need, Bytes name,
-									AnswerFn answer);
+extern ReqResult readpinned_run_need(Request *req, AccessNeed need, Bytes name,
+									ReadPinnedFn answer);
 
 /*
  * Check one right on the current version, for handlers that do not answer from
- * the store.  name: see answer_pinned_need().
+ * the store.  name: see readpinned_run_need().
  */
-extern ErrCode answer_check_need(Request *req, AccessNeed need, Bytes name);
+extern ErrCode readpinned_check_need(Request *req, AccessNeed need, Bytes name);
 
 /*
  * When a read must end (CLOCK_MONOTONIC): at the client's deadline, or after
- * snapshot_max_age, because a pinned version keeps old data in memory.
+ * read_snapshot_max_age, because a pinned version keeps old data in memory.
  */
-extern int64_t answer_deadline_ms(const Request *req);
+extern int64_t readpinned_deadline_ms(const Request *req);
 
 /*
  * Does the client of a stream read too slowly?  The stream holds an old
  * version, which must not stay in memory without limit.  So from
- * snapshot_max_age after began_ms (CLOCK_MONOTONIC) the client must read
+ * read_snapshot_max_age after began_ms (CLOCK_MONOTONIC) the client must read
  * snapshot_min_rate bytes per second.  *taken is set to the part of sent_bytes
  * that has left this process.
  */
-extern bool answer_is_too_slow(const Request *req, int64_t began_ms,
+extern bool readpinned_is_too_slow(const Request *req, int64_t began_ms,
 							   uint64_t sent_bytes, uint64_t *taken);
 
 #endif							/* COMMAND_READPINNED_H */

@@ -15,7 +15,7 @@
  * of them.
  *
  * A held version keeps old data in memory, so the stream ends if the client
- * reads too slowly (answer_is_too_slow()).  A large snapshot gets the time that
+ * reads too slowly (readpinned_is_too_slow()).  A large snapshot gets the time that
  * it needs, unless the raft worker recalls the version.
  */
 #include "server.h"
@@ -74,7 +74,7 @@ typedef struct SendState
 } SendState;
 
 static ReqResult ask_hashes(Request *req);
-static ReqResult on_hashes(Request *req, const Verdict *verdict);
+static ReqResult on_hashes(Request *req, const AuthReply *reply);
 static ReqResult measure_slice(Request *req);
 static ReqResult send_begin(Request *req);
 static ReqResult send_slice(Request *req);
@@ -96,7 +96,7 @@ command_snapshot(Request *req)
 {
 	SendState  *state = mcx_alloc0(req->mcx, sizeof(*state));
 	const StoreVersion *v = store_hold(&state->hold);
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	AccessList	access;
 	ErrCode		error;
 
@@ -104,8 +104,8 @@ command_snapshot(Request *req)
 	buf_init(&state->made, NULL);
 	mcx_on_reset(req->mcx, snapshot_end, state);
 	req->handler.state = state;
-	access_init(&access, req->mcx);
-	access_add_name(&access, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT));
+	required_init(&access, req->mcx);
+	required_add_name(&access, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT));
 	error = request_authorize(req, v, &access);
 	if (error != ERR_NONE)
 	{
@@ -137,12 +137,12 @@ static ReqResult
 ask_hashes(Request *req)
 {
 	SendState  *state = req->handler.state;
-	Inquiry		inquiry = {.kind = INQUIRY_STORED_HASHES};
+	AuthRequest		authreq = {.kind = AUTHREQ_STORED_HASHES};
 	Buf			list;
 	ReqResult	result;
 
-	if (store_hold_is_recalled(&state->hold))
-		return request_fail(req, ERR_VERSION_RECALLED);
+	if (store_hold_is_too_old(&state->hold))
+		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
 	if (state->user == NULL)
 	{
 		file_begin(state);
@@ -156,8 +156,8 @@ ask_hashes(Request *req)
 
 		hashcipher_list_add(&list, user->phc_nonce, user_encrypted_phc(user));
 	}
-	inquiry.secret = buf_bytes(&list);
-	result = request_consult(req, &inquiry, on_hashes);
+	authreq.secret = buf_bytes(&list);
+	result = request_call_service(req, &authreq, on_hashes);
 	buf_free(&list);
 	return result;
 }
@@ -167,13 +167,13 @@ ask_hashes(Request *req)
  * more.
  */
 static ReqResult
-on_hashes(Request *req, const Verdict *verdict)
+on_hashes(Request *req, const AuthReply *reply)
 {
 	SendState  *state = req->handler.state;
 
-	if (verdict->error != ERR_NONE)
-		return request_fail(req, verdict->error);
-	buf_append(&state->hashes, verdict->text.data, verdict->text.len);
+	if (reply->error != ERR_NONE)
+		return request_fail(req, reply->error);
+	buf_append(&state->hashes, reply->text.data, reply->text.len);
 	return ask_hashes(req);
 }
 
@@ -184,8 +184,8 @@ measure_slice(Request *req)
 	SendState  *state = req->handler.state;
 
 	Assert(state->began_ms == 0 && state->sent_bytes == 0);
-	if (store_hold_is_recalled(&state->hold))
-		return request_fail(req, ERR_VERSION_RECALLED);
+	if (store_hold_is_too_old(&state->hold))
+		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
 	for (size_t done = 0; done < SLICE_BYTES && !state->is_complete;)
 	{
 		file_make(state, SLICE_RECORDS / 4);
@@ -222,8 +222,8 @@ send_slice(Request *req)
 	uint64_t	until = state->sent_bytes + SLICE_BYTES;
 
 	Assert(state->began_ms > 0);
-	if (store_hold_is_recalled(&state->hold))
-		return request_fail(req, ERR_VERSION_RECALLED);
+	if (store_hold_is_too_old(&state->hold))
+		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
 	if (is_too_slow(req))
 		return request_fail(req, ERR_SNAPSHOT_TOO_OLD);
 	while (request_may_send(req))
@@ -363,7 +363,7 @@ is_too_slow(const Request *req)
 	const SendState *state = req->handler.state;
 	uint64_t	taken;
 
-	if (!answer_is_too_slow(req, state->began_ms, state->sent_bytes, &taken))
+	if (!readpinned_is_too_slow(req, state->began_ms, state->sent_bytes, &taken))
 		return false;
 	elog_warning("snapshot at revision %" PRId64 " ended: the client took %"
 				 PRIu64 " of %" PRIu64 " bytes in %" PRId64 " ms",

@@ -52,7 +52,7 @@ static void join_dels(const Footprint *a, const Footprint *b, Footprint *out);
 static void footprint_free(Footprint *footprint);
 
 ErrCode
-kvrequest_check_duplicates(const TxnOp *txn)
+txndup_check(const TxnOp *txn)
 {
 	Footprint	all;
 

@@ -283,8 +283,8 @@ judge(WatchStream *stream, const StoreVersion *v,
 	AccessList	access;
 	ErrCode		error;
 
-	access_init(&access, request_scratch(req));
-	access_add_range(&access, NEED_READ, range);
+	required_init(&access, request_scratch(req));
+	required_add_range(&access, NEED_READ, range);
 	error = request_authorize(req, v, &access);
 	/* end the stream, so that the client resumes it at another member */
 	if (error == ERR_NO_LEADER)
@@ -378,7 +378,7 @@ watch_make(WatchStream *stream, const KeyRange *range,
 	LIST_INSERT_HEAD(&stream->all, sw, link);
 	stream->n++;
 	control_note_watches(1);
-	sw->board_place = watchboard_add(range, stream->req->auth.identity.user);
+	sw->board_place = procstat_watch_add(range, stream->req->auth.identity.user);
 	if (sw->notify && stream->nnotify++ == 0)
 		stream->notify_ms = 0;
 	return sw;
@@ -396,7 +396,7 @@ watch_take_out(StreamWatch *sw)
 	LIST_REMOVE(sw, link);
 	stream->n--;
 	control_note_watches(-1);
-	watchboard_remove(sw->board_place);
+	procstat_watch_remove(sw->board_place);
 	stream->nnotify -= sw->notify;
 	total_bytes -= sw->bytes;
 	free(sw);

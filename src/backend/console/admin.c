@@ -47,7 +47,7 @@ static void change_data(Planner *p);
 static void ask_steward_to(Planner *p);
 static bool revoke_token(Planner *p);
 static void add_logop(Planner *p, const LogOp *op);
-static void add_inquiry(Planner *p, const Inquiry *inquiry);
+static void add_authreq(Planner *p, const AuthRequest *authreq);
 static char *text_of(Planner *p, Bytes b);
 static ProtobufCBinaryData binary_of(Planner *p, Bytes b);
 
@@ -421,21 +421,21 @@ static void
 ask_steward_to(Planner *p)
 {
 	const Statement *s = p->statement;
-	Inquiry		inquiry = {.kind = INQUIRY_RELOAD};
+	AuthRequest		authreq = {.kind = AUTHREQ_RELOAD};
 
 	if (s->kind == STATEMENT_KILL_SESSION)
-		inquiry = (Inquiry) {
-			.kind = INQUIRY_KILL,
+		authreq = (AuthRequest) {
+			.kind = AUTHREQ_KILL,
 			.user = bytes_from_cstr(mcx_printf(p->mcx, "%" PRId64, s->number)),
 		};
 	else if (s->kind == STATEMENT_ALTER_SYSTEM)
-		inquiry = (Inquiry) {
-			.kind = INQUIRY_SET,
+		authreq = (AuthRequest) {
+			.kind = AUTHREQ_SET,
 			.user = bytes_from_cstr(s->name),
 			.secret = s->value,
 			.place = s->value.data == NULL,
 		};
-	add_inquiry(p, &inquiry);
+	add_authreq(p, &authreq);
 }
 
 /*
@@ -465,8 +465,8 @@ revoke_token(Planner *p)
 		return false;
 	}
 	op->kind = LOGOP_TOKEN_REVOKE;
-	add_inquiry(p, &(Inquiry) {
-		.kind = INQUIRY_LIST_TOKENS,
+	add_authreq(p, &(AuthRequest) {
+		.kind = AUTHREQ_LIST_TOKENS,
 		.secret = bytes_make(hash, TOKEN_HASH_BYTES),
 	});
 	add_logop(p, op);
@@ -483,13 +483,13 @@ add_logop(Planner *p, const LogOp *op)
 }
 
 static void
-add_inquiry(Planner *p, const Inquiry *inquiry)
+add_authreq(Planner *p, const AuthRequest *authreq)
 {
 	AdminPlan  *plan = p->plan;
 
 	array_reserve(p->mcx, plan->steps, plan->cap, plan->n + 1);
 	plan->steps[plan->n++] = (AdminStep) {
-		.inquiry = mcx_memdup(p->mcx, inquiry, sizeof(*inquiry)),
+		.authreq = mcx_memdup(p->mcx, authreq, sizeof(*authreq)),
 	};
 }
 

@@ -17,7 +17,7 @@ typedef struct AdminStep
 	RpcId		rpc;
 	ProtobufCMessage *message;
 	/* one of them instead of an RPC: for the steward or the authenticator, or for the log */
-	const Inquiry *inquiry;
+	const AuthRequest *authreq;
 	const LogOp *op;
 	ErrCode		ignored;		/* this error is none (IF EXISTS) */
 } AdminStep;

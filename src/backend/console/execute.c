@@ -21,11 +21,11 @@
 
 static int64_t renewal_interval_ms(void);
 static bool catch_up(ConsoleSession *session);
-static void on_caught_up(void *arg, const AskResult *result);
+static void on_caught_up(void *arg, const SubRequestResult *result);
 static ExecuteResult begin_login(ConsoleSession *session, const char *password);
 static ExecuteResult end_login(ConsoleSession *session, ConsoleError *error);
-static void on_token(void *arg, const AskResult *result);
-static void on_login_reader(void *arg, const AskResult *result);
+static void on_token(void *arg, const SubRequestResult *result);
+static void on_login_reader(void *arg, const SubRequestResult *result);
 static void point_at_name(Bytes text, ConsoleError *error);
 static bool describe(Prepared *prepared, ConsoleError *error);
 static bool describe_setting(Prepared *prepared);
@@ -35,9 +35,9 @@ static void free_prepared(Prepared *prepared);
 
 /* here, and not in pgsession.c, which knows nothing of what runs statements */
 void
-pg_session_prepare_process(void)
+execute_prepare_process(void)
 {
-	engine_prepare_process();
+	sqlexec_prepare_process();
 }
 
 /*
@@ -52,7 +52,7 @@ execute_open(MemContext *mcx, Bytes common_name, const ExecuteOps *ops)
 	session->mcx = mcx;
 	session->ops = *ops;
 	session->credentials.common_name = mcx_bytes_dup(mcx, common_name);
-	session->ask = ask_create(mcx, &session->credentials);
+	session->ask = subrequest_create(mcx, &session->credentials);
 	session->transaction = 'I';
 	session->renewal_ms = -1;
 	session->settings = settings_create(mcx);
@@ -64,9 +64,9 @@ void
 execute_close(ConsoleSession *session)
 {
 	(void) cursor_close(session, NULL);
-	ask_free(session->ask);
+	subrequest_free(session->ask);
 	if (session->engine != NULL)
-		engine_close(session->engine);
+		sqlexec_close(session->engine);
 	secret_wipe((void *) session->credentials.token.data, session->credentials.token.len);
 }
 
@@ -113,7 +113,7 @@ execute_note_failure(ConsoleSession *session)
 }
 
 bool
-session_admits(const ConsoleSession *session, const Statement *s, ConsoleError *error)
+execute_admits(const ConsoleSession *session, const Statement *s, ConsoleError *error)
 {
 	return session->transaction != 'E' || s->kind == STATEMENT_ROLLBACK || s->kind == STATEMENT_COMMIT ||
 		console_fail(error, "25P02", "current transaction is aborted, commands ignored until end of transaction block");
@@ -128,7 +128,7 @@ execute_is_over(const ConsoleSession *session)
 int64_t
 execute_next_timer_ms(const ConsoleSession *session)
 {
-	int64_t		expiry_ms = session->engine == NULL ? -1 : engine_next_expiry_ms(session->engine);
+	int64_t		expiry_ms = session->engine == NULL ? -1 : sqlexec_next_expiry_ms(session->engine);
 
 	return expiry_ms >= 0 && (session->renewal_ms < 0 || expiry_ms < session->renewal_ms) ?
 		expiry_ms : session->renewal_ms;
@@ -138,10 +138,10 @@ void
 execute_on_timer(ConsoleSession *session, int64_t now_ms)
 {
 	if (session->engine != NULL)
-		engine_expire(session->engine, now_ms);
+		sqlexec_expire(session->engine, now_ms);
 	if (session->renewal_ms < 0 || now_ms < session->renewal_ms)
 		return;
-	credentials_renew(&session->credentials);
+	request_renew_credentials(&session->credentials);
 	session->renewal_ms = now_ms + renewal_interval_ms();
 }
 
@@ -202,13 +202,13 @@ execute_login(ConsoleSession *session, const char *user, const char *password,
 ExecuteResult
 execute_admit(ConsoleSession *session, ConsoleError *error)
 {
-	if (ask_is_running(session->ask))
+	if (subrequest_is_running(session->ask))
 		return EXECUTE_PENDING;
 	if (!session->is_login_answered)
 	{
-		if (ask_is_still_admitted(session->ask))
+		if (subrequest_is_still_admitted(session->ask))
 			return EXECUTE_DONE;
-		ask_set_statement(session->ask, NULL, BYTES_EMPTY);
+		subrequest_set_statement(session->ask, NULL, BYTES_EMPTY);
 		if (begin_login(session, NULL) == EXECUTE_PENDING)
 			return EXECUTE_PENDING;
 	}
@@ -222,23 +222,23 @@ execute_admit(ConsoleSession *session, ConsoleError *error)
 static bool
 catch_up(ConsoleSession *session)
 {
-	session->is_caught_up |= atomic_load(&store_raft_status()->reads_are_local);
+	session->is_caught_up |= atomic_load(&raftstatus_get()->reads_are_local);
 	if (session->is_caught_up)
 		return true;
 	session->is_calling = true;
-	ask_catch_up(session->ask, on_caught_up, session);
+	subrequest_catch_up(session->ask, on_caught_up, session);
 	session->is_calling = false;
 	return session->is_caught_up;
 }
 
 /* An error does no harm here, because each statement asks again. */
 static void
-on_caught_up(void *arg, const AskResult *result)
+on_caught_up(void *arg, const SubRequestResult *result)
 {
 	ConsoleSession *session = arg;
 
 	session->is_caught_up = true;
-	session_resume(session);
+	execute_resume(session);
 }
 
 /* With a password, get a token; then ask for the user's identity. */
@@ -247,7 +247,7 @@ begin_login(ConsoleSession *session, const char *password)
 {
 	session->is_calling = true;
 	if (password == NULL)
-		ask_observer(session->ask, on_login_reader, session);
+		subrequest_observer(session->ask, on_login_reader, session);
 	else
 	{
 		Etcdserverpb__AuthenticateRequest *m = mcx_alloc(session->mcx, sizeof(*m));
@@ -255,7 +255,7 @@ begin_login(ConsoleSession *session, const char *password)
 		etcdserverpb__authenticate_request__init(m);
 		m->name = session->user;
 		m->password = mcx_strdup(session->mcx, password);
-		ask_rpc(session->ask, RPC_AUTH_AUTHENTICATE, &m->base, on_token, session);
+		subrequest_rpc(session->ask, RPC_AUTH_AUTHENTICATE, &m->base, on_token, session);
 	}
 	session->is_calling = false;
 	return session->is_login_answered ? EXECUTE_DONE : EXECUTE_PENDING;
@@ -271,8 +271,8 @@ end_login(ConsoleSession *session, ConsoleError *error)
 	if (session->login_error == ERR_AUTH_FAILED)
 		(void) console_fail(error, "28P01", "password authentication failed for user \"%s\"", session->user);
 	else
-		(void) console_fail(error, sqlstate_of(session->login_error), "%s", session->login_text);
-	session_note_lost_login(session, session->login_error, error);
+		(void) console_fail(error, execute_sqlstate(session->login_error), "%s", session->login_text);
+	execute_note_lost_login(session, session->login_error, error);
 	if (session->login_error == ERR_PERMISSION_DENIED)
 	{
 		session->is_over = true;
@@ -286,7 +286,7 @@ end_login(ConsoleSession *session, ConsoleError *error)
  * so by themselves when the connection ends.
  */
 void
-session_note_lost_login(ConsoleSession *session, ErrCode code, ConsoleError *error)
+execute_note_lost_login(ConsoleSession *session, ErrCode code, ConsoleError *error)
 {
 	if (code != ERR_INVALID_AUTH_TOKEN && code != ERR_USER_EMPTY)
 		return;
@@ -296,7 +296,7 @@ session_note_lost_login(ConsoleSession *session, ErrCode code, ConsoleError *err
 
 /* Keep the token that Authenticate has returned, and ask for its identity. */
 static void
-on_token(void *arg, const AskResult *result)
+on_token(void *arg, const SubRequestResult *result)
 {
 	ConsoleSession *session = arg;
 	Etcdserverpb__AuthenticateResponse *response = result->error != ERR_NONE ? NULL :
@@ -313,24 +313,24 @@ on_token(void *arg, const AskResult *result)
 	session->credentials.token = mcx_bytes_dup(session->mcx, bytes_from_cstr(response->token));
 	secret_wipe(response->token, strlen(response->token));
 	etcdserverpb__authenticate_response__free_unpacked(response, NULL);
-	ask_observer(session->ask, on_login_reader, session);
+	subrequest_observer(session->ask, on_login_reader, session);
 }
 
 static void
-on_login_reader(void *arg, const AskResult *result)
+on_login_reader(void *arg, const SubRequestResult *result)
 {
 	ConsoleSession *session = arg;
 
 	session->login_error = result->error;
 	snprintf(session->login_text, sizeof(session->login_text), "%s", result->text);
 	if (result->error == ERR_NONE)
-		session_note_admin(session, result->identity);
+		execute_note_admin(session, result->identity);
 	session->is_login_answered = true;
-	session_resume(session);
+	execute_resume(session);
 }
 
 void
-session_note_admin(ConsoleSession *session, const Identity *identity)
+execute_note_admin(ConsoleSession *session, const Identity *identity)
 {
 	AccessOp	need = {.need = NEED_ADMIN};
 
@@ -340,13 +340,13 @@ session_note_admin(ConsoleSession *session, const Identity *identity)
 }
 
 const char *
-sqlstate_of(ErrCode code)
+execute_sqlstate(ErrCode code)
 {
 	return err_info(code)->sqlstate;
 }
 
 void
-session_resume(ConsoleSession *session)
+execute_resume(ConsoleSession *session)
 {
 	if (!session->is_calling)
 		session->ops.resume(session->ops.arg);
@@ -374,7 +374,7 @@ execute_prepare(ConsoleSession *session, Bytes text, const PgType *types, uint32
 	Assert(ntypes == 0 || types != NULL);
 	*prepared = (Prepared) {.session = session,.mcx = mcx};
 	prepared->statement = sql_parse(text, types, ntypes, mcx, error);
-	if (prepared->statement == NULL || !session_admits(session, prepared->statement, error) ||
+	if (prepared->statement == NULL || !execute_admits(session, prepared->statement, error) ||
 		!describe(prepared, error))
 	{
 		point_at_name(text, error);
@@ -424,12 +424,12 @@ describe(Prepared *prepared, ConsoleError *error)
 		return prepared->ncolumns > 0 ||
 			console_fail(error, "34000", "cursor \"%s\" does not exist", s->name);
 	}
-	prepared->ncolumns = report_columns(s->kind, &prepared->columns);
+	prepared->ncolumns = reports_columns(s->kind, &prepared->columns);
 	if (s->sqlite == NULL)
 		return true;
-	if (session->engine == NULL && (session->engine = engine_open(error)) == NULL)
+	if (session->engine == NULL && (session->engine = sqlexec_open(error)) == NULL)
 		return false;
-	prepared->query = engine_prepare(session->engine, s, prepared->mcx, error);
+	prepared->query = sqlexec_prepare(session->engine, s, prepared->mcx, error);
 	prepared->columns = s->columns;
 	prepared->ncolumns = s->kind == STATEMENT_DECLARE ? 0 : s->ncolumns;
 	return prepared->query != NULL;
@@ -516,6 +516,6 @@ free_prepared(Prepared *prepared)
 		secret_wipe((void *) prepared->statement->password.data,
 					prepared->statement->password.len);
 	if (prepared->query != NULL)
-		engine_forget(prepared->query);
+		sqlexec_forget(prepared->query);
 	mcx_destroy(prepared->mcx);
 }

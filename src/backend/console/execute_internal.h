@@ -82,7 +82,7 @@ struct Portal
 
 	EngineReader reader;
 	uint64_t	auth_stamp;		/* store_auth_stamp() when the query or report began */
-	uint64_t	revocations;	/* AskResult.revocations of reader.identity */
+	uint64_t	revocations;	/* SubRequestResult.revocations of reader.identity */
 	Buf			tokens;			/* EngineReader.tokens */
 	uint64_t	next_place;		/* of the list; 0: it is complete */
 	KeyRange	scan;			/* the last range of keys for the audit */
@@ -113,7 +113,7 @@ struct ConsoleSession
 	ExecuteOps	ops;
 	char	   *user;			/* NULL before the login */
 	Credentials credentials;
-	Ask		   *ask;
+	SubRequest		   *ask;
 	bool		is_admin;
 	bool		is_calling;		/* a request that ends now needs no resume() */
 	bool		is_cancelled;
@@ -135,12 +135,12 @@ struct ConsoleSession
 /* ---- execute.c ---- */
 
 /* A request has ended: tell the caller of execute.h, unless he waits for a function to return. */
-extern void session_resume(ConsoleSession *session);
-extern void session_note_admin(ConsoleSession *session, const Identity *identity);
+extern void execute_resume(ConsoleSession *session);
+extern void execute_note_admin(ConsoleSession *session, const Identity *identity);
 /* False with the error set: the transaction has failed, and the statement does not end it. */
-extern bool session_admits(const ConsoleSession *session, const Statement *s, ConsoleError *error);
-extern void session_note_lost_login(ConsoleSession *session, ErrCode code, ConsoleError *error);
-extern const char *sqlstate_of(ErrCode code);
+extern bool execute_admits(const ConsoleSession *session, const Statement *s, ConsoleError *error);
+extern void execute_note_lost_login(ConsoleSession *session, ErrCode code, ConsoleError *error);
+extern const char *execute_sqlstate(ErrCode code);
 
 /* ---- cursor.c ---- */
 extern bool cursor_declare(Portal *portal, ConsoleError *error);

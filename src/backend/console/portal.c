@@ -34,11 +34,11 @@ static bool set_setting(Portal *portal, ConsoleError *error);
 static bool deallocate(Portal *portal, ConsoleError *error);
 static ExecuteResult ask_who(Portal *portal);
 static Bytes audit_target(const Portal *portal);
-static void on_reader(void *arg, const AskResult *result);
-static void note_result(Portal *portal, const AskResult *result);
+static void on_reader(void *arg, const SubRequestResult *result);
+static void note_result(Portal *portal, const SubRequestResult *result);
 static ExecuteResult begin_work(Portal *portal, ConsoleError *error);
 static ExecuteResult list_tokens(Portal *portal, ConsoleError *error);
-static void on_tokens(void *arg, const AskResult *result);
+static void on_tokens(void *arg, const SubRequestResult *result);
 static bool begin_query(Portal *portal, ConsoleError *error);
 static uint64_t auth_stamp(void);
 static bool has_same_rights(Portal *portal, ConsoleError *error);
@@ -55,8 +55,8 @@ static ExecuteResult suspend(Portal *portal);
 static ExecuteResult change(Portal *portal, ConsoleError *error);
 static const char *hint_for(const Portal *portal);
 static void send_step(Portal *portal);
-static void on_changed(void *arg, const AskResult *result);
-static void on_service(void *arg, const AskResult *result);
+static void on_changed(void *arg, const SubRequestResult *result);
+static void on_service(void *arg, const SubRequestResult *result);
 static ExecuteResult finish(Portal *portal);
 
 /*
@@ -72,7 +72,7 @@ execute_bind(Prepared *prepared, const ConsoleValue *values, ConsoleError *error
 	Portal	   *portal;
 
 	Assert(n == 0 || values != NULL);
-	if (!session_admits(session, prepared->statement, error))
+	if (!execute_admits(session, prepared->statement, error))
 		return NULL;
 	mcx = mcx_create(session->mcx, "portal");
 	portal = mcx_alloc0(mcx, sizeof(*portal));
@@ -99,7 +99,7 @@ execute_drop(Portal *portal)
 	Assert(prepared->nportals > 0);
 	if (portal->state == PORTAL_ASKING || portal->state == PORTAL_LISTING_TOKENS ||
 		portal->state == PORTAL_CHANGING || portal->awaits_audit)
-		ask_cancel(prepared->session->ask);
+		subrequest_cancel(prepared->session->ask);
 	report_end(portal, SQLSTATE_CANCELED);
 	end_query(portal);
 	mcx_destroy(portal->mcx);
@@ -335,14 +335,14 @@ ask_who(Portal *portal)
 	const Statement *s = portal->prepared->statement;
 
 	portal->state = PORTAL_ASKING;
-	ask_set_statement(session->ask, s->tag, audit_target(portal));
+	subrequest_set_statement(session->ask, s->tag, audit_target(portal));
 	if (s->kind == STATEMENT_ALTER_SYSTEM && guc_is_alterable(s->name))
-		ask_set_value(session->ask, s->value);
+		subrequest_set_value(session->ask, s->value);
 	session->is_calling = true;
-	if (portal->prepared->query != NULL && engine_reads_keys(portal->prepared->query))
-		ask_reader(session->ask, s->kind == STATEMENT_GET ? &s->keys : NULL, on_reader, portal);
+	if (portal->prepared->query != NULL && sqlexec_reads_keys(portal->prepared->query))
+		subrequest_reader(session->ask, s->kind == STATEMENT_GET ? &s->keys : NULL, on_reader, portal);
 	else
-		ask_observer(session->ask, on_reader, portal);
+		subrequest_observer(session->ask, on_reader, portal);
 	session->is_calling = false;
 	return portal->is_answered ? EXECUTE_DONE : EXECUTE_PENDING;
 }
@@ -358,14 +358,14 @@ audit_target(const Portal *portal)
 		return bytes_from_cstr(mcx_printf(portal->mcx, "%" PRId64, s->number));
 	if (s->kind == STATEMENT_ALTER_SYSTEM)
 		return bytes_from_cstr(s->name);
-	return query != NULL && engine_reads_keys(query) ? BYTES_LITERAL("keys") : BYTES_EMPTY;
+	return query != NULL && sqlexec_reads_keys(query) ? BYTES_LITERAL("keys") : BYTES_EMPTY;
 }
 
 /*
  * Keep the identity under which the statement will run, and resume the session.
  */
 static void
-on_reader(void *arg, const AskResult *result)
+on_reader(void *arg, const SubRequestResult *result)
 {
 	Portal	   *portal = arg;
 	ConsoleSession *session = portal->prepared->session;
@@ -380,18 +380,18 @@ on_reader(void *arg, const AskResult *result)
 		if (identity->user.len > 0)
 			portal->reader.user = mcx_strndup(portal->mcx, identity->user.data, identity->user.len);
 		portal->revocations = result->revocations;
-		session_note_admin(session, identity);
+		execute_note_admin(session, identity);
 	}
 	note_result(portal, result);
-	session_resume(session);
+	execute_resume(session);
 }
 
 static void
-note_result(Portal *portal, const AskResult *result)
+note_result(Portal *portal, const SubRequestResult *result)
 {
 	portal->is_answered = true;
 	portal->error_code = result->error;
-	portal->sqlstate = result->error == ERR_NONE ? NULL : sqlstate_of(result->error);
+	portal->sqlstate = result->error == ERR_NONE ? NULL : execute_sqlstate(result->error);
 	snprintf(portal->message, sizeof(portal->message), "%s", result->text);
 }
 
@@ -412,10 +412,10 @@ begin_work(Portal *portal, ConsoleError *error)
 	if (portal->sqlstate != NULL)
 	{
 		is_good = console_fail(error, portal->sqlstate, "%s", portal->message);
-		session_note_lost_login(portal->prepared->session, portal->error_code, error);
+		execute_note_lost_login(portal->prepared->session, portal->error_code, error);
 	}
 	else if (portal->state == PORTAL_ASKING && portal->prepared->session->is_admin &&
-			 portal->prepared->query != NULL && engine_reads_tokens(portal->prepared->query))
+			 portal->prepared->query != NULL && sqlexec_reads_tokens(portal->prepared->query))
 	{
 		buf_init(&portal->tokens, portal->mcx);
 		portal->state = PORTAL_LISTING_TOKENS;
@@ -426,9 +426,9 @@ begin_work(Portal *portal, ConsoleError *error)
 		is_good = begin_query(portal, error);
 		portal->state = PORTAL_READING;
 	}
-	else if (report_columns(s->kind, &columns) > 0)
+	else if (reports_columns(s->kind, &columns) > 0)
 	{
-		is_good = report_make(s, portal->reader.identity, portal->mcx, &portal->report, error);
+		is_good = reports_make(s, portal->reader.identity, portal->mcx, &portal->report, error);
 		if (is_good && portal->report.notice != NULL)
 			snprintf(portal->message, sizeof(portal->message), "%s", portal->report.notice);
 		portal->state = PORTAL_LISTING;
@@ -453,15 +453,15 @@ list_tokens(Portal *portal, ConsoleError *error)
 
 	for (;;)
 	{
-		Inquiry		inquiry = {.kind = INQUIRY_LIST_TOKENS};
+		AuthRequest		authreq = {.kind = AUTHREQ_LIST_TOKENS};
 
 		if (portal->is_answered && (portal->sqlstate != NULL || portal->next_place == 0))
 			return begin_work(portal, error);
 		portal->is_answered = false;
 		if (portal->next_place != 0)
-			inquiry.user = bytes_make(&portal->next_place, sizeof(portal->next_place));
+			authreq.user = bytes_make(&portal->next_place, sizeof(portal->next_place));
 		session->is_calling = true;
-		ask_service(session->ask, &inquiry, on_tokens, portal);
+		subrequest_service(session->ask, &authreq, on_tokens, portal);
 		session->is_calling = false;
 		if (!portal->is_answered)
 			return EXECUTE_PENDING;
@@ -469,7 +469,7 @@ list_tokens(Portal *portal, ConsoleError *error)
 }
 
 static void
-on_tokens(void *arg, const AskResult *result)
+on_tokens(void *arg, const SubRequestResult *result)
 {
 	Portal	   *portal = arg;
 	Cursor		list = cursor_make(result->answer);
@@ -477,7 +477,7 @@ on_tokens(void *arg, const AskResult *result)
 	if (result->error == ERR_NONE && cursor_get_u64(&list, &portal->next_place))
 		buf_append(&portal->tokens, list.pos, cursor_left(&list));
 	note_result(portal, result);
-	session_resume(portal->prepared->session);
+	execute_resume(portal->prepared->session);
 }
 
 /* ---- rows ---- */
@@ -500,7 +500,7 @@ begin_query(Portal *portal, ConsoleError *error)
 	{
 		Statement	copy = *prepared->statement;
 
-		portal->query = engine_prepare(prepared->session->engine, &copy, portal->mcx, error);
+		portal->query = sqlexec_prepare(prepared->session->engine, &copy, portal->mcx, error);
 	}
 	portal->reader.tokens = buf_bytes(&portal->tokens);
 	/* the event of a GET has named its keys */
@@ -508,7 +508,7 @@ begin_query(Portal *portal, ConsoleError *error)
 		portal->reader.on_scan = on_scan;
 	portal->reader.arg = portal;
 	return portal->query != NULL &&
-		engine_begin(portal->query, &portal->reader, portal->values,
+		sqlexec_begin(portal->query, &portal->reader, portal->values,
 					 prepared->statement->nparameters, error);
 }
 
@@ -547,11 +547,11 @@ end_query(Portal *portal)
 
 	if (portal->query == NULL)
 		return;
-	engine_end(portal->query);
+	sqlexec_end(portal->query);
 	if (portal->query == prepared->query)
 		prepared->is_query_busy = false;
 	else
-		engine_forget(portal->query);
+		sqlexec_forget(portal->query);
 	portal->query = NULL;
 }
 
@@ -565,8 +565,8 @@ read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *
 	Assert(portal->state == PORTAL_READING);
 	while (max_rows == 0 || portal->nout < max_rows)
 	{
-		EngineStep	step = portal->held != NULL && !engine_is_expired(portal->query) ? ENGINE_ROW :
-			engine_next(portal->query, &portal->held, error);
+		EngineStep	step = portal->held != NULL && !sqlexec_is_expired(portal->query) ? ENGINE_ROW :
+			sqlexec_next(portal->query, &portal->held, error);
 
 		if (step == ENGINE_PAUSE)
 			return EXECUTE_PAUSED;
@@ -613,11 +613,11 @@ audit_scan(Portal *portal, ConsoleError *error)
 {
 	ConsoleSession *session = portal->prepared->session;
 
-	if (!portal->is_answered && !ask_is_running(session->ask))
+	if (!portal->is_answered && !subrequest_is_running(session->ask))
 	{
-		ask_set_statement(session->ask, portal->prepared->statement->tag, audit_target(portal));
+		subrequest_set_statement(session->ask, portal->prepared->statement->tag, audit_target(portal));
 		session->is_calling = true;
-		ask_scan(session->ask, &portal->scan, on_changed, portal);
+		subrequest_scan(session->ask, &portal->scan, on_changed, portal);
 		session->is_calling = false;
 	}
 	if (!portal->is_answered)
@@ -762,18 +762,18 @@ send_step(Portal *portal)
 
 	Assert(portal->next_step < portal->plan.n);
 	session->is_calling = true;
-	if (step->inquiry != NULL)
-		ask_service(session->ask, step->inquiry, on_service, portal);
+	if (step->authreq != NULL)
+		subrequest_service(session->ask, step->authreq, on_service, portal);
 	else if (step->op != NULL)
-		ask_propose(session->ask, step->op, on_changed, portal);
+		subrequest_propose(session->ask, step->op, on_changed, portal);
 	else
-		ask_rpc(session->ask, step->rpc, step->message, on_changed, portal);
+		subrequest_rpc(session->ask, step->rpc, step->message, on_changed, portal);
 	session->is_calling = false;
 }
 
 /* Note the result of one request of the plan, and resume the session. */
 static void
-on_changed(void *arg, const AskResult *result)
+on_changed(void *arg, const SubRequestResult *result)
 {
 	Portal	   *portal = arg;
 
@@ -788,22 +788,22 @@ on_changed(void *arg, const AskResult *result)
 			etcdserverpb__delete_range_response__free_unpacked(response, NULL);
 	}
 	note_result(portal, result);
-	session_resume(portal->prepared->session);
+	execute_resume(portal->prepared->session);
 }
 
 /* The answer is a SQLSTATE, and an error or a notice. */
 static void
-on_service(void *arg, const AskResult *result)
+on_service(void *arg, const SubRequestResult *result)
 {
 	Portal	   *portal = arg;
-	bool		has_answer = result->error == ERR_NONE && result->answer.len >= SQLSTATE_CHARS;
-	AskResult	copy = *result;
+	bool		has_response = result->error == ERR_NONE && result->answer.len >= SQLSTATE_CHARS;
+	SubRequestResult	copy = *result;
 
-	if (has_answer)
+	if (has_response)
 		copy.text = mcx_strndup(portal->mcx, result->answer.data + SQLSTATE_CHARS,
 								result->answer.len - SQLSTATE_CHARS);
 	note_result(portal, &copy);
-	if (has_answer && memcmp(result->answer.data, "00000", SQLSTATE_CHARS) != 0)
+	if (has_response && memcmp(result->answer.data, "00000", SQLSTATE_CHARS) != 0)
 		portal->sqlstate = mcx_strndup(portal->mcx, result->answer.data, SQLSTATE_CHARS);
 	/*
 	 * the user's own token was good a moment ago, so this is about the one to
@@ -815,7 +815,7 @@ on_service(void *arg, const AskResult *result)
 		portal->sqlstate = "42704";
 		strcpy(portal->message, "there is no such token");
 	}
-	session_resume(portal->prepared->session);
+	execute_resume(portal->prepared->session);
 }
 
 /* Mark the portal as done and write its command tag. */

@@ -72,7 +72,7 @@ static uint32_t access_of_type(uint32_t type);
  * report.
  */
 uint32_t
-report_columns(StatementKind kind, const ConsoleColumn **columns)
+reports_columns(StatementKind kind, const ConsoleColumn **columns)
 {
 	switch (kind)
 	{
@@ -95,7 +95,7 @@ report_columns(StatementKind kind, const ConsoleColumn **columns)
  * were on.
  */
 bool
-report_make(const Statement *statement, const Identity *reader, MemContext *mcx,
+reports_make(const Statement *statement, const Identity *reader, MemContext *mcx,
 			Report *report, ConsoleError *error)
 {
 	const ConsoleColumn *columns;
@@ -109,7 +109,7 @@ report_make(const Statement *statement, const Identity *reader, MemContext *mcx,
 
 	Assert(reader != NULL);
 	as_if_on.auth_enabled = true;
-	*report = (Report) {.ncolumns = report_columns(statement->kind, &columns)};
+	*report = (Report) {.ncolumns = reports_columns(statement->kind, &columns)};
 	if (!may_ask(v, reader, statement->kind == STATEMENT_WHO_CAN ? "" : statement->names[0]))
 		is_made = console_fail(error, "42501", "permission denied");
 	else if (statement->kind == STATEMENT_EXPLAIN_ACCESS)
@@ -329,7 +329,7 @@ suggest_role(Reporter *r)
 {
 	const char *name = r->statement->names[0];
 	UsageItem	items[USAGE_MAX_ITEMS];
-	uint32_t	n = usage_get(bytes_from_cstr(name), items);
+	uint32_t	n = keyusage_get(bytes_from_cstr(name), items);
 	const char *role;
 
 	if (n == 0)
@@ -343,7 +343,7 @@ suggest_role(Reporter *r)
 	put_row(r, (const char *const[]) {mcx_printf(r->mcx, "CREATE ROLE %s;", role)});
 	for (uint32_t i = 0; i < n; i++)
 	{
-		KeyRange	keys = usage_range(&items[i]);
+		KeyRange	keys = keyusage_range(&items[i]);
 
 		put_row(r, (const char *const[]) {
 			mcx_printf(r->mcx, "GRANT %s ON %s TO %s;", access_text(items[i].access),
@@ -416,12 +416,12 @@ decide(const Reporter *r, const Identity *who, uint32_t access, AccessReport *wh
 {
 	AccessList	list;
 
-	access_init(&list, r->mcx);
+	required_init(&list, r->mcx);
 	if ((access & ACCESS_READ) != 0)
-		access_add_range(&list, NEED_READ, &r->statement->keys);
+		required_add_range(&list, NEED_READ, &r->statement->keys);
 	if ((access & ACCESS_WRITE) != 0)
-		access_add_range(&list, NEED_WRITE, &r->statement->keys);
-	return authorize_report(r->v, who, &list, why);
+		required_add_range(&list, NEED_WRITE, &r->statement->keys);
+	return explain_decision(r->v, who, &list, why);
 }
 
 /* texts: one for each column */

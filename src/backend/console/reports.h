@@ -19,10 +19,10 @@ typedef struct Report
 } Report;
 
 /* The columns of such a statement; 0: it is none. */
-extern uint32_t report_columns(StatementKind kind, const ConsoleColumn **columns);
+extern uint32_t reports_columns(StatementKind kind, const ConsoleColumn **columns);
 
 /* Everything is in mcx.  False with the error set, also if the reader may not ask this. */
-extern bool report_make(const Statement *statement, const Identity *reader, MemContext *mcx,
+extern bool reports_make(const Statement *statement, const Identity *reader, MemContext *mcx,
 						Report *report, ConsoleError *error);
 
 #endif							/* CONSOLE_REPORTS_H */

@@ -19,35 +19,35 @@
 #include "request/status.h"
 #include "subrequest.h"
 
-struct Ask
+struct SubRequest
 {
 	MemContext *mcx;
 	const Credentials *credentials;
 	Request    *req;			/* NULL: none is running */
-	AskDoneFn	done;
+	SubRequestDoneFn	done;
 	void	   *arg;
 	uint64_t	revocations;	/* counted when req began */
 	MemContext *identity_mcx;
 	Identity	identity;
 	uint64_t	identity_revocations;	/* the same for the request that found it */
-	Inquiry		inquiry;		/* of ask_service(); its texts are in the request's memory */
-	const LogOp *op;			/* of ask_propose() */
-	const KeyRange *keys;		/* of ask_reader() and ask_scan() */
-	Buf			audit_members;	/* of ask_set_statement() */
+	AuthRequest		authreq;		/* of subrequest_service(); its texts are in the request's memory */
+	const LogOp *op;			/* of subrequest_propose() */
+	const KeyRange *keys;		/* of subrequest_reader() and subrequest_scan() */
+	Buf			audit_members;	/* of subrequest_set_statement() */
 };
 
 /* an event has a limited size, and no valid target is longer */
 #define MAX_TARGET_BYTES 128
 
 static void on_finished(Request *req);
-static Request *make_request(Ask *ask, const RpcInfo *rpc, AskDoneFn done, void *arg);
+static Request *make_request(SubRequest *ask, const RpcInfo *rpc, SubRequestDoneFn done, void *arg);
 static ReqResult wait_for_version(Request *req);
 static ReqResult note_reader(Request *req);
 static ReqResult note_scan(Request *req);
 static ReqResult permit_anybody(Request *req);
 static ReqResult consult_service(Request *req);
 static ReqResult propose(Request *req);
-static ReqResult on_service(Request *req, const Verdict *verdict);
+static ReqResult on_service(Request *req, const AuthReply *reply);
 static ErrCode authorize_for(Request *req, AccessOp need, const KeyRange *keys);
 static AccessOp console_need(void);
 
@@ -76,10 +76,10 @@ static const RpcInfo service_rpc = {
 	.flags = RPC_FLAG_NO_HEADER,
 };
 
-Ask *
-ask_create(MemContext *mcx, const Credentials *credentials)
+SubRequest *
+subrequest_create(MemContext *mcx, const Credentials *credentials)
 {
-	Ask		   *ask = mcx_alloc0(mcx, sizeof(*ask));
+	SubRequest		   *ask = mcx_alloc0(mcx, sizeof(*ask));
 
 	ask->mcx = mcx;
 	ask->credentials = credentials;
@@ -88,45 +88,45 @@ ask_create(MemContext *mcx, const Credentials *credentials)
 }
 
 void
-ask_free(Ask *ask)
+subrequest_free(SubRequest *ask)
 {
-	ask_cancel(ask);
+	subrequest_cancel(ask);
 	mcx_destroy(ask->identity_mcx);
 	ask->identity_mcx = NULL;
 }
 
 void
-ask_set_statement(Ask *ask, const char *tag, Bytes target)
+subrequest_set_statement(SubRequest *ask, const char *tag, Bytes target)
 {
 	ask->audit_members.len = 0;
 	if (tag == NULL)
 		return;
 	buf_printf(&ask->audit_members, ",\"statement\":");
-	json_put_string(&ask->audit_members, bytes_from_cstr(tag));
+	jsontext_put_string(&ask->audit_members, bytes_from_cstr(tag));
 	if (target.len == 0 || target.len > MAX_TARGET_BYTES)
 		return;
 	buf_printf(&ask->audit_members, ",\"target\":");
-	json_put_string(&ask->audit_members, target);
+	jsontext_put_string(&ask->audit_members, target);
 }
 
 void
-ask_set_value(Ask *ask, Bytes value)
+subrequest_set_value(SubRequest *ask, Bytes value)
 {
 	buf_printf(&ask->audit_members, ",\"value\":");
 	if (value.data == NULL)
 		buf_printf(&ask->audit_members, "null");
 	else
-		json_put_string(&ask->audit_members, bytes_make(value.data, size_min(value.len, GUC_ALTER_MAX_BYTES)));
+		jsontext_put_string(&ask->audit_members, bytes_make(value.data, size_min(value.len, GUC_ALTER_MAX_BYTES)));
 }
 
 void
-ask_rpc(Ask *ask, RpcId rpc, ProtobufCMessage *message, AskDoneFn done, void *arg)
+subrequest_rpc(SubRequest *ask, RpcId rpc, ProtobufCMessage *message, SubRequestDoneFn done, void *arg)
 {
 	dispatch_unpacked(make_request(ask, rpc_info(rpc), done, arg), message);
 }
 
 void
-ask_reader(Ask *ask, const KeyRange *keys, AskDoneFn done, void *arg)
+subrequest_reader(SubRequest *ask, const KeyRange *keys, SubRequestDoneFn done, void *arg)
 {
 	Request    *req = make_request(ask, &select_rpc, done, arg);
 
@@ -136,17 +136,17 @@ ask_reader(Ask *ask, const KeyRange *keys, AskDoneFn done, void *arg)
 }
 
 void
-ask_observer(Ask *ask, AskDoneFn done, void *arg)
+subrequest_observer(SubRequest *ask, SubRequestDoneFn done, void *arg)
 {
 	Request    *req = make_request(ask, &select_rpc, done, arg);
 
 	ask->keys = NULL;
 	request_begin(req);
-	request_settle(req, request_run_confirmed(req, note_reader));
+	request_settle(req, request_run_after_auth_barrier(req, note_reader));
 }
 
 bool
-ask_is_still_admitted(const Ask *ask)
+subrequest_is_still_admitted(const SubRequest *ask)
 {
 	AccessOp	need = console_need();
 	ErrCode		error = authorize(store_pin(), &ask->identity, &(AccessList) {.ops = &need,.n = 1});
@@ -156,7 +156,7 @@ ask_is_still_admitted(const Ask *ask)
 }
 
 void
-ask_scan(Ask *ask, const KeyRange *range, AskDoneFn done, void *arg)
+subrequest_scan(SubRequest *ask, const KeyRange *range, SubRequestDoneFn done, void *arg)
 {
 	Request    *req = make_request(ask, &select_rpc, done, arg);
 
@@ -166,28 +166,28 @@ ask_scan(Ask *ask, const KeyRange *range, AskDoneFn done, void *arg)
 }
 
 void
-ask_catch_up(Ask *ask, AskDoneFn done, void *arg)
+subrequest_catch_up(SubRequest *ask, SubRequestDoneFn done, void *arg)
 {
 	Request    *req = make_request(ask, &connect_rpc, done, arg);
 
 	request_begin(req);
-	request_settle(req, request_run_confirmed(req, permit_anybody));
+	request_settle(req, request_run_after_auth_barrier(req, permit_anybody));
 }
 
 void
-ask_service(Ask *ask, const Inquiry *inquiry, AskDoneFn done, void *arg)
+subrequest_service(SubRequest *ask, const AuthRequest *authreq, SubRequestDoneFn done, void *arg)
 {
 	Request    *req = make_request(ask, &service_rpc, done, arg);
 
-	ask->inquiry = *inquiry;
-	ask->inquiry.user = mcx_bytes_dup(req->mcx, inquiry->user);
-	ask->inquiry.secret = mcx_bytes_dup(req->mcx, inquiry->secret);
+	ask->authreq = *authreq;
+	ask->authreq.user = mcx_bytes_dup(req->mcx, authreq->user);
+	ask->authreq.secret = mcx_bytes_dup(req->mcx, authreq->secret);
 	request_begin(req);
 	request_settle(req, request_identify(req, consult_service));
 }
 
 void
-ask_propose(Ask *ask, const LogOp *op, AskDoneFn done, void *arg)
+subrequest_propose(SubRequest *ask, const LogOp *op, SubRequestDoneFn done, void *arg)
 {
 	Request    *req = make_request(ask, &service_rpc, done, arg);
 
@@ -197,13 +197,13 @@ ask_propose(Ask *ask, const LogOp *op, AskDoneFn done, void *arg)
 }
 
 bool
-ask_is_running(const Ask *ask)
+subrequest_is_running(const SubRequest *ask)
 {
 	return ask->req != NULL;
 }
 
 void
-ask_cancel(Ask *ask)
+subrequest_cancel(SubRequest *ask)
 {
 	Request    *req = ask->req;
 
@@ -217,7 +217,7 @@ ask_cancel(Ask *ask)
  * time.
  */
 static Request *
-make_request(Ask *ask, const RpcInfo *rpc, AskDoneFn done, void *arg)
+make_request(SubRequest *ask, const RpcInfo *rpc, SubRequestDoneFn done, void *arg)
 {
 	Request    *req = request_create(ask->mcx, rpc, &request_ops, ask);
 	const Credentials *credentials = ask->credentials;
@@ -243,9 +243,9 @@ make_request(Ask *ask, const RpcInfo *rpc, AskDoneFn done, void *arg)
 static void
 on_finished(Request *req)
 {
-	Ask		   *ask = req->protocol.state;
+	SubRequest		   *ask = req->protocol.state;
 	GrpcStatus	status = {.text = ""};
-	AskResult	result = {
+	SubRequestResult	result = {
 		.error = req->response.error,
 		.answer = buf_bytes(&req->response.encoded),
 		.identity = &ask->identity,
@@ -272,7 +272,7 @@ wait_for_version(Request *req)
 static ReqResult
 note_reader(Request *req)
 {
-	Ask		   *ask = req->protocol.state;
+	SubRequest		   *ask = req->protocol.state;
 	ErrCode		error = authorize_for(req, console_need(), ask->keys);
 
 	if (error != ERR_NONE)
@@ -287,7 +287,7 @@ note_reader(Request *req)
 static ReqResult
 note_scan(Request *req)
 {
-	const Ask  *ask = req->protocol.state;
+	const SubRequest  *ask = req->protocol.state;
 	AccessOp	need = console_need();
 	const AccessList access = {.ops = &need,.n = 1,.scan = ask->keys,.mcx = req->mcx};
 	ErrCode		error = request_authorize(req, store_pin(), &access);
@@ -307,28 +307,28 @@ permit_anybody(Request *req)
 static ReqResult
 consult_service(Request *req)
 {
-	const Ask  *ask = req->protocol.state;
+	const SubRequest  *ask = req->protocol.state;
 	ErrCode		error = authorize_for(req, (AccessOp) {.need = NEED_ADMIN}, NULL);
 
-	return error == ERR_NONE ? request_consult(req, &ask->inquiry, on_service) :
+	return error == ERR_NONE ? request_call_service(req, &ask->authreq, on_service) :
 		request_fail(req, error);
 }
 
 static ReqResult
 propose(Request *req)
 {
-	const Ask  *ask = req->protocol.state;
+	const SubRequest  *ask = req->protocol.state;
 	LogOp		op = *ask->op;
 
 	return request_propose(req, &op, NULL);
 }
 
 static ReqResult
-on_service(Request *req, const Verdict *verdict)
+on_service(Request *req, const AuthReply *reply)
 {
-	if (verdict->error != ERR_NONE)
-		return request_fail(req, verdict->error);
-	buf_append(&req->response.body, verdict->text.data, verdict->text.len);
+	if (reply->error != ERR_NONE)
+		return request_fail(req, reply->error);
+	buf_append(&req->response.body, reply->text.data, reply->text.len);
 	return REQ_DONE;
 }
 
@@ -342,10 +342,10 @@ authorize_for(Request *req, AccessOp need, const KeyRange *keys)
 	AccessList	access;
 	ErrCode		error;
 
-	access_init(&access, req->mcx);
-	access_add_name(&access, need.need, need.name);
+	required_init(&access, req->mcx);
+	required_add_name(&access, need.need, need.name);
 	if (keys != NULL)
-		access_add_range(&access, NEED_READ, keys);
+		required_add_range(&access, NEED_READ, keys);
 	error = request_authorize(req, v, &access);
 	store_unpin();
 	return error;

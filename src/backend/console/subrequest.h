@@ -15,40 +15,40 @@
 #include "console/console.h"
 #include "request/request.h"
 
-typedef struct Ask Ask;
+typedef struct SubRequest SubRequest;
 
-typedef struct AskResult
+typedef struct SubRequestResult
 {
 	ErrCode		error;
 	const char *text;			/* of the error */
 	Bytes		answer;			/* the response's bytes */
-	const Identity *identity;	/* ask_reader(): who asks; valid until the next ask_reader() or ask_free() */
+	const Identity *identity;	/* subrequest_reader(): who asks; valid until the next subrequest_reader() or subrequest_free() */
 	uint64_t	revocations;	/* requests_count_revocations() before the request began */
-} AskResult;
+} SubRequestResult;
 
 /*
- * Called once, unless ask_free() comes first; may be called before ask_rpc()
+ * Called once, unless subrequest_free() comes first; may be called before subrequest_rpc()
  * returns.  The texts are good until the function returns.
  */
-typedef void (*AskDoneFn) (void *arg, const AskResult *result);
+typedef void (*SubRequestDoneFn) (void *arg, const SubRequestResult *result);
 
 /* One for each session.  The credentials are copied by each request. */
-extern Ask *ask_create(MemContext *mcx, const Credentials *credentials);
-extern void ask_free(Ask *ask);
+extern SubRequest *subrequest_create(MemContext *mcx, const Credentials *credentials);
+extern void subrequest_free(SubRequest *ask);
 
 /*
  * For the audit: the following requests belong to this statement.  The target
  * is no secret, and may be empty.  A NULL tag means no statement.
  */
-extern void ask_set_statement(Ask *ask, const char *tag, Bytes target);
+extern void subrequest_set_statement(SubRequest *ask, const char *tag, Bytes target);
 /* After it, for ALTER SYSTEM: the new value, which is no secret.  data NULL: RESET. */
-extern void ask_set_value(Ask *ask, Bytes value);
+extern void subrequest_set_value(SubRequest *ask, Bytes value);
 
 /*
  * The message is of the type that the RPC takes, and lives until `done` is
  * called.
  */
-extern void ask_rpc(Ask *ask, RpcId rpc, ProtobufCMessage *message, AskDoneFn done,
+extern void subrequest_rpc(SubRequest *ask, RpcId rpc, ProtobufCMessage *message, SubRequestDoneFn done,
 					void *arg);
 
 /*
@@ -56,37 +56,37 @@ extern void ask_rpc(Ask *ask, RpcId rpc, ProtobufCMessage *message, AskDoneFn do
  * An error for clients that may not use the console.  keys: NULL, or a range
  * that the user must be permitted to read; it lives until `done` is called.
  */
-extern void ask_reader(Ask *ask, const KeyRange *keys, AskDoneFn done, void *arg);
+extern void subrequest_reader(SubRequest *ask, const KeyRange *keys, SubRequestDoneFn done, void *arg);
 /*
  * The same for a statement that reads no keys.  A member that is cut off
  * answers by itself.
  */
-extern void ask_observer(Ask *ask, AskDoneFn done, void *arg);
+extern void subrequest_observer(SubRequest *ask, SubRequestDoneFn done, void *arg);
 /*
  * May the identity that was found last still use the console, as far as this
- * member knows?  Makes no request.  If not, ask_observer() decides.
+ * member knows?  Makes no request.  If not, subrequest_observer() decides.
  */
-extern bool ask_is_still_admitted(const Ask *ask);
+extern bool subrequest_is_still_admitted(const SubRequest *ask);
 /*
  * Tell the audit that a query reads the permitted keys of this range, which
  * lives until `done` is called.
  */
-extern void ask_scan(Ask *ask, const KeyRange *range, AskDoneFn done, void *arg);
+extern void subrequest_scan(SubRequest *ask, const KeyRange *range, SubRequestDoneFn done, void *arg);
 /* Only wait until this member is up to date, or cut off. */
-extern void ask_catch_up(Ask *ask, AskDoneFn done, void *arg);
+extern void subrequest_catch_up(SubRequest *ask, SubRequestDoneFn done, void *arg);
 
 /*
  * Ask the steward or the authenticator, for administrators only.  The answer is
  * the text of its verdict (authn/authmsg.h).
  */
-extern void ask_service(Ask *ask, const Inquiry *inquiry, AskDoneFn done, void *arg);
+extern void subrequest_service(SubRequest *ask, const AuthRequest *authreq, SubRequestDoneFn done, void *arg);
 
 /* Propose an operation for the log, which lives until `done` is called. */
-extern void ask_propose(Ask *ask, const LogOp *op, AskDoneFn done, void *arg);
+extern void subrequest_propose(SubRequest *ask, const LogOp *op, SubRequestDoneFn done, void *arg);
 
-extern bool ask_is_running(const Ask *ask);
+extern bool subrequest_is_running(const SubRequest *ask);
 
 /* The client does not wait any more: `done` is not called. */
-extern void ask_cancel(Ask *ask);
+extern void subrequest_cancel(SubRequest *ask);
 
 #endif							/* CONSOLE_SUBREQUEST_H */

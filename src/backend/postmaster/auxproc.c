@@ -105,12 +105,12 @@ auxproc_replace_stopped(int64_t timeout_ms)
 	{
 		AuxProc    *proc = &procs[i];
 
-		proc->stopped_ms = proc->pid != 0 && children_is_stopped(proc->pid) ?
+		proc->stopped_ms = proc->pid != 0 && pmchild_is_stopped(proc->pid) ?
 			proc->stopped_ms + STALL_LOOK_MS : 0;
 		if (timeout_ms == 0 || proc->stopped_ms < timeout_ms)
 			continue;
 		elog_error("ending the stopped %s, to replace it", proc->name);
-		children_signal_process(proc->pid, SIGKILL);
+		pmchild_signal_process(proc->pid, SIGKILL);
 		proc->stopped_ms = 0;
 	}
 }
@@ -149,7 +149,7 @@ auxproc_signal_all(int signo)
 	for (int i = 0; i < AUX_COUNT; i++)
 	{
 		if (procs[i].pid != 0)
-			children_signal_process(procs[i].pid, signo);
+			pmchild_signal_process(procs[i].pid, signo);
 	}
 }
 
@@ -163,10 +163,10 @@ static bool
 is_needed(const AuxProc *proc)
 {
 	if (proc == &procs[AUX_SIGNER])
-		return certwatch_vault_fd() >= 0;
+		return tlsreload_vault_fd() >= 0;
 	if (proc == &procs[AUX_LOGGER])
 		return elog_pipe_end() >= 0;
-	return atomic_load(&store_raft_status()->is_ready);
+	return atomic_load(&raftstatus_get()->is_ready);
 }
 
 /* On failure the next attempt comes after a pause. */
@@ -191,7 +191,7 @@ start(AuxProc *proc)
 	control_mark_internal(slot);
 	/* copies that this child alone keeps */
 	if (proc == &procs[AUX_SIGNER])
-		vault_fd = fcntl(certwatch_vault_fd(), F_DUPFD_CLOEXEC, 0);
+		vault_fd = fcntl(tlsreload_vault_fd(), F_DUPFD_CLOEXEC, 0);
 	if (proc == &procs[AUX_LOGGER])
 		log_fd = fcntl(elog_pipe_end(), F_DUPFD_CLOEXEC, 0);
 
@@ -199,11 +199,11 @@ start(AuxProc *proc)
 	(void) pthread_getname_np(pthread_self(), own_name, sizeof(own_name));
 	snprintf(its_name, sizeof(its_name), "clav %s", proc->name);
 	(void) pthread_setname_np(pthread_self(), its_name);
-	pid = children_fork();
+	pid = pmchild_fork();
 	if (pid == 0)
 		proc->main(&(AuxiliaryStart) {
 			.slot = slot,
-			.death_fd = children_death_fd(),
+			.death_fd = pmchild_death_fd(),
 			.vault_fd = vault_fd,
 			.log_fd = log_fd,
 		});
@@ -222,7 +222,7 @@ start(AuxProc *proc)
 	proc->pid = pid;
 	proc->stopped_ms = 0;
 	proc->started_ms = clock_monotonic_ms();
-	children_add(CHILD_AUXILIARY, pid, slot);
+	pmchild_add(CHILD_AUXILIARY, pid, slot);
 }
 
 /* The process has died or could not be started: decide when to try again. */

@@ -18,13 +18,13 @@
 static int64_t next_pause(int64_t pause_ms, int64_t longest_ms);
 
 void
-restartpause_ready(RestartPause *pause, int64_t now_ms)
+backoff_ready(RestartPause *pause, int64_t now_ms)
 {
 	pause->ready_ms = now_ms;
 }
 
 int64_t
-restartpause_died(RestartPause *pause, int64_t now_ms, int64_t longest_ms)
+backoff_died(RestartPause *pause, int64_t now_ms, int64_t longest_ms)
 {
 	bool		was_well = now_ms - pause->ready_ms >= 2 * longest_ms;
 	int64_t		pause_ms = was_well ? 0 : pause->pause_ms;

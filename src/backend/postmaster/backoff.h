@@ -12,13 +12,13 @@ typedef struct RestartPause
 	int64_t		pause_ms;		/* the last one */
 } RestartPause;
 
-extern void restartpause_ready(RestartPause *pause, int64_t now_ms);
+extern void backoff_ready(RestartPause *pause, int64_t now_ms);
 
 /*
  * It has ended, after it had been ready.  Returns how long to wait, at most
  * longest_ms.
  */
-extern int64_t restartpause_died(RestartPause *pause, int64_t now_ms,
+extern int64_t backoff_died(RestartPause *pause, int64_t now_ms,
 								 int64_t longest_ms);
 
 #endif							/* POSTMASTER_BACKOFF_H */

@@ -27,7 +27,7 @@
 
 #define FILE_MAX_BYTES (1024 * 1024)
 
-/* texts of rules_encode() */
+/* texts of hba_encode_files() */
 static Buf	in_force;
 static Buf	checked;
 
@@ -39,21 +39,21 @@ static uint64_t try_module(const char *module, Bytes settings, bool is_method, c
 						   char *error, size_t error_size);
 
 bool
-rulesfile_check(char *error, size_t error_size)
+hbareload_check(char *error, size_t error_size)
 {
 	checked.len = 0;
 	/* audit_required, which is not in the text, may be new */
 	return read_files(&checked, error, error_size) &&
 		((bytes_equal(buf_bytes(&checked), buf_bytes(&in_force)) && !guc_audit_required) ||
-		 errand_run(try_rules, &checked, error, error_size));
+		 run_in_child(try_rules, &checked, error, error_size));
 }
 
 bool
-rulesfile_take(char *error, size_t error_size)
+hbareload_take(char *error, size_t error_size)
 {
 	if (bytes_equal(buf_bytes(&checked), buf_bytes(&in_force)))
 		return true;
-	if (!rules_take(buf_bytes(&checked), error, error_size))
+	if (!hba_install(buf_bytes(&checked), error, error_size))
 		return false;
 	in_force.len = 0;
 	buf_append(&in_force, checked.data, checked.len);
@@ -61,16 +61,16 @@ rulesfile_take(char *error, size_t error_size)
 }
 
 void
-rulesfile_publish(void)
+hbareload_publish(void)
 {
-	(void) published_set(PUBLISHED_RULES, buf_bytes(&in_force));
+	(void) published_set(PUBLISHED_HBA, buf_bytes(&in_force));
 	/* the authenticator finds out what they are for */
-	control_note_hooks(rules_hook(0) != NULL || !guc_rbac ? UINT64_MAX : 0);
+	control_note_hooks(hba_hook_module(0) != NULL || !guc_rbac ? UINT64_MAX : 0);
 }
 
 /*
  * Read the host rules and the maps, and encode them with the setting `modules`
- * for rules_take().
+ * for hba_install().
  */
 static bool
 read_files(Buf *text, char *error, size_t error_size)
@@ -86,7 +86,7 @@ read_files(Buf *text, char *error, size_t error_size)
 	is_good = read_file("hba_file", guc_hba_file, HBA_FILE, &rules, &has_rules, error, error_size) &&
 		read_file("ident_file", guc_ident_file, IDENT_FILE, &maps, &has_maps, error, error_size);
 	if (is_good)
-		rules_encode(has_rules, buf_bytes(&rules), buf_bytes(&maps),
+		hba_encode_files(has_rules, buf_bytes(&rules), buf_bytes(&maps),
 					 bytes_from_cstr(guc_modules), text);
 	buf_free(&rules);
 	buf_free(&maps);
@@ -140,9 +140,9 @@ try_rules(const void *arg, char *error, size_t error_size)
 	const HbaModule *hook;
 	uint64_t	all = 0;
 
-	if (!rules_take(buf_bytes(text), error, error_size))
+	if (!hba_install(buf_bytes(text), error, error_size))
 		return false;
-	for (uint32_t i = 0; (hook = rules_hook(i)) != NULL; i++)
+	for (uint32_t i = 0; (hook = hba_hook_module(i)) != NULL; i++)
 	{
 		uint64_t	functions = try_module(hook->module, hook->settings, false,
 										   "setting \"modules\"", error, error_size);
@@ -154,8 +154,8 @@ try_rules(const void *arg, char *error, size_t error_size)
 	if (guc_audit_required && (all & MODULE_HAS(MODULE_AUDIT)) == 0)
 		return errtext_fail(error, error_size, "audit_required is on, but the setting \"modules\" names no module "
 							"that keeps an audit");
-	while (rules_current() != NULL &&
-		   (rule = hba_next_module(rules_current(), rule)) != NULL)
+	while (hba_current() != NULL &&
+		   (rule = hba_next_module(hba_current(), rule)) != NULL)
 	{
 		char		place[64];
 
@@ -167,13 +167,13 @@ try_rules(const void *arg, char *error, size_t error_size)
 	return true;
 }
 
-/* See modules_try(). */
+/* See module_try(). */
 static uint64_t
 try_module(const char *module, Bytes settings, bool is_method, const char *place,
 		   char *error, size_t error_size)
 {
 	char		why[1024];
-	uint64_t	functions = modules_try(module, settings, is_method, why, sizeof(why));
+	uint64_t	functions = module_try(module, settings, is_method, why, sizeof(why));
 
 	if (functions == 0)
 		snprintf(error, error_size, "%s: module %s: %s", place, module, why);

@@ -12,15 +12,15 @@
  * Read claviger_hba.conf and claviger_ident.conf, and let each module that is
  * named check its options.  Returns false with a line in error after a mistake.
  */
-extern bool rulesfile_check(char *error, size_t error_size);
+extern bool hbareload_check(char *error, size_t error_size);
 
 /*
- * Put into force what rulesfile_check() has found good.  On a failure returns
+ * Put into force what hbareload_check() has found good.  On a failure returns
  * false with a line in error, and the old rules stay.
  */
-extern bool rulesfile_take(char *error, size_t error_size);
+extern bool hbareload_take(char *error, size_t error_size);
 
 /* Publish the rules for processes that run already. */
-extern void rulesfile_publish(void);
+extern void hbareload_publish(void);
 
 #endif							/* POSTMASTER_HBARELOAD_H */

@@ -80,13 +80,13 @@ main(int argc, char **argv)
 	if (only_checks)
 	{
 		elog_release();
-		return PostmasterCheck();
+		return startcheck_run();
 	}
 
 	if (!elog_open(guc_log_outputs, error, sizeof(error)))
 		elog_fatal("%s", error);
 	if (init_only)
-		return PostmasterInitialise();
+		return postmaster_initialise();
 	return PostmasterMain();
 }
 

@@ -29,7 +29,7 @@
  * addresses for all memory of the machine, unless addresses are limited too.
  */
 bool
-memguard_create_store(void)
+oom_create_store(void)
 {
 	size_t		wanted = (size_t) guc_effective_shared_memory();
 	size_t		machine = (size_t) memlimit_bytes("");
@@ -46,9 +46,9 @@ memguard_create_store(void)
 }
 
 void
-memguard_evict(void)
+oom_evict(void)
 {
-	const Eviction *evictions = store_raft_status()->evictions;
+	const Eviction *evictions = raftstatus_get()->evictions;
 
 	for (int i = 0; i < STATUS_MAX_EVICTIONS; i++)
 	{
@@ -60,7 +60,7 @@ memguard_evict(void)
 		if (generation == 0 || slot != (int) atomic_load(&evictions[i].slot) ||
 			generation != control_generation(slot))
 			continue;
-		pid = children_kill_once(slot);
+		pid = pmchild_kill_once(slot);
 		if (pid != 0)
 			elog_warning("killing process %d: it does not give shared memory "
 						 "back", (int) pid);

@@ -8,9 +8,9 @@
 #include <stdbool.h>
 
 /* store_create() with a limit and a reserve; false with errno set */
-extern bool memguard_create_store(void);
+extern bool oom_create_store(void);
 
 /* kill the children that the raft worker has named; at least once a second */
-extern void memguard_evict(void);
+extern void oom_evict(void);
 
 #endif							/* POSTMASTER_OOM_H */

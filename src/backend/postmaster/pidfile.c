@@ -58,7 +58,7 @@ pidfile_read(const char *data_dir, PidFile *pidfile)
 	char		number[32];
 	char		outcome[16];
 	FILE	   *file;
-	bool		is_sound;
+	bool		is_valid;
 
 	memset(pidfile, 0, sizeof(*pidfile));
 	if (snprintf(path, sizeof(path), "%s/%s", data_dir, PIDFILE_NAME) >=
@@ -67,18 +67,18 @@ pidfile_read(const char *data_dir, PidFile *pidfile)
 	file = fopen(path, "re");
 	if (file == NULL)
 		return false;
-	is_sound = read_field(file, number, sizeof(number));
+	is_valid = read_field(file, number, sizeof(number));
 	pidfile->pid = atoi(number);
-	is_sound = is_sound && read_field(file, number, sizeof(number));
+	is_valid = is_valid && read_field(file, number, sizeof(number));
 	pidfile->started_ms = atoll(number);
-	is_sound = is_sound &&
+	is_valid = is_valid &&
 		read_field(file, pidfile->state, sizeof(pidfile->state)) &&
 		read_field(file, pidfile->addresses, sizeof(pidfile->addresses)) &&
 		read_field(file, number, sizeof(number)) &&
 		read_field(file, outcome, sizeof(outcome)) &&
 		read_field(file, pidfile->reload_text, sizeof(pidfile->reload_text));
 	fclose(file);
-	if (!is_sound || pidfile->pid <= 0)
+	if (!is_valid || pidfile->pid <= 0)
 		return false;
 	pidfile->reloaded_us = atoll(number);
 	pidfile->reload_failed = strcmp(outcome, "ok") != 0;

@@ -31,7 +31,7 @@
 
 static Child *children;			/* by slot */
 static uint32_t nentries;
-static uint32_t counts[CHILD_REFUSER + 1];
+static uint32_t counts[CHILD_DEAD_END + 1];
 
 /* closes what only the postmaster uses */
 static void (*close_in_child) (void);
@@ -45,7 +45,7 @@ static int	usual_nice;
 static bool is_client(const Child *child);
 
 void
-children_init(uint32_t nslots, void (*close_in_child_fn) (void))
+pmchild_init(uint32_t nslots, void (*close_in_child_fn) (void))
 {
 	Assert(nslots > 0 && close_in_child_fn != NULL);
 	if (pipe2(death_pipe, O_CLOEXEC) != 0)
@@ -60,7 +60,7 @@ children_init(uint32_t nslots, void (*close_in_child_fn) (void))
 }
 
 void
-children_fini(void)
+pmchild_fini(void)
 {
 	free(children);
 	children = NULL;
@@ -68,7 +68,7 @@ children_fini(void)
 }
 
 pid_t
-children_fork(void)
+pmchild_fork(void)
 {
 	sigset_t	at_once;
 	pid_t		pid = fork();
@@ -94,19 +94,19 @@ children_fork(void)
 }
 
 int
-children_death_fd(void)
+pmchild_death_fd(void)
 {
 	return death_pipe[0];
 }
 
 void
-children_close_death_pipe(void)
+pmchild_close_death_pipe(void)
 {
 	close(death_pipe[1]);
 }
 
 void
-children_add(ChildKind kind, pid_t pid, int slot)
+pmchild_add(ChildKind kind, pid_t pid, int slot)
 {
 	Assert(pid > 0 && slot >= 0 && (uint32_t) slot < nentries);
 	Assert(children[slot].kind == CHILD_NONE);
@@ -116,7 +116,7 @@ children_add(ChildKind kind, pid_t pid, int slot)
 
 /* Kind CHILD_NONE if this process is not in the list. */
 Child
-children_remove(pid_t pid)
+pmchild_remove(pid_t pid)
 {
 	Assert(pid > 0);
 	for (uint32_t i = 0; i < nentries; i++)
@@ -135,60 +135,60 @@ children_remove(pid_t pid)
 }
 
 uint32_t
-children_count(ChildKind kind)
+pmchild_count(ChildKind kind)
 {
 	return counts[kind];
 }
 
 ChildKind
-children_kind(int slot)
+pmchild_kind(int slot)
 {
 	Assert(slot >= 0 && (uint32_t) slot < nentries);
 	return children[slot].kind;
 }
 
 uint32_t
-children_count_clients(void)
+pmchild_count_clients(void)
 {
 	return counts[CHILD_BACKEND] + counts[CHILD_METRICS] + counts[CHILD_CONSOLE] +
-		counts[CHILD_LOCAL_CONSOLE] + counts[CHILD_RESERVED] + counts[CHILD_REFUSER];
+		counts[CHILD_LOCAL_CONSOLE] + counts[CHILD_RESERVED] + counts[CHILD_DEAD_END];
 }
 
 void
-children_signal_clients(int signo)
+pmchild_signal_clients(int signo)
 {
 	for (uint32_t i = 0; i < nentries; i++)
 	{
 		if (is_client(&children[i]))
-			children_signal_process(children[i].pid, signo);
+			pmchild_signal_process(children[i].pid, signo);
 	}
 }
 
 void
-children_signal_worker(int signo)
+pmchild_signal_worker(int signo)
 {
 	for (uint32_t i = 0; i < nentries; i++)
 	{
 		if (children[i].kind == CHILD_RAFT_WORKER)
-			children_signal_process(children[i].pid, signo);
+			pmchild_signal_process(children[i].pid, signo);
 	}
 }
 
 void
-children_signal_process(pid_t pid, int signo)
+pmchild_signal_process(pid_t pid, int signo)
 {
 	Assert(pid > 0);
 	kill(pid, signo);
-	if (signo != SIGHUP && children_is_stopped(pid))
+	if (signo != SIGHUP && pmchild_is_stopped(pid))
 		kill(pid, SIGCONT);
 }
 
 pid_t
-children_kill_once(int slot)
+pmchild_kill_once(int slot)
 {
 	Child	   *child = &children[slot];
 
-	if (children_kind(slot) == CHILD_NONE || child->is_killed)
+	if (pmchild_kind(slot) == CHILD_NONE || child->is_killed)
 		return 0;
 	child->is_killed = true;
 	kill(child->pid, SIGKILL);
@@ -196,7 +196,7 @@ children_kill_once(int slot)
 }
 
 bool
-children_is_stopped(pid_t pid)
+pmchild_is_stopped(pid_t pid)
 {
 	siginfo_t	info = {.si_pid = 0};
 
@@ -209,5 +209,5 @@ is_client(const Child *child)
 {
 	return child->kind == CHILD_BACKEND || child->kind == CHILD_METRICS ||
 		child->kind == CHILD_CONSOLE || child->kind == CHILD_LOCAL_CONSOLE ||
-		child->kind == CHILD_RESERVED || child->kind == CHILD_REFUSER;
+		child->kind == CHILD_RESERVED || child->kind == CHILD_DEAD_END;
 }

@@ -208,24 +208,24 @@ PostmasterMain(void)
 	sigaddset(&handled_signals, CONTROL_CANCEL_SIGNAL);
 	sigprocmask(SIG_BLOCK, &handled_signals, NULL);
 
-	exposure_limit_core_files();
+	startwarn_limit_core_files();
 	warm_openssl();
 	warm_libc();
 	prepare_data_dir();
-	exposure_check_user();
+	startwarn_check_user();
 	memlimit_check_quota();
-	door_check_files();
+	admission_check_files();
 	open_listeners();
 	if (any_listener_needs_tls() &&
 		(!selfcert_prepare(listeners, nlisteners, error, sizeof(error)) ||
-		 !certwatch_start(error, sizeof(error))))
+		 !tlsreload_start(error, sizeof(error))))
 		elog_fatal("%s", error);
 	offer_tls_to_console();
 	if (!tokencheck_setting(error, sizeof(error)) ||
-		!source_check_setting(error, sizeof(error)))
+		!clientaddr_check_setting(error, sizeof(error)))
 		elog_fatal("%s", error);
-	modules_find_program();
-	if (!rulesfile_check(error, sizeof(error)) || !rulesfile_take(error, sizeof(error)))
+	module_find_program();
+	if (!hbareload_check(error, sizeof(error)) || !hbareload_take(error, sizeof(error)))
 		elog_fatal("%s", error);
 	if (!sandbox_prepare(error, sizeof(error)))
 		elog_fatal_hint(NULL, "With --backend-sandbox=false the server starts "
@@ -237,20 +237,20 @@ PostmasterMain(void)
 	waitset = waitset_open();
 	signal_fd = waitset_watch_signals(waitset, &handled_signals);
 
-	children_init(count_slots(), close_in_child);
-	door_init(listeners, nlisteners, ask_clients_again);
+	pmchild_init(count_slots(), close_in_child);
+	admission_init(listeners, nlisteners, ask_clients_again);
 	create_shared_memory();
 	(void) INJECTION_POINT("postmaster-memory-made");
 	/* as in etcd, the setting means nothing for an empty directory */
 	if (guc_force_new_cluster && had_data)
-		raft_force_new_cluster(guc_data_dir);
+		bootstrap_force_new_cluster(guc_data_dir);
 	start_raft_worker();
 	run_loop();
 
 	listen_close(listeners, nlisteners);
 	pidfile_remove(guc_data_dir);
-	children_fini();
-	certwatch_stop();
+	pmchild_fini();
+	tlsreload_stop();
 	copy_last_lines();
 	if (exit_status == 0)
 		elog_info("claviger has stopped");
@@ -258,7 +258,7 @@ PostmasterMain(void)
 }
 
 int
-PostmasterInitialise(void)
+postmaster_initialise(void)
 {
 	umask(0077);
 	signal(SIGPIPE, SIG_IGN);
@@ -303,7 +303,7 @@ compare_bytes(const void *a, const void *b)
 	return memcmp(a, b, 1);
 }
 
-/* Runs in each child; see children_init(). */
+/* Runs in each child; see pmchild_init(). */
 static void
 close_in_child(void)
 {
@@ -311,8 +311,8 @@ close_in_child(void)
 		close(listeners[i].fd);
 	close(signal_fd);
 	close(waitset);
-	close(door_fd());
-	certwatch_close_vault();
+	close(admission_fd());
+	tlsreload_close_vault();
 	elog_close_pipe_end();
 }
 
@@ -325,13 +325,13 @@ close_in_child(void)
 static void
 prepare_data_dir(void)
 {
-	(void) raft_create_data_dir(guc_data_dir);
+	(void) datadir_create(guc_data_dir);
 	/*
 	 * before the lock file is made, so that a wrong directory stays unchanged
 	 */
-	(void) raft_data_dir_is_initialised(guc_data_dir);
-	raft_lock_data_dir(guc_data_dir);
-	had_data = raft_data_dir_is_initialised(guc_data_dir);
+	(void) datadir_is_initialised(guc_data_dir);
+	datadir_lock(guc_data_dir);
+	had_data = datadir_is_initialised(guc_data_dir);
 	if (!had_data)
 		initialise_in_child();
 }
@@ -361,7 +361,7 @@ initialise_in_child(void)
 		elog_set_process_name("initialise");
 		proctitle_set("initialise");
 		(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
-		raft_initialise_data_dir(guc_data_dir);
+		bootstrap_initialise(guc_data_dir);
 		_exit(0);
 	}
 	if (wait_for_initialisation(pid, &signals) != 0)
@@ -446,7 +446,7 @@ open_usual_console(void)
 {
 	char		socket_url[PATH_MAX + 32];
 	const char *urls[] = {socket_url, "postgresql://localhost:2378"};
-	bool		has_files = door_has_files_for_console();
+	bool		has_files = admission_has_files_for_console();
 	size_t		nurls = has_client_port() && has_files ? 2 : 1;
 	char		error[1024];
 
@@ -485,7 +485,7 @@ offer_tls_to_console(void)
 		Listener   *listener = &listeners[i];
 
 		if (listener->use == LISTENER_FOR_CONSOLE && !listener->is_tls &&
-			listener->unix_path[0] == '\0' && certwatch_context() != NULL)
+			listener->unix_path[0] == '\0' && tlsreload_context() != NULL)
 			listener->is_tls = listener->is_plain_too = true;
 	}
 }
@@ -493,7 +493,7 @@ offer_tls_to_console(void)
 static uint32_t
 count_slots(void)
 {
-	return AUXILIARY_SLOTS + door_count_slots(listeners, nlisteners);
+	return AUXILIARY_SLOTS + admission_count_slots(listeners, nlisteners);
 }
 
 /* A hint for errno.  Lowering a setting only helps if there is no memory. */
@@ -509,11 +509,11 @@ create_shared_memory(void)
 	ControlSizes sizes = {
 		.nslots = count_slots(),
 		.auxiliary_slots = AUXILIARY_SLOTS,
-		.max_connections = door_max_connections(),
+		.max_connections = admission_max_connections(),
 		.max_request_bytes = (uint32_t) guc_max_request_bytes,
 	};
 
-	if (!memguard_create_store())
+	if (!oom_create_store())
 		elog_fatal_hint(NULL, memory_hint("Lower shared_memory_size or raise "
 										  "the limit on address space."),
 						"could not reserve %lld bytes of shared memory: %s",
@@ -524,12 +524,12 @@ create_shared_memory(void)
 										  "max_request_bytes."),
 						"could not create the control area: %s",
 						strerror(errno));
-	logboard_begin();
+	procstat_log_begin();
 	if (!ring_create_fds())
 		elog_fatal("could not create the rings' descriptors: %s",
 				   strerror(errno));
-	certwatch_publish();
-	rulesfile_publish();
+	tlsreload_publish();
+	hbareload_publish();
 	publish_settings();
 }
 
@@ -540,25 +540,25 @@ start_raft_worker(void)
 	int			slot = control_claim_auxiliary_slot();
 	pid_t		pid;
 
-	Assert(children_count(CHILD_RAFT_WORKER) == 0);
+	Assert(pmchild_count(CHILD_RAFT_WORKER) == 0);
 	set_state(PM_STARTING);
 	worker_was_ready = false;
 	starting_since_ms = leaderless_since_ms = clock_monotonic_ms();
 	stall_watch = (StallWatch) {0};
 	publish_state("starting");
-	pid = children_fork();
+	pid = pmchild_fork();
 	if (pid < 0)
 		elog_fatal("could not fork the raft worker: %s", strerror(errno));
 	if (pid == 0)
 	{
-		raft_worker_set_death_fd(children_death_fd());
-		raft_worker_set_client_urls(
+		raftworker_set_death_fd(pmchild_death_fd());
+		raftworker_set_client_urls(
 			listen_fill_in_ports(guc_advertise_client_urls, listeners,
 								 nclients));
 		RaftWorkerMain(slot);
 	}
 	store_close_writer_fd();
-	children_add(CHILD_RAFT_WORKER, pid, slot);
+	pmchild_add(CHILD_RAFT_WORKER, pid, slot);
 }
 
 /* ---- the loop ---- */
@@ -583,16 +583,16 @@ run_loop(void)
 		if (state == PM_STARTING || state == PM_WAITING)
 			check_worker_ready();
 		if (state == PM_RUNNING)
-			exposure_check_listeners(listeners, nclients);
+			startwarn_check_listeners(listeners, nclients);
 		if (is_door_open())
 		{
-			door_turn(state == PM_RUNNING);
+			admission_work(state == PM_RUNNING);
 			auxproc_start_due();
 			auxproc_replace_stopped(guc_worker_stall_timeout);
-			if (certwatch_on_timer())
+			if (tlsreload_on_timer())
 				ask_clients_again();
 			watch_worker();
-			memguard_evict();
+			oom_evict();
 		}
 		if (state == PM_STOPPING_AUXILIARIES)
 			go_on_stopping();
@@ -615,10 +615,10 @@ state_timeout_ms(void)
 		return (int) clock_earlier(READY_POLL_MAX_MS, READY_POLL_MS +
 								   (clock_monotonic_ms() - starting_since_ms) / 50);
 	if (state == PM_WAITING)
-		return (int) clock_earlier(READY_POLL_MAX_MS, door_next_ms());
+		return (int) clock_earlier(READY_POLL_MAX_MS, admission_next_ms());
 	if (state == PM_RUNNING)
-		return (int) clock_earlier(clock_earlier(auxproc_next_start_ms(), door_next_ms()),
-								   clock_earlier(certwatch_next_ms(), STALL_LOOK_MS));
+		return (int) clock_earlier(clock_earlier(auxproc_next_start_ms(), admission_next_ms()),
+								   clock_earlier(tlsreload_next_ms(), STALL_LOOK_MS));
 	if (state == PM_STOPPING_AUXILIARIES)
 		return AUXILIARY_STOP_MS / 10;
 	/* while there are children, SIGCHLD ends the wait */
@@ -637,7 +637,7 @@ static void
 set_state(PostmasterState next)
 {
 	state = next;
-	waitset_watch(waitset, door_fd(), is_door_open() ? EPOLLIN : 0);
+	waitset_watch(waitset, admission_fd(), is_door_open() ? EPOLLIN : 0);
 }
 
 /* Does any listener accept connections in this state? */
@@ -651,7 +651,7 @@ is_door_open(void)
 static void
 stop_if_removed(void)
 {
-	if (!atomic_load(&store_raft_status()->is_removed))
+	if (!atomic_load(&raftstatus_get()->is_removed))
 		return;
 	/* programs that manage etcd look for these texts in its log */
 	elog_warning("the member has been permanently removed from the cluster");
@@ -664,17 +664,17 @@ static void
 check_worker_ready(void)
 {
 	Assert(state == PM_STARTING || state == PM_WAITING);
-	if (!atomic_load(&store_raft_status()->is_ready))
+	if (!atomic_load(&raftstatus_get()->is_ready))
 	{
 		note_waiting();
 		return;
 	}
 	worker_was_ready = true;
-	restartpause_ready(&worker_pause, clock_monotonic_ms());
+	backoff_ready(&worker_pause, clock_monotonic_ms());
 	(void) INJECTION_POINT("postmaster-worker-ready");
 	set_state(PM_RUNNING);
 	auxproc_start_due();
-	exposure_check_listeners(listeners, nclients);
+	startwarn_check_listeners(listeners, nclients);
 	publish_state("ready");
 	report_listeners();
 	sdnotify_ready();
@@ -687,7 +687,7 @@ check_worker_ready(void)
 static void
 note_waiting(void)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	int64_t		now_ms = clock_monotonic_ms();
 	bool		is_waiting;
 
@@ -715,7 +715,7 @@ note_waiting(void)
 static void
 watch_worker(void)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	WorkerPulse pulse = {
 		.consensus_turns = atomic_load(&status->consensus_turns),
 		.log_writes = atomic_load(&status->log_writes),
@@ -723,7 +723,7 @@ watch_worker(void)
 	};
 
 	Assert(is_door_open());
-	switch (stallwatch_look(&stall_watch, &pulse, clock_monotonic_ms(),
+	switch (watchdog_check(&stall_watch, &pulse, clock_monotonic_ms(),
 							guc_worker_stall_timeout))
 	{
 		case STALL_NONE:
@@ -745,7 +745,7 @@ watch_worker(void)
 			break;
 		case STALL_END_WORKER:
 			elog_error("ending the stopped raft worker, to replace it");
-			children_signal_worker(SIGKILL);
+			pmchild_signal_worker(SIGKILL);
 			break;
 		case STALL_WORKER_STAYS:
 			elog_write(LOG_LEVEL_ERROR, NULL, "Look at the disk of the data "
@@ -823,7 +823,7 @@ on_child_exits(void)
 
 	while ((pid = waitpid(-1, &status, WNOHANG)) > 0)
 	{
-		Child		child = children_remove(pid);
+		Child		child = pmchild_remove(pid);
 
 		if (child.kind == CHILD_RAFT_WORKER)
 			on_worker_exit(status);
@@ -857,7 +857,7 @@ on_worker_exit(int status)
 		state == PM_STOPPING_AUXILIARIES || state == PM_DRAINING)
 	{
 		exit_status = 1;
-		children_signal_clients(SIGQUIT);
+		pmchild_signal_clients(SIGQUIT);
 		auxproc_signal_all(SIGQUIT);
 		set_state(PM_ENDED);
 		return;
@@ -870,7 +870,7 @@ static void
 begin_restart(void)
 {
 	int64_t		now_ms = clock_monotonic_ms();
-	int64_t		pause_ms = restartpause_died(&worker_pause, now_ms,
+	int64_t		pause_ms = backoff_died(&worker_pause, now_ms,
 											 guc_worker_restart_pause);
 
 	if (pause_ms > 0)
@@ -884,7 +884,7 @@ begin_restart(void)
 	/* clav_ctl waits for the new worker */
 	publish_state("starting");
 	sdnotify_starting_over();
-	children_signal_clients(SIGQUIT);
+	pmchild_signal_clients(SIGQUIT);
 	auxproc_signal_all(SIGQUIT);
 }
 
@@ -896,7 +896,7 @@ begin_start_over(void)
 	restart_due_ms = clock_monotonic_ms();
 	grace_until_ms = restart_due_ms + START_OVER_GRACE_MS;
 	set_state(PM_CRASHED);
-	children_signal_clients(SIGINT);
+	pmchild_signal_clients(SIGINT);
 	auxproc_signal_all(SIGKILL);
 	if (is_stop_wanted)
 		return;
@@ -918,7 +918,7 @@ on_client_exit(const Child *child, int status)
 	/* the server itself ends backends with these three */
 	if (signo != 0 && signo != SIGKILL && signo != SIGQUIT && signo != CONSOLELIMIT_BUSY_SIGNAL)
 		counter_add(COUNTER_BACKEND_CRASHES, 1);
-	door_on_exit(child->slot);
+	admission_on_exit(child->slot);
 	control_reap_slot(child->slot);
 	(void) INJECTION_POINT("postmaster-slot-reaped");
 }
@@ -926,9 +926,9 @@ on_client_exit(const Child *child, int status)
 static bool
 children_are_gone(void)
 {
-	return children_count_clients() == 0 &&
-		children_count(CHILD_AUXILIARY) == 0 &&
-		children_count(CHILD_RAFT_WORKER) == 0;
+	return pmchild_count_clients() == 0 &&
+		pmchild_count(CHILD_AUXILIARY) == 0 &&
+		pmchild_count(CHILD_RAFT_WORKER) == 0;
 }
 
 /* Of backends that have ended, when the logger has ended too. */
@@ -945,7 +945,7 @@ restart_if_due(void)
 	Assert(state == PM_CRASHED);
 	if (grace_until_ms != 0 && clock_monotonic_ms() >= grace_until_ms)
 	{
-		children_signal_clients(SIGKILL);
+		pmchild_signal_clients(SIGKILL);
 		grace_until_ms = 0;
 	}
 	if (!children_are_gone())
@@ -960,7 +960,7 @@ restart_if_due(void)
 	if (clock_monotonic_ms() < restart_due_ms)
 		return;
 	ring_close_fds();
-	logboard_end();
+	procstat_log_end();
 	control_destroy();
 	store_destroy();
 	(void) INJECTION_POINT("postmaster-before-restart");
@@ -981,10 +981,10 @@ begin_stop(int signo)
 		 * notices that the death pipe is closed.
 		 */
 		elog_warning("immediate stop: the log will be replayed at next start");
-		children_signal_clients(SIGQUIT);
+		pmchild_signal_clients(SIGQUIT);
 		auxproc_signal_all(SIGQUIT);
-		children_signal_worker(SIGQUIT);
-		children_close_death_pipe();
+		pmchild_signal_worker(SIGQUIT);
+		pmchild_close_death_pipe();
 		while (waitpid(-1, NULL, 0) > 0)
 			continue;
 		exit_status = 0;
@@ -1007,7 +1007,7 @@ begin_stop(int signo)
 			  : "fast stop asked for: ending running requests");
 	publish_state("stopping");
 	set_state(PM_DRAINING);
-	children_signal_clients(signo);
+	pmchild_signal_clients(signo);
 	go_on_stopping();
 }
 
@@ -1019,7 +1019,7 @@ begin_stop(int signo)
 static void
 go_on_stopping(void)
 {
-	if (state == PM_DRAINING && children_count_clients() == 0)
+	if (state == PM_DRAINING && pmchild_count_clients() == 0)
 	{
 		set_state(PM_STOPPING_AUXILIARIES);
 		auxiliaries_until = clock_monotonic_ms() + AUXILIARY_STOP_MS;
@@ -1027,10 +1027,10 @@ go_on_stopping(void)
 	}
 	if (state != PM_STOPPING_AUXILIARIES)
 		return;
-	if (children_count(CHILD_AUXILIARY) == 0)
+	if (pmchild_count(CHILD_AUXILIARY) == 0)
 	{
 		set_state(PM_STOPPING_WORKER);
-		children_signal_worker(CONTROL_STOP_SIGNAL);
+		pmchild_signal_worker(CONTROL_STOP_SIGNAL);
 	}
 	else if (clock_monotonic_ms() >= auxiliaries_until)
 		auxproc_signal_all(SIGKILL);
@@ -1059,7 +1059,7 @@ reload(void)
 	else
 	{
 		publish_settings();
-		rulesfile_publish();
+		hbareload_publish();
 	}
 	/* children reopen the log files, even if the settings are wrong */
 	tell_children_to_reload();
@@ -1077,13 +1077,13 @@ reload(void)
 static bool
 take_files(char *error, size_t error_size)
 {
-	if (atomic_load(&store_raft_status()->peers.has_peers) &&
-		!errand_run(check_peer_files, NULL, error, error_size))
+	if (atomic_load(&raftstatus_get()->peers.has_peers) &&
+		!run_in_child(check_peer_files, NULL, error, error_size))
 		return false;
-	return source_check_setting(error, error_size) &&
-		rulesfile_check(error, error_size) &&
-		certwatch_reload(error, error_size) &&
-		rulesfile_take(error, error_size);
+	return clientaddr_check_setting(error, error_size) &&
+		hbareload_check(error, error_size) &&
+		tlsreload_reload(error, error_size) &&
+		hbareload_take(error, error_size);
 }
 
 /* Runs in a child of the postmaster, because it reads the private key. */
@@ -1097,9 +1097,9 @@ static void
 tell_children_to_reload(void)
 {
 	control_bump_reload_generation();
-	children_signal_clients(SIGHUP);
+	pmchild_signal_clients(SIGHUP);
 	auxproc_signal_all(SIGHUP);
-	children_signal_worker(SIGHUP);
+	pmchild_signal_worker(SIGHUP);
 }
 
 /*
@@ -1112,7 +1112,7 @@ ask_clients_again(void)
 	if (guc_trusted_ca_file[0] == '\0')
 		return;
 	control_bump_certificate_generation();
-	children_signal_clients(SIGHUP);
+	pmchild_signal_clients(SIGHUP);
 }
 
 /* For backends, which cannot read the settings file. */

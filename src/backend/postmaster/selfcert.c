@@ -65,7 +65,7 @@ selfcert_prepare(const Listener *listeners, int n, char *error,
 		return true;
 	if (!collect_hosts(listeners, n, names, sizeof(names)))
 		return errtext_fail(error, error_size, "auto_tls: the names of the listeners are too long");
-	if (!errand_run(make_certificate, names, error, error_size))
+	if (!run_in_child(make_certificate, names, error, error_size))
 		return false;
 	elog_info("auto_tls: made the self-signed certificate %s for %s", cert_path,
 			  names);

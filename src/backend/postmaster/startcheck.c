@@ -43,7 +43,7 @@ static bool check_data_dir(void);
 static bool may_write(const char *path, bool may_make_parents);
 
 int
-PostmasterCheck(void)
+startcheck_run(void)
 {
 	bool		has_addresses;
 	bool		has_certificates;
@@ -60,7 +60,7 @@ PostmasterCheck(void)
 	has_tokens = check_tokens();
 	check_archive();
 	memlimit_check_quota();
-	door_check_files();
+	admission_check_files();
 	/*
 	 * the rules last: a module may create its file, which must belong to the
 	 * owner of the data directory
@@ -121,15 +121,15 @@ check_certificates(void)
 		strstr(guc_listen_metrics_urls, "s://") == NULL &&
 		strstr(guc_listen_console, "s://") == NULL)
 		return true;
-	tls = certwatch_load(error, sizeof(error));
-	if (tls == NULL || !certwatch_check_key(tls, error, sizeof(error)))
+	tls = tlsreload_load(error, sizeof(error));
+	if (tls == NULL || !tlsreload_check_key(tls, error, sizeof(error)))
 	{
 		tls_context_destroy(tls);
 		elog_error("%s", error);
 		return false;
 	}
 	/* the server also starts with an expired certificate */
-	validity_warn(tls_context_validity(tls), time(NULL));
+	expiry_warn(tls_context_validity(tls), time(NULL));
 	tls_context_destroy(tls);
 	return true;
 }
@@ -141,7 +141,7 @@ check_certificates(void)
 static bool
 check_peers(void)
 {
-	bool		has_peers = raft_names_other_members();
+	bool		has_peers = bootstrap_names_other_members();
 	char		error[1024];
 
 	if ((!has_peers && guc_listen_peer_urls[0] == '\0' && guc_peer_cert_file[0] == '\0') ||
@@ -202,9 +202,9 @@ check_rules(void)
 {
 	char		error[1024];
 
-	modules_find_program();
-	if (source_check_setting(error, sizeof(error)) &&
-		rulesfile_check(error, sizeof(error)))
+	module_find_program();
+	if (clientaddr_check_setting(error, sizeof(error)) &&
+		hbareload_check(error, sizeof(error)))
 		return true;
 	elog_error("%s", error);
 	return false;
@@ -224,8 +224,8 @@ check_data_dir(void)
 		return false;
 	}
 	if (access(guc_data_dir, F_OK) == 0)
-		raft_check_data_dir_owner(guc_data_dir);
-	(void) raft_data_dir_is_initialised(guc_data_dir);
+		datadir_check_owner(guc_data_dir);
+	(void) datadir_is_initialised(guc_data_dir);
 	return true;
 }
 

@@ -24,7 +24,7 @@ static bool is_public(const Listener *listener);
  * filter keeps the memory out of such a dump.  Children inherit both.
  */
 void
-exposure_limit_core_files(void)
+startwarn_limit_core_files(void)
 {
 	int			fd;
 
@@ -40,7 +40,7 @@ exposure_limit_core_files(void)
 }
 
 void
-exposure_check_user(void)
+startwarn_check_user(void)
 {
 	if (geteuid() == 0)
 		elog_write(LOG_LEVEL_WARNING, NULL, "Give the server a user of its own.",
@@ -49,7 +49,7 @@ exposure_check_user(void)
 
 /* Warns at the start, and whenever authentication has been turned off. */
 void
-exposure_check_listeners(const Listener *listeners, int n)
+startwarn_check_listeners(const Listener *listeners, int n)
 {
 	static bool was_off;
 	bool		is_off = !atomic_load(&store_status()->auth_enabled);

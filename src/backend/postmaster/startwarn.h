@@ -8,9 +8,9 @@
 #include "net/listen.h"
 
 /* before the first fork */
-extern void exposure_limit_core_files(void);
-extern void exposure_check_user(void);
+extern void startwarn_limit_core_files(void);
+extern void startwarn_check_user(void);
 /* after the store is loaded; cheap enough for each turn of the loop */
-extern void exposure_check_listeners(const Listener *listeners, int n);
+extern void startwarn_check_listeners(const Listener *listeners, int n);
 
 #endif							/* POSTMASTER_STARTWARN_H */

@@ -81,7 +81,7 @@ static bool marks_differ(const FileMark *now);
 static void warn_of_open_key(void);
 
 TlsContext *
-certwatch_load(char *error, size_t error_size)
+tlsreload_load(char *error, size_t error_size)
 {
 	TlsOptions	options = current_options();
 
@@ -89,7 +89,7 @@ certwatch_load(char *error, size_t error_size)
 }
 
 bool
-certwatch_check_key(const TlsContext *tls, char *error, size_t error_size)
+tlsreload_check_key(const TlsContext *tls, char *error, size_t error_size)
 {
 	TlsOptions	options = current_options();
 	EVP_PKEY   *key = tls_load_key(tls, &options, error, error_size);
@@ -99,11 +99,11 @@ certwatch_check_key(const TlsContext *tls, char *error, size_t error_size)
 }
 
 bool
-certwatch_start(char *error, size_t error_size)
+tlsreload_start(char *error, size_t error_size)
 {
 	TlsContext *first;
 
-	vault_fd = keyvault_create();
+	vault_fd = keystore_create();
 	if (vault_fd < 0)
 		return errtext_fail(error, error_size, "could not create memory for keys: %s",
 							strerror(errno));
@@ -117,20 +117,20 @@ certwatch_start(char *error, size_t error_size)
 }
 
 void
-certwatch_stop(void)
+tlsreload_stop(void)
 {
 	tls_context_destroy(context);
 	context = NULL;
 }
 
 int
-certwatch_vault_fd(void)
+tlsreload_vault_fd(void)
 {
 	return vault_fd;
 }
 
 void
-certwatch_close_vault(void)
+tlsreload_close_vault(void)
 {
 	if (vault_fd >= 0)
 		close(vault_fd);
@@ -138,22 +138,22 @@ certwatch_close_vault(void)
 }
 
 TlsContext *
-certwatch_context(void)
+tlsreload_context(void)
 {
 	return context;
 }
 
 void
-certwatch_publish(void)
+tlsreload_publish(void)
 {
 	if (context == NULL)
 		return;
-	validity_publish(tls_context_validity(context));
+	expiry_publish(tls_context_validity(context));
 	(void) published_set(PUBLISHED_TRUST, tls_context_trust(context));
 }
 
 bool
-certwatch_look(void)
+tlsreload_look(void)
 {
 	FileMark	now[FILE_COUNT];
 
@@ -164,7 +164,7 @@ certwatch_look(void)
 }
 
 bool
-certwatch_reload(char *reason, size_t size)
+tlsreload_reload(char *reason, size_t size)
 {
 	if (context == NULL)
 		return true;
@@ -177,18 +177,18 @@ certwatch_reload(char *reason, size_t size)
 }
 
 bool
-certwatch_on_timer(void)
+tlsreload_on_timer(void)
 {
-	if (certwatch_next_ms() != 0)
+	if (tlsreload_next_ms() != 0)
 		return false;
 	next_look_ms = clock_monotonic_ms() + LOOK_MS;
-	validity_warn(tls_context_validity(context), time(NULL));
-	return certwatch_look();
+	expiry_warn(tls_context_validity(context), time(NULL));
+	return tlsreload_look();
 }
 
 /* The caller waits so long at most. */
 int
-certwatch_next_ms(void)
+tlsreload_next_ms(void)
 {
 	int64_t		left = next_look_ms - clock_monotonic_ms();
 
@@ -226,7 +226,7 @@ store_key(const void *arg, char *error, size_t error_size)
 
 	if (key == NULL)
 		return false;
-	if (tls_key_id(fresh, id) && keyvault_put(vault_fd, vault_place, id, key))
+	if (tls_key_id(fresh, id) && keystore_put(vault_fd, vault_place, id, key))
 		return true;
 	return errtext_fail(error, error_size,
 						"key_file \"%s\": the key could not be kept for the signer: %s",
@@ -251,7 +251,7 @@ reload(void)
 	}
 	complaint[0] = '\0';
 	replace_context(fresh);
-	certwatch_publish();
+	tlsreload_publish();
 	elog_info("certificates reloaded");
 	return true;
 }
@@ -273,9 +273,9 @@ load_settled(char *error, size_t error_size)
 		FileMark	after[FILE_COUNT];
 
 		mark_files(marks);
-		fresh = certwatch_load(error, error_size);
-		vault_place = (vault_place + 1) % KEYVAULT_PLACES;
-		if (fresh != NULL && !errand_run(store_key, fresh, error, error_size))
+		fresh = tlsreload_load(error, error_size);
+		vault_place = (vault_place + 1) % KEYSTORE_SLOTS;
+		if (fresh != NULL && !run_in_child(store_key, fresh, error, error_size))
 		{
 			tls_context_destroy(fresh);
 			fresh = NULL;
@@ -293,7 +293,7 @@ replace_context(TlsContext *fresh)
 	tls_context_destroy(context);
 	context = fresh;
 	warn_of_open_key();
-	validity_warn(tls_context_validity(context), time(NULL));
+	expiry_warn(tls_context_validity(context), time(NULL));
 }
 
 /*

@@ -22,7 +22,7 @@ bool
 tokencheck_setting(char *error, size_t error_size)
 {
 	return strncmp(guc_auth_token, "jwt", 3) != 0 ||
-		errand_run(open_jwt, guc_auth_token, error, error_size);
+		run_in_child(open_jwt, guc_auth_token, error, error_size);
 }
 
 /* In a child. */

@@ -30,7 +30,7 @@ static bool is_stuck(uint64_t last, uint64_t now);
  * is not blamed on the worker.
  */
 StallEvent
-stallwatch_look(StallWatch *watch, const WorkerPulse *pulse, int64_t now_ms,
+watchdog_check(StallWatch *watch, const WorkerPulse *pulse, int64_t now_ms,
 				int64_t timeout_ms)
 {
 	int64_t		passed_ms = now_ms - watch->looked_ms;

@@ -49,7 +49,7 @@ typedef struct StallWatch
  * long a worker may be stopped before it is to be ended (STALL_MS at least), 0
  * for any time.
  */
-extern StallEvent stallwatch_look(StallWatch *watch, const WorkerPulse *pulse,
+extern StallEvent watchdog_check(StallWatch *watch, const WorkerPulse *pulse,
 								  int64_t now_ms, int64_t timeout_ms);
 
 #endif							/* POSTMASTER_WATCHDOG_H */

@@ -245,7 +245,7 @@ receive(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 			receive_timeout_now(engine, now_ms, m);
 			break;
 		case MESSAGE_READ:
-			if (read_round_answer(m, engine->raft.id,
+			if (read_round_response(m, engine->raft.id,
 								  raft_current_term(&engine->raft), &answer))
 				*add_message(engine, answer.kind, answer.to, answer.term) =
 					answer;
@@ -606,15 +606,15 @@ engine_read_is_done(const RaftEngine *engine, const ReadRound *round)
  */
 uint64_t
 engine_read_without_round(const RaftEngine *engine,
-						  const EngineMessage *question)
+						  const EngineMessage *request)
 {
 	ReadRound	round = {
-		.term = question->term,
+		.term = request->term,
 		.nanswers = 1,
-		.answers = {question->from},
+		.answers = {request->from},
 	};
 
-	Assert(question->kind == MESSAGE_READ_INDEX);
+	Assert(request->kind == MESSAGE_READ_INDEX);
 	return engine_has_committed_in_term(engine) &&
 		engine_read_is_done(engine, &round) ?
 		raft_commit_index(&engine->raft) : 0;

@@ -527,7 +527,7 @@ read_headers(RaftLog *log, char *error, size_t error_size)
 		char		path[PATH_BYTES];
 		int			fd;
 		ssize_t		got = -1;
-		bool		is_sound;
+		bool		is_valid;
 
 		segment_path(log, info->number, path);
 		if (i > 0 && info->number != log->segments[i - 1].number + 1)
@@ -548,11 +548,11 @@ read_headers(RaftLog *log, char *error, size_t error_size)
 			close(fd);
 		if (got < 0)
 			return false;
-		is_sound = segment_header_decode(bytes_make(bytes, (size_t) got),
+		is_valid = segment_header_decode(bytes_make(bytes, (size_t) got),
 										 &header, &why) &&
 			segment_header_fits(&header, info->number, log->cluster_id,
 								(uint64_t) st.st_size, &why);
-		if (!is_sound)
+		if (!is_valid)
 		{
 			snprintf(error, error_size, "log segment \"%s\" is damaged: %s; "
 					 DAMAGE_ADVICE, path, why);

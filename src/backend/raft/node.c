@@ -42,7 +42,7 @@ static bool note_persisted(RaftNode *node, uint64_t now_ms, uint64_t serial,
 static void note_checkpoint(RaftNode *node, uint64_t index);
 static void take_update(RaftNode *node, const EngineUpdate *u,
 						RaftEntry *submitted);
-static uint64_t living_leader(const RaftNode *node, const EngineUpdate *u);
+static uint64_t live_leader(const RaftNode *node, const EngineUpdate *u);
 static void take_entries(RaftNode *node, const EngineUpdate *u,
 						 RaftEntry *submitted);
 static void hand_over_committed(RaftNode *node);
@@ -146,8 +146,8 @@ node_destroy(RaftNode *node)
 		free(*entry_at(node, node->first++));
 	free_replaced(node, UINT64_MAX);
 	free(node->entries);
-	proposals_fini(node);
-	fences_reset(node, 0);
+	node_proposals_fini(node);
+	node_fence_reset(node, 0);
 	free(node->reads.queue);
 	free(node->loaded);
 	free(node->written);
@@ -202,8 +202,8 @@ end_update(RaftNode *node, NodeUpdate *update)
 	hand_over_committed(node);
 	if (u->committed != NULL && u->role == ENGINE_LEADER)
 		announce_commit(node);
-	proposals_advance(node);
-	reads_advance(node);
+	node_proposals_advance(node);
+	node_reads_advance(node);
 	u->held = node->held;
 	u->last_index = node->next - 1;
 
@@ -237,10 +237,10 @@ step_engine(RaftNode *node, uint64_t now_ms, const NodeEvent *event)
 			break;
 		case NODE_SUBMIT:
 			for (uint32_t i = 0; i < event->submit.n; i++)
-				proposals_add(node, event->submit.entries[i]);
+				node_proposals_add(node, event->submit.entries[i]);
 			return true;
 		case NODE_READ:
-			reads_add(node, &event->read);
+			node_reads_add(node, &event->read);
 			return true;
 		case NODE_PERSISTED:
 			if (!note_persisted(node, now_ms, event->persisted, &u))
@@ -295,11 +295,11 @@ receive(RaftNode *node, const EngineMessage *m)
 		node->leader_heard_ms = node->now_ms;
 	take_update(node, &u, NULL);
 	if (m->kind == MESSAGE_FORWARD)
-		proposals_receive(node, m);
+		node_proposals_receive(node, m);
 	else if (m->kind == MESSAGE_FORWARD_RESULT)
-		proposals_receive_result(node, &m->forward_result);
+		node_proposals_receive_result(node, &m->forward_result);
 	else
-		reads_receive(node, m);
+		node_reads_receive(node, m);
 	return true;
 }
 
@@ -370,7 +370,7 @@ static void
 take_update(RaftNode *node, const EngineUpdate *u, RaftEntry *submitted)
 {
 	NodeUpdate *update = &node->update;
-	uint64_t	leader_id = living_leader(node, u);
+	uint64_t	leader_id = live_leader(node, u);
 
 	Assert(u->term >= update->term);
 	if (u->term != update->term || u->role != ENGINE_LEADER)
@@ -400,7 +400,7 @@ take_update(RaftNode *node, const EngineUpdate *u, RaftEntry *submitted)
  * never does.  It also names no leader while this member hands over.
  */
 static uint64_t
-living_leader(const RaftNode *node, const EngineUpdate *u)
+live_leader(const RaftNode *node, const EngineUpdate *u)
 {
 	if (u->role == ENGINE_LEADER)
 		return node->id;
@@ -464,7 +464,7 @@ hand_over_committed(RaftNode *node)
 		RaftEntry  *entry = *entry_at(node, node->first);
 
 		node_count(node, entry, -1);
-		proposals_note_committed(node, entry);
+		node_proposals_note_committed(node, entry);
 		node->committed_term = entry->log.term;
 		entry_list_append(&committed, entry);
 	}
@@ -515,13 +515,13 @@ node_add_message(RaftNode *node, EngineMessageKind kind, uint64_t to)
 	return &node->messages[n];
 }
 
-NodeAnswer *
-node_add_answer(RaftNode *node, const RaftWaiter *waiter, NodeOutcome outcome)
+NodeResponse *
+node_add_response(RaftNode *node, const RaftWaiter *waiter, NodeOutcome outcome)
 {
 	uint32_t	n = node->update.nanswers++;
 
-	array_reserve(NULL, node->answers, node->cap_answers, n + 1);
-	node->answers[n] = (NodeAnswer) {.waiter = *waiter,.outcome = outcome};
+	array_reserve(NULL, node->answers, node->cap_responses, n + 1);
+	node->answers[n] = (NodeResponse) {.waiter = *waiter,.outcome = outcome};
 	return &node->answers[n];
 }
 
@@ -567,7 +567,7 @@ replace_from(RaftNode *node, uint64_t index)
 		RaftEntry  *entry = *entry_at(node, --node->next);
 
 		node_count(node, entry, -1);
-		proposals_note_replaced(node, entry);
+		node_proposals_note_replaced(node, entry);
 		entry->next = node->replaced;
 		node->replaced = entry;
 	}
@@ -612,10 +612,10 @@ node_deadline_ms(const RaftNode *node)
 {
 	uint64_t	deadline_ms = engine_deadline_ms(node->engine);
 
-	if (deadline_ms > proposals_deadline_ms(node))
-		deadline_ms = proposals_deadline_ms(node);
-	if (deadline_ms > reads_deadline_ms(node))
-		deadline_ms = reads_deadline_ms(node);
+	if (deadline_ms > node_proposals_deadline_ms(node))
+		deadline_ms = node_proposals_deadline_ms(node);
+	if (deadline_ms > node_reads_deadline_ms(node))
+		deadline_ms = node_reads_deadline_ms(node);
 	return deadline_ms;
 }
 

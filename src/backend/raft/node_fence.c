@@ -50,7 +50,7 @@ static bool is_reserved(const RaftNode *node, const LastChange *last);
 static LastChange *last_change(const RaftNode *node, uint32_t object);
 
 void
-fences_reset(RaftNode *node, uint64_t term_start)
+node_fence_reset(RaftNode *node, uint64_t term_start)
 {
 	free(node->fences.changes);
 	node->fences = (Fences) {.term_start = term_start};
@@ -61,7 +61,7 @@ fences_reset(RaftNode *node, uint64_t term_start)
  * counts as appended.
  */
 bool
-fences_admit(RaftNode *node, Bytes command, uint64_t origin, uint64_t index)
+node_fence_admit(RaftNode *node, Bytes command, uint64_t origin, uint64_t index)
 {
 	Fences	   *fences = &node->fences;
 	CommandFence fence;

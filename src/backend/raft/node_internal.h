@@ -93,8 +93,8 @@ struct RaftNode
 	uint32_t	cap_written;
 	EngineMessage *messages;
 	uint32_t	cap_messages;
-	NodeAnswer *answers;
-	uint32_t	cap_answers;
+	NodeResponse *answers;
+	uint32_t	cap_responses;
 	Bytes	   *commands;		/* for engine_submit() */
 	uint32_t	cap_commands;
 };
@@ -121,32 +121,32 @@ extern void node_take_messages(RaftNode *node, const EngineUpdate *u);
 extern EngineMessage *node_add_message(RaftNode *node, EngineMessageKind kind,
 									   uint64_t to);
 /* The same for an answer. */
-extern NodeAnswer *node_add_answer(RaftNode *node, const RaftWaiter *waiter,
+extern NodeResponse *node_add_response(RaftNode *node, const RaftWaiter *waiter,
 								   NodeOutcome outcome);
 
 /* ---- node_proposals.c ---- */
 
-extern void proposals_add(RaftNode *node, RaftEntry *entry);
-extern void proposals_receive(RaftNode *node, const EngineMessage *forward);
-extern void proposals_receive_result(RaftNode *node, const ForwardResult *result);
-extern void proposals_note_replaced(RaftNode *node, const RaftEntry *entry);
-extern void proposals_note_committed(RaftNode *node, RaftEntry *entry);
-extern void proposals_advance(RaftNode *node);
-extern uint64_t proposals_deadline_ms(const RaftNode *node);
-extern void proposals_fini(RaftNode *node);
+extern void node_proposals_add(RaftNode *node, RaftEntry *entry);
+extern void node_proposals_receive(RaftNode *node, const EngineMessage *forward);
+extern void node_proposals_receive_result(RaftNode *node, const ForwardResult *result);
+extern void node_proposals_note_replaced(RaftNode *node, const RaftEntry *entry);
+extern void node_proposals_note_committed(RaftNode *node, RaftEntry *entry);
+extern void node_proposals_advance(RaftNode *node);
+extern uint64_t node_proposals_deadline_ms(const RaftNode *node);
+extern void node_proposals_fini(RaftNode *node);
 
 /* ---- node_fence.c ---- */
 
 /* Forget all changes; the term begins behind this index. */
-extern void fences_reset(RaftNode *node, uint64_t term_start);
-extern bool fences_admit(RaftNode *node, Bytes command, uint64_t origin,
+extern void node_fence_reset(RaftNode *node, uint64_t term_start);
+extern bool node_fence_admit(RaftNode *node, Bytes command, uint64_t origin,
 						 uint64_t index);
 
 /* ---- node_reads.c ---- */
 
-extern void reads_add(RaftNode *node, const RaftWaiter *waiter);
-extern void reads_receive(RaftNode *node, const EngineMessage *message);
-extern void reads_advance(RaftNode *node);
-extern uint64_t reads_deadline_ms(const RaftNode *node);
+extern void node_reads_add(RaftNode *node, const RaftWaiter *waiter);
+extern void node_reads_receive(RaftNode *node, const EngineMessage *message);
+extern void node_reads_advance(RaftNode *node);
+extern uint64_t node_reads_deadline_ms(const RaftNode *node);
 
 #endif							/* RAFT_NODE_INTERNAL_H */

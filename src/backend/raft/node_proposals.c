@@ -92,7 +92,7 @@ raft_entry_is_forwarded(const LogEntry *entry, uint64_t *origin,
 
 /* Take over an entry of NODE_SUBMIT. */
 void
-proposals_add(RaftNode *node, RaftEntry *entry)
+node_proposals_add(RaftNode *node, RaftEntry *entry)
 {
 	Assert(entry->log.data.len > 0 && entry->bytes[0] != FORWARDED);
 	entry->expires_ms = node->now_ms + node->timeout_ms;
@@ -108,7 +108,7 @@ proposals_add(RaftNode *node, RaftEntry *entry)
  * follower sees its entries in the log, or repeats them.
  */
 void
-proposals_receive(RaftNode *node, const EngineMessage *m)
+node_proposals_receive(RaftNode *node, const EngineMessage *m)
 {
 	EntryList	taken = {0};
 	uint64_t	index = node->next;
@@ -131,7 +131,7 @@ proposals_receive(RaftNode *node, const EngineMessage *m)
 		buf_put_u8(&tagged, FORWARDED);
 		buf_put_u64(&tagged, origin->origin);
 		buf_put_u64(&tagged, origin->next_ticket++);
-		if (fences_admit(node, command, origin->origin, index++))
+		if (node_fence_admit(node, command, origin->origin, index++))
 			buf_append(&tagged, command.data, command.len);
 		entry_list_append(&taken, raft_entry_create(buf_bytes(&tagged)));
 		taken.last->forwarded_by = m->from;
@@ -146,7 +146,7 @@ proposals_receive(RaftNode *node, const EngineMessage *m)
  * it is the oldest, it stays in doubt, so that the tickets have no gap.
  */
 void
-proposals_receive_result(RaftNode *node, const ForwardResult *result)
+node_proposals_receive_result(RaftNode *node, const ForwardResult *result)
 {
 	EntryList  *in_doubt = &node->proposals.in_doubt;
 	RaftEntry  *entry = in_doubt->first;
@@ -155,7 +155,7 @@ proposals_receive_result(RaftNode *node, const ForwardResult *result)
 		entry = entry->next;
 	if (entry == NULL || !entry->has_waiter || result->origin != node->origin)
 		return;
-	node_add_answer(node, &entry->waiter, OUTCOME_APPLIED)->count = result->count;
+	node_add_response(node, &entry->waiter, OUTCOME_APPLIED)->count = result->count;
 	entry->has_waiter = false;
 	if (entry == in_doubt->first)
 		release(node, take_first(in_doubt));
@@ -166,7 +166,7 @@ proposals_receive_result(RaftNode *node, const ForwardResult *result)
  * entry backwards.  A third member may still have the entry, and commit it.
  */
 void
-proposals_note_replaced(RaftNode *node, const RaftEntry *entry)
+node_proposals_note_replaced(RaftNode *node, const RaftEntry *entry)
 {
 	RaftEntry  *copy;
 
@@ -174,7 +174,7 @@ proposals_note_replaced(RaftNode *node, const RaftEntry *entry)
 		return;
 	if (entry->is_leader_only)
 	{
-		node_add_answer(node, &entry->waiter, OUTCOME_TIMEOUT);
+		node_add_response(node, &entry->waiter, OUTCOME_TIMEOUT);
 		return;
 	}
 	/* a copy, because the log may still be reading the entry */
@@ -191,7 +191,7 @@ proposals_note_replaced(RaftNode *node, const RaftEntry *entry)
  * entry before.  If it is a proposal in doubt, it gets that one's waiter.
  */
 void
-proposals_note_committed(RaftNode *node, RaftEntry *entry)
+node_proposals_note_committed(RaftNode *node, RaftEntry *entry)
 {
 	Proposals  *p = &node->proposals;
 
@@ -199,7 +199,7 @@ proposals_note_committed(RaftNode *node, RaftEntry *entry)
 	{
 		prepend(&p->waiting, &p->in_doubt);
 		p->norigins = 0;
-		fences_reset(node, entry->log.index - 1);
+		node_fence_reset(node, entry->log.index - 1);
 	}
 	else if (p->in_doubt.first != NULL &&
 			 is_same(node, p->in_doubt.first, &entry->log))
@@ -212,7 +212,7 @@ proposals_note_committed(RaftNode *node, RaftEntry *entry)
 
 /* At the end of a step: append or forward all that may go now. */
 void
-proposals_advance(RaftNode *node)
+node_proposals_advance(RaftNode *node)
 {
 	Proposals  *p = &node->proposals;
 
@@ -229,7 +229,7 @@ proposals_advance(RaftNode *node)
 
 /* When the oldest proposal expires.  Heartbeats are the clock for repeats. */
 uint64_t
-proposals_deadline_ms(const RaftNode *node)
+node_proposals_deadline_ms(const RaftNode *node)
 {
 	const Proposals *p = &node->proposals;
 	const RaftEntry *oldest = p->in_doubt.first != NULL ? p->in_doubt.first :
@@ -239,7 +239,7 @@ proposals_deadline_ms(const RaftNode *node)
 }
 
 void
-proposals_fini(RaftNode *node)
+node_proposals_fini(RaftNode *node)
 {
 	Proposals  *p = &node->proposals;
 
@@ -267,7 +267,7 @@ append_waiting(RaftNode *node)
 
 	while ((entry = take_awaited(node)) != NULL)
 	{
-		if (!fences_admit(node, entry->log.data, node->origin, index++))
+		if (!node_fence_admit(node, entry->log.data, node->origin, index++))
 			drop_command(node, entry);
 		entry_list_append(&taken, entry);
 	}
@@ -423,7 +423,7 @@ static void
 give_up(RaftNode *node, RaftEntry *entry, NodeOutcome outcome)
 {
 	if (entry->has_waiter)
-		node_add_answer(node, &entry->waiter, outcome);
+		node_add_response(node, &entry->waiter, outcome);
 	release(node, entry);
 }
 

@@ -37,14 +37,14 @@ static void answer_follower(RaftNode *node, const Read *read);
 static void answer_oldest(RaftNode *node);
 
 void
-reads_add(RaftNode *node, const RaftWaiter *waiter)
+node_reads_add(RaftNode *node, const RaftWaiter *waiter)
 {
 	enqueue(node, (Read) {.waiter = *waiter});
 }
 
 /* Ignores messages that are not about reads. */
 void
-reads_receive(RaftNode *node, const EngineMessage *m)
+node_reads_receive(RaftNode *node, const EngineMessage *m)
 {
 	if (m->kind == MESSAGE_READ_RESULT)
 		read_round_note(&node->reads.round, m);
@@ -69,7 +69,7 @@ reads_receive(RaftNode *node, const EngineMessage *m)
 
 /* At the end of a step: ask for the reads that wait, and answer the others. */
 void
-reads_advance(RaftNode *node)
+node_reads_advance(RaftNode *node)
 {
 	Reads	   *r = &node->reads;
 
@@ -87,7 +87,7 @@ reads_advance(RaftNode *node)
 
 /* When the oldest read expires.  Heartbeats are the clock for asking again. */
 uint64_t
-reads_deadline_ms(const RaftNode *node)
+node_reads_deadline_ms(const RaftNode *node)
 {
 	return node->reads.n > 0 ? node->reads.queue[0].expires_ms : UINT64_MAX;
 }
@@ -165,7 +165,7 @@ answer_oldest(RaftNode *node)
 		if (!is_served && node->now_ms < read->expires_ms)
 			break;
 		if (read->follower == 0)
-			node_add_answer(node, &read->waiter,
+			node_add_response(node, &read->waiter,
 							is_served ? OUTCOME_READ : OUTCOME_TIMEOUT);
 		if (r->nconfirmed > 0)
 			r->nconfirmed--;

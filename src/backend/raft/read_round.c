@@ -60,18 +60,18 @@ read_round_is_done(const ReadRound *round, uint64_t own_id,
  * differ.
  */
 bool
-read_round_answer(const EngineMessage *question, uint64_t own_id,
+read_round_response(const EngineMessage *request, uint64_t own_id,
 				  uint64_t own_term, EngineMessage *result)
 {
-	Assert(question->kind == MESSAGE_READ);
-	if (question->term != own_term)
+	Assert(request->kind == MESSAGE_READ);
+	if (request->term != own_term)
 		return false;
 	*result = (EngineMessage) {
 		.kind = MESSAGE_READ_RESULT,
 		.from = own_id,
-		.to = question->from,
+		.to = request->from,
 		.term = own_term,
-		.read.seq = question->read.seq,
+		.read.seq = request->read.seq,
 	};
 	return true;
 }

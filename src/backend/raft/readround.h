@@ -32,7 +32,7 @@ extern void read_round_note(ReadRound *round, const EngineMessage *result);
 extern bool read_round_is_done(const ReadRound *round, uint64_t own_id,
 							   const EngineMember *members, uint32_t n);
 /* a voter's answer; false: none, because the voter is in another term */
-extern bool read_round_answer(const EngineMessage *question, uint64_t own_id,
+extern bool read_round_response(const EngineMessage *request, uint64_t own_id,
 							  uint64_t own_term, EngineMessage *result);
 
 #endif							/* RAFT_READROUND_H */

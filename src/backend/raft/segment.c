@@ -77,7 +77,7 @@ typedef struct RecordHeader
 
 static void judge_end(Bytes file, SegmentScan *scan);
 static bool record_peek(Bytes file, uint64_t offset, RecordHeader *h);
-static bool record_is_sound(Bytes file, const SegmentChain *chain,
+static bool record_is_valid(Bytes file, const SegmentChain *chain,
 							const RecordHeader *h);
 static LogEntry record_entry(Bytes file, uint64_t offset,
 							 const RecordHeader *h);
@@ -219,7 +219,7 @@ segment_scan(Bytes file, const SegmentHeader *header,
 		.next_index = header->first_index,
 	};
 	while (record_peek(file, scan->chain.offset, &h) &&
-		   record_is_sound(file, &scan->chain, &h))
+		   record_is_valid(file, &scan->chain, &h))
 	{
 		LogEntry	entry = record_entry(file, scan->chain.offset, &h);
 
@@ -267,7 +267,7 @@ segment_next(Bytes part, uint64_t part_offset, SegmentChain *chain,
 	Assert(chain->offset >= part_offset);
 	in_part.offset -= part_offset;
 	if (!record_peek(part, in_part.offset, &h) ||
-		!record_is_sound(part, &in_part, &h))
+		!record_is_valid(part, &in_part, &h))
 		return false;
 	*entry = record_entry(part, in_part.offset, &h);
 	record_pass(chain, &h);
@@ -332,7 +332,7 @@ record_peek(Bytes file, uint64_t offset, RecordHeader *h)
 }
 
 static bool
-record_is_sound(Bytes file, const SegmentChain *chain, const RecordHeader *h)
+record_is_valid(Bytes file, const SegmentChain *chain, const RecordHeader *h)
 {
 	return h->tag == chain->tag &&
 		crc_of(file.data + chain->offset + 4,

@@ -372,13 +372,13 @@ take_watches(WatchJobs *jobs)
 	until_ms = clock_monotonic_ms() + WATCHES_MS;
 	while ((job = STAILQ_FIRST(jobs)) != NULL && clock_monotonic_ms() < until_ms)
 	{
-		bool		is_sound = registry_take(job->slot, job->generation,
+		bool		is_valid = registry_take(job->slot, job->generation,
 											 bytes_make(job->ops, job->len));
 
 		(void) INJECTION_POINT("apply-watch-taken");
 		ring_complete(job->slot, job->generation, &(Completion) {
 			.request_id = job->request_id,
-			.error = is_sound ? ERR_NONE : ERR_INTERNAL,
+			.error = is_valid ? ERR_NONE : ERR_INTERNAL,
 		});
 		STAILQ_REMOVE_HEAD(jobs, link);
 		free(job);
@@ -488,8 +488,8 @@ answer(Applied *a)
 	/* not before apply: the backend may propose again, on the published version */
 	if (raft_entry_command(&a->entry->log).len == 0)
 		result->error = ERR_PROPOSAL_DROPPED;
-	admission_refund(&a->entry->waiter);
-	memory_check_answer(a->entry->waiter.slot, result);
+	fairqueue_refund(&a->entry->waiter);
+	memory_check_response(a->entry->waiter.slot, result);
 	ring_complete(a->entry->waiter.slot, a->entry->waiter.generation,
 				  &(Completion) {
 		.request_id = a->entry->waiter.request_id,
@@ -509,10 +509,10 @@ submit_changes(void)
 {
 	const StoreVersion *v = store_draft();
 
-	atomic_fetch_add(&store_raft_status()->table_waits, 1);
+	atomic_fetch_add(&raftstatus_get()->table_waits, 1);
 	persist_submit(v->applied_index, v->applied_term, v->kv_revision,
 				   v->compacted_revision);
-	atomic_fetch_add(&store_raft_status()->table_waits, 1);
+	atomic_fetch_add(&raftstatus_get()->table_waits, 1);
 	has_changes = false;
 }
 
@@ -530,13 +530,13 @@ idle_round(uint32_t *quiet)
 		submit_changes();
 	ring_collect_bodies();
 	is_sweeping = registry_sweep();
-	transfer_sweep();
+	snapshot_send_sweep();
 	waiting = store_reclaim();
 	memory_look();
 	trim_if_asked();
 	if (is_more)
 		return BUSY_IDLE_MS;
-	atomic_store(&store_raft_status()->removed_revision,
+	atomic_store(&raftstatus_get()->removed_revision,
 				 store_draft()->compacted_revision);
 	if (is_sweeping)
 		return BUSY_IDLE_MS;
@@ -553,7 +553,7 @@ static bool
 may_remove(int64_t revision)
 {
 	return registry_gate(revision) && memory_allows_removal(revision) &&
-		transfer_allows_removal(revision);
+		snapshot_send_allows_removal(revision);
 }
 
 /* Give free memory back; takes some milliseconds for gigabytes. */

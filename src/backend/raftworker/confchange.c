@@ -68,11 +68,11 @@ static bool is_in_raft(uint64_t id);
 static const EngineMember *find_member(const Configuration *c, uint64_t id);
 
 void
-roster_init(Bytes configuration)
+confchange_init(Bytes configuration)
 {
 	char		error[1024];
 
-	roster_note_configuration(configuration);
+	confchange_note_configuration(configuration);
 	look_at_log();
 	if (!connect_members(store_pin(), error, sizeof(error)))
 		elog_fatal("%s", error);
@@ -80,7 +80,7 @@ roster_init(Bytes configuration)
 }
 
 void
-roster_note_configuration(Bytes configuration)
+confchange_note_configuration(Bytes configuration)
 {
 	applied.n = engine_configuration_decode(configuration, applied.members,
 											ENGINE_MAX_MEMBERS);
@@ -90,7 +90,7 @@ roster_note_configuration(Bytes configuration)
 
 /* Works after a change, and else once in a heartbeat interval. */
 void
-roster_turn(void)
+confchange_work(void)
 {
 	const StoreVersion *v;
 	char		error[1024];
@@ -117,7 +117,7 @@ roster_turn(void)
  * ignored.  Returns false if the frame is malformed.
  */
 bool
-roster_take_progress(uint64_t from, Bytes frame)
+confchange_take_progress(uint64_t from, Bytes frame)
 {
 	Cursor		cur = cursor_make(frame);
 
@@ -142,7 +142,7 @@ roster_take_progress(uint64_t from, Bytes frame)
 
 /* An election would make a second cluster of the members of one list. */
 bool
-roster_is_disputed(void)
+confchange_is_disputed(void)
 {
 	for (uint32_t i = 0; consensus->last_index == FIRST_INDEX && i < applied.n;
 		 i++)
@@ -155,7 +155,7 @@ roster_is_disputed(void)
 
 /* Chooses the connected voter with the longest log. */
 bool
-roster_hand_over(void)
+confchange_hand_over(void)
 {
 	const RaftEngine *engine = node_engine(consensus->node);
 	const StoreVersion *v = store_pin();
@@ -215,7 +215,7 @@ remove_one(const StoreVersion *v)
 		}
 	}
 	if (member_find_removed(v, consensus->own_id) != NULL)
-		(void) roster_hand_over();
+		(void) confchange_hand_over();
 }
 
 /* False: another change is under way.  For the address see url_in_log(). */
@@ -261,7 +261,7 @@ send_progress(void)
 	for (uint32_t i = 0; i < newest.n; i++)
 	{
 		if (newest.members[i].id == consensus->own_id)
-			(void) roster_take_progress(consensus->own_id, buf_bytes(&frame));
+			(void) confchange_take_progress(consensus->own_id, buf_bytes(&frame));
 		else
 		{
 			(void) peer_send(newest.members[i].id, PEER_FRAME_PROGRESS,
@@ -332,7 +332,7 @@ state_of(uint64_t id)
 static void
 show_members(const StoreVersion *v)
 {
-	RaftStatus *status = store_raft_status();
+	RaftStatus *status = raftstatus_get();
 	const MemberEntry *own = member_find(v, consensus->own_id);
 
 	if (own != NULL)
@@ -377,14 +377,14 @@ show_member(const EngineMember *member)
 	atomic_store(&status->id, member->id);
 	/* a member does not get the configuration that removes it */
 	if (state == PEER_SAYS_REMOVED)
-		atomic_store(&store_raft_status()->is_removed, true);
+		atomic_store(&raftstatus_get()->is_removed, true);
 }
 
 /* With id 0: a free place.  NULL: there is none. */
 static MemberStatus *
 find_status(uint64_t id)
 {
-	MemberStatus *members = store_raft_status()->members;
+	MemberStatus *members = raftstatus_get()->members;
 
 	for (uint32_t i = 0; i < STATUS_MAX_MEMBERS; i++)
 	{

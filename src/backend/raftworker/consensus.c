@@ -40,13 +40,13 @@
 #define OWN_READ UINT32_MAX
 
 /* the steps of a start */
-typedef enum Arrival
+typedef enum StartupPhase
 {
 	ARRIVAL_MUST_READ,
 	ARRIVAL_READING,
 	ARRIVAL_PUBLISHING,			/* its name and client URLs */
 	ARRIVAL_SERVING
-} Arrival;
+} StartupPhase;
 
 static struct
 {
@@ -54,7 +54,7 @@ static struct
 	int			death_fd;
 
 	bool		has_written;	/* to the log, and the node does not know yet */
-	Arrival		arrival;
+	StartupPhase		arrival;
 	uint64_t	publish_again_ms;
 } me;
 
@@ -68,7 +68,7 @@ static void pass_to_log(const NodeUpdate *update);
 static void pass_to_apply(const NodeUpdate *update);
 static bool may_stand_in(void);
 static void store_vote(const NodeUpdate *update);
-static void answer(const NodeAnswer *a);
+static void answer(const NodeResponse *a);
 static uint64_t now_ms(void);
 
 /* Carry out the node's first update. */
@@ -129,7 +129,7 @@ consensus_advance_startup(void)
 			  consensus->role == ENGINE_LEADER ? "leader" : "follower",
 			  consensus->term, applythread_applied());
 	(void) INJECTION_POINT("consensus-before-ready");
-	atomic_store(&store_raft_status()->is_ready, true);
+	atomic_store(&raftstatus_get()->is_ready, true);
 }
 
 bool
@@ -162,7 +162,7 @@ watchdog_main(void *arg)
 		(void) poll(NULL, 0, CONSENSUS_MAX_SLEEP_MS);
 		if (!is_standing_in)
 			continue;
-		atomic_fetch_add(&store_raft_status()->consensus_turns, 1);
+		atomic_fetch_add(&raftstatus_get()->consensus_turns, 1);
 		if (poll(&(struct pollfd) {.fd = me.death_fd,.events = POLLIN}, 1, 0) > 0)
 			consensus_end_as_orphan();
 	}
@@ -205,7 +205,7 @@ follow(const NodeUpdate *update)
 	leases_follow(update);
 	consensus_state_take(update);
 	if (update->install != NULL)
-		transfer_fetch(update->install->from, update->install->index);
+		snapshot_receive_start(update->install->from, update->install->index);
 	if (update->nentries > 0)
 		pass_to_log(update);
 	for (uint32_t i = 0; i < update->nmessages; i++)
@@ -221,7 +221,7 @@ follow(const NodeUpdate *update)
 static void
 pass_to_log(const NodeUpdate *update)
 {
-	atomic_store(&store_raft_status()->last_index, update->last_index);
+	atomic_store(&raftstatus_get()->last_index, update->last_index);
 	is_standing_in = may_stand_in();
 	/* answers that need no log must not wait for the disk */
 	if (is_standing_in)
@@ -234,7 +234,7 @@ static void
 pass_to_apply(const NodeUpdate *update)
 {
 	(void) INJECTION_POINT("consensus-committed");
-	atomic_store(&store_raft_status()->commit_index, update->commit_index);
+	atomic_store(&raftstatus_get()->commit_index, update->commit_index);
 	is_standing_in = may_stand_in();
 	applythread_submit(update->committed, update->last_committed, is_standing_in);
 	is_standing_in = false;
@@ -265,7 +265,7 @@ store_vote(const NodeUpdate *update)
  * first read advances its start instead.
  */
 static void
-answer(const NodeAnswer *a)
+answer(const NodeResponse *a)
 {
 	/* etcd's errors: doc/reference/etcd-cluster.md */
 	static const ErrCode errors[] = {
@@ -288,14 +288,14 @@ answer(const NodeAnswer *a)
 	}
 	if (a->outcome == OUTCOME_APPLIED)
 	{
-		submission_answer_count(&a->waiter, (int64_t) a->count);
+		submission_response_count(&a->waiter, (int64_t) a->count);
 		return;
 	}
 	if (a->outcome == OUTCOME_NOT_LEADER || a->outcome == OUTCOME_NO_LEADER)
 		counter_add(COUNTER_PROPOSALS_FAILED, 1);
 	if (a->outcome == OUTCOME_DROPPED)
 		counter_add(COUNTER_PROPOSALS_WITHDRAWN, 1);
-	submission_answer(&a->waiter, errors[a->outcome]);
+	submission_response(&a->waiter, errors[a->outcome]);
 }
 
 static uint64_t

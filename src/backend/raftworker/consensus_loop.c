@@ -85,7 +85,7 @@ consensus_init(const ConsensusStart *start)
 	if (!node_start(consensus->node, &start->options, now_ms(), &update,
 					error, sizeof(error)))
 		elog_fatal_hint(NULL, DAMAGE_HINT, "could not start the raft engine: %s", error);
-	roster_init(start->options.engine.configuration);
+	confchange_init(start->options.engine.configuration);
 	consensus_begin(start, &update);
 	submission_init();
 }
@@ -105,30 +105,30 @@ consensus_run(void)
 	while (!may_end())
 	{
 		wait_for_events(has_more || consensus_has_written());
-		atomic_fetch_add(&store_raft_status()->consensus_turns, 1);
+		atomic_fetch_add(&raftstatus_get()->consensus_turns, 1);
 		take_results();
 		submission_take(&has_more);
 		if (consensus_has_written())
 			take_results();
 		if (now_ms() >= node_deadline_ms(consensus->node) &&
-			!roster_is_disputed())
+			!confchange_is_disputed())
 			consensus_step(&(NodeEvent) {.kind = NODE_TIMER});
-		roster_turn();
-		overload_turn();
-		renewals_turn();
-		comparison_turn();
+		confchange_work();
+		overload_work();
+		renewals_work();
+		corrupt_check_work();
 		if (repair_is_marked() && !consensus->is_stopping)
 			begin_stop();
 		if (!repair_is_marked())
 			consensus_advance_startup();
 		end_turn();
-		if (transfer_is_over() && !consensus->is_stopping)
+		if (snapshot_receive_is_over() && !consensus->is_stopping)
 		{
-			transfer_stop();
+			snapshot_receive_stop();
 			worker_start_over();
 		}
 	}
-	transfer_stop();
+	snapshot_receive_stop();
 	peer_stop();
 }
 
@@ -198,7 +198,7 @@ sleep_ms(void)
 	uint64_t	longest = consensus_is_alone() ? CONSENSUS_MAX_SLEEP_MS :
 		size_min(CONSENSUS_MAX_SLEEP_MS, (size_t) guc_heartbeat_interval);
 
-	if (roster_is_disputed() || deadline > now + longest)
+	if (confchange_is_disputed() || deadline > now + longest)
 		return (int) longest;
 	return deadline > now ? (int) (deadline - now) : 0;
 }
@@ -225,7 +225,7 @@ reload(void)
 	(void) elog_reopen();
 	published_take_settings();
 	peer_reload();
-	transfer_take_settings();
+	snapshot_send_take_settings();
 	memory_take_settings();
 }
 
@@ -237,7 +237,7 @@ begin_stop(void)
 {
 	consensus_state_set_stopping();
 	memory_stop_waiting();
-	if (roster_hand_over())
+	if (confchange_hand_over())
 		me.hand_over_until_ms = now_ms() + (uint64_t) guc_election_timeout;
 }
 
@@ -269,7 +269,7 @@ take_results(void)
 	buf_init(&configuration, NULL);
 	if (applythread_take_configuration(&index, &configuration))
 	{
-		roster_note_configuration(buf_bytes(&configuration));
+		confchange_note_configuration(buf_bytes(&configuration));
 		consensus_step(&(NodeEvent) {
 			.kind = NODE_APPLIED,
 			.applied.index = applythread_applied(),
@@ -302,7 +302,7 @@ take_results(void)
 static bool
 may_forget(uint64_t index)
 {
-	uint64_t	oldest = transfer_oldest_index();
+	uint64_t	oldest = snapshot_send_oldest_index();
 
 	return oldest == 0 || index <= oldest;
 }

@@ -33,7 +33,7 @@ consensus_state_init(RaftNode *node, uint64_t own_id)
 void
 consensus_state_take(const NodeUpdate *update)
 {
-	RaftStatus *status = store_raft_status();
+	RaftStatus *status = raftstatus_get();
 
 	/* even a learner could answer a write before it is published here */
 	bool		reads_are_local = update->is_ready && consensus_is_alone();
@@ -74,8 +74,8 @@ consensus_is_alone(void)
 static void
 report_leader(const NodeUpdate *update)
 {
-	atomic_store(&store_raft_status()->term, update->term);
-	atomic_store(&store_raft_status()->leader_id, update->leader_id);
+	atomic_store(&raftstatus_get()->term, update->term);
+	atomic_store(&raftstatus_get()->leader_id, update->leader_id);
 	if (update->leader_id != 0)
 		counter_add(COUNTER_LEADER_CHANGES, 1);
 	if (update->leader_id != 0 && !consensus_is_alone())

@@ -29,7 +29,7 @@
 #include "fairqueue.h"
 
 /* for cleanups: about 250 places in Lock queues */
-#define OVERDRAFT_STEPS (ADMISSION_BUDGET_STEPS / 16)
+#define OVERDRAFT_STEPS (FAIRQUEUE_BUDGET_STEPS / 16)
 
 typedef struct Account
 {
@@ -64,7 +64,7 @@ static Account *account_of(Bytes user);
 static uint64_t in_progress(const Account *account);
 
 void
-admission_init(uint32_t nslots)
+fairqueue_init(uint32_t nslots)
 {
 	senders = xcalloc(nslots, sizeof(*senders));
 	for (Sender *sender = senders; sender < senders + nslots; sender++)
@@ -76,7 +76,7 @@ admission_init(uint32_t nslots)
 }
 
 bool
-admission_begin(uint32_t slot, const Identity *identity)
+fairqueue_begin(uint32_t slot, const Identity *identity)
 {
 	Sender	   *sender = &senders[slot];
 
@@ -88,11 +88,11 @@ admission_begin(uint32_t slot, const Identity *identity)
 			account_of(identity->user);
 		sender->account->nslots++;
 	}
-	return in_progress(sender->account) < ADMISSION_BUDGET_STEPS;
+	return in_progress(sender->account) < FAIRQUEUE_BUDGET_STEPS;
 }
 
 bool
-admission_overdraw(uint32_t slot, uint64_t steps)
+fairqueue_overdraw(uint32_t slot, uint64_t steps)
 {
 	Account    *account = senders[slot].account;
 
@@ -103,7 +103,7 @@ admission_overdraw(uint32_t slot, uint64_t steps)
 }
 
 void
-admission_enqueue(uint32_t slot, bool is_expensive)
+fairqueue_enqueue(uint32_t slot, bool is_expensive)
 {
 	Sender	   *sender = &senders[slot];
 
@@ -117,7 +117,7 @@ admission_enqueue(uint32_t slot, bool is_expensive)
 
 /* If the slot was the first of its queue, that was the user's turn. */
 void
-admission_dequeue(uint32_t slot)
+fairqueue_dequeue(uint32_t slot)
 {
 	Sender	   *sender = &senders[slot];
 	Account    *account = sender->account;
@@ -134,13 +134,13 @@ admission_dequeue(uint32_t slot)
 }
 
 bool
-admission_has_queues(void)
+fairqueue_has_queues(void)
 {
 	return !TAILQ_EMPTY(&turns);
 }
 
 int
-admission_next_turn(bool may_be_expensive)
+fairqueue_next_turn(bool may_be_expensive)
 {
 	const Account *account;
 
@@ -149,24 +149,24 @@ admission_next_turn(bool may_be_expensive)
 		const Sender *first = TAILQ_FIRST(&account->queue);
 
 		if ((may_be_expensive || !first->is_expensive) &&
-			in_progress(account) < ADMISSION_BUDGET_STEPS)
+			in_progress(account) < FAIRQUEUE_BUDGET_STEPS)
 			return (int) (first - senders);
 	}
 	return -1;
 }
 
 void
-admission_charge(RaftWaiter *who, uint64_t steps)
+fairqueue_charge(RaftWaiter *who, uint64_t steps)
 {
 	who->account = senders[who->slot].account;
-	if (in_progress(who->account) < ADMISSION_BUDGET_STEPS)
+	if (in_progress(who->account) < FAIRQUEUE_BUDGET_STEPS)
 		who->account->overdrawn = 0;
 	who->charge = steps;
 	who->account->charged += steps;
 }
 
 void
-admission_refund(const RaftWaiter *who)
+fairqueue_refund(const RaftWaiter *who)
 {
 	if (who->account != NULL)
 		atomic_fetch_add(&who->account->refunded, who->charge);

@@ -15,34 +15,34 @@
 #include "raft/node.h"
 
 /* about 100 ms */
-#define ADMISSION_BUDGET_STEPS 600000
+#define FAIRQUEUE_BUDGET_STEPS 600000
 
-extern void admission_init(uint32_t nslots);
+extern void fairqueue_init(uint32_t nslots);
 
 /*
  * The next operation of a slot is this user's.  False if the user's budget is
  * spent.
  */
-extern bool admission_begin(uint32_t slot, const Identity *identity);
+extern bool fairqueue_begin(uint32_t slot, const Identity *identity);
 
 /*
- * After admission_begin() has refused a cleanup: may it pass nevertheless?  It is
+ * After fairqueue_begin() has refused a cleanup: may it pass nevertheless?  It is
  * charged like any operation, so the user's next ones wait that much longer.
  */
-extern bool admission_overdraw(uint32_t slot, uint64_t steps);
+extern bool fairqueue_overdraw(uint32_t slot, uint64_t steps);
 
-/* The operation stays in its ring until admission_next_turn() names the slot. */
-extern void admission_enqueue(uint32_t slot, bool is_expensive);
+/* The operation stays in its ring until fairqueue_next_turn() names the slot. */
+extern void fairqueue_enqueue(uint32_t slot, bool is_expensive);
 /* The slot's operation has gone.  Harmless if the slot does not wait. */
-extern void admission_dequeue(uint32_t slot);
-extern bool admission_has_queues(void);
+extern void fairqueue_dequeue(uint32_t slot);
+extern bool fairqueue_has_queues(void);
 
 /* The slot whose turn it is, or -1.  The caller dequeues it. */
-extern int	admission_next_turn(bool may_be_expensive);
+extern int	fairqueue_next_turn(bool may_be_expensive);
 
 /* The operation of who->slot enters the log; fills in the rest of *who. */
-extern void admission_charge(RaftWaiter *who, uint64_t steps);
+extern void fairqueue_charge(RaftWaiter *who, uint64_t steps);
 /* The waiter has its answer.  Any thread; consensus must have a turn after it. */
-extern void admission_refund(const RaftWaiter *who);
+extern void fairqueue_refund(const RaftWaiter *who);
 
 #endif							/* RAFTWORKER_FAIRQUEUE_H */

@@ -220,7 +220,7 @@ do_work(bool is_idle)
 	LogRead    *read;
 	int			rc;
 
-	atomic_fetch_add(&store_raft_status()->log_writes, 1);
+	atomic_fetch_add(&raftstatus_get()->log_writes, 1);
 	take_work(&trim, &read);
 	if (writing.n > 0)
 		write_batch();
@@ -231,7 +231,7 @@ do_work(bool is_idle)
 		elog_panic("could not recycle segments of the log: %s", strerror(rc));
 	if (is_idle)
 		prepare_spare();
-	atomic_fetch_add(&store_raft_status()->log_writes, 1);
+	atomic_fetch_add(&raftstatus_get()->log_writes, 1);
 }
 
 /* Empty the queues; the entries go to `writing`. */

@@ -43,11 +43,11 @@
 
 /* the shares, if an eighth of the limit is more */
 #define OLD_MAX_BYTES (512 * MB)
-#define ANSWERS_MAX_BYTES (128 * MB)
+#define RESPONSES_MAX_BYTES (128 * MB)
 /* an answer of this size is never dropped; the ring bounds their number */
-#define SMALL_ANSWER_BYTES 256
+#define SMALL_RESPONSE_BYTES 256
 /* nor is one dropped while all answers of its backend are within this size */
-#define OWN_ANSWERS_BYTES (64 * 1024)
+#define OWN_RESPONSES_BYTES (64 * 1024)
 
 /* between two looks at the processes, and two attempts to allocate */
 #define LOOK_MS 50
@@ -101,10 +101,10 @@ static void show_full(bool is_full_now);
 static bool needs_removal(void);
 static uint64_t epoch_before_removal(int64_t now_ms);
 static void recall(uint64_t epoch);
-static void look_at_processes(bool wants_answers, int64_t now_ms);
+static void look_at_processes(bool wants_responses, int64_t now_ms);
 static bool keeps_version(uint32_t slot, uint64_t generation, int64_t now_ms);
 static bool reads_up_to(uint32_t slot, uint64_t epoch);
-static bool keeps_answers(uint32_t slot, bool wants_all, int64_t now_ms);
+static bool keeps_responses(uint32_t slot, bool wants_all, int64_t now_ms);
 static bool may_warn(void);
 
 /* Thread: consensus, at the start and after a reload. */
@@ -112,7 +112,7 @@ void
 memory_take_settings(void)
 {
 	atomic_store(&quota_bytes, (uint64_t) guc_effective_quota());
-	atomic_store(&old_max_bytes, (uint64_t) guc_snapshot_max_bytes);
+	atomic_store(&old_max_bytes, (uint64_t) guc_read_snapshot_max_bytes);
 }
 
 /*
@@ -122,7 +122,7 @@ memory_take_settings(void)
 ErrCode
 memory_admit(const LogOp *op)
 {
-	return unlikely(atomic_load(&store_raft_status()->store_is_full)) &&
+	return unlikely(atomic_load(&raftstatus_get()->store_is_full)) &&
 		logop_cost(op) > 0 ? ERR_NO_SPACE : ERR_NONE;
 }
 
@@ -141,10 +141,10 @@ memory_init(void)
 
 	me = (Memory) {
 		.old_share = wanted > 0 ? wanted : size_min(eighth, OLD_MAX_BYTES),
-		.answers_share = size_min(eighth, ANSWERS_MAX_BYTES),
+		.answers_share = size_min(eighth, RESPONSES_MAX_BYTES),
 		.debtors = xcalloc(control_sizes()->nslots, sizeof(Debtor)),
 	};
-	atomic_store(&store_raft_status()->store_data_limit_bytes, data_limit_bytes());
+	atomic_store(&raftstatus_get()->store_data_limit_bytes, data_limit_bytes());
 	store_set_waiter(wait_for_memory);
 	memory_look();
 }
@@ -169,13 +169,13 @@ memory_look(void)
 	if (now_ms < me.looked_ms + LOOK_MS)
 		return;
 	me.looked_ms = now_ms;
-	atomic_store(&store_raft_status()->store_answer_bytes, answers);
+	atomic_store(&raftstatus_get()->store_response_bytes, answers);
 
 	/* whatever the setting says, old versions give way before writes do */
 	share = size_min(me.old_share,
 					 limit / 8 * 7 - size_min(data_bytes(), limit / 4 * 3));
 	if (store_bytes_retired() > share && store_reclaim() > share)
-		recall(store_epoch_to_recall(share / 2));
+		recall(store_epoch_to_expire(share / 2));
 	recall(epoch_before_removal(now_ms));
 	if (me.has_debtors || me.is_gate_closed || answers > me.answers_share)
 		look_at_processes(answers > me.answers_share, now_ms);
@@ -187,21 +187,21 @@ memory_look(void)
  * it hits every large answer.
  */
 void
-memory_check_answer(uint32_t slot, ApplyResult *result)
+memory_check_response(uint32_t slot, ApplyResult *result)
 {
 	size_t		own;
 
-	if (result->body_len <= SMALL_ANSWER_BYTES ||
+	if (result->body_len <= SMALL_RESPONSE_BYTES ||
 		ring_unread_bytes() <= me.answers_share)
 		return;
 	/* answers that the backend has taken count until they are collected */
 	ring_collect_bodies();
 	own = ring_unread(slot).bytes;
-	if (own + result->body_len <= OWN_ANSWERS_BYTES ||
+	if (own + result->body_len <= OWN_RESPONSES_BYTES ||
 		(own == 0 && ring_unread_bytes() <= 2 * me.answers_share))
 		return;
 	store_free(result->body, result->body_len);
-	*result = (ApplyResult) {.error = ERR_ANSWER_DROPPED};
+	*result = (ApplyResult) {.error = ERR_RESPONSE_DROPPED};
 	if (may_warn())
 		elog_warning("dropping answers: backends have not taken %zu bytes",
 					 ring_unread_bytes());
@@ -243,13 +243,13 @@ memory_is_short(void)
 static bool
 wait_for_memory(void)
 {
-	if (is_told_to_stop() || !atomic_load(&store_raft_status()->is_ready))
+	if (is_told_to_stop() || !atomic_load(&raftstatus_get()->is_ready))
 		return false;
 	if (may_warn())
 		elog_write(LOG_LEVEL_ERROR, "Reads go on.", "Give the server more "
 				   "memory or address space.", "apply waits for memory");
 	show_full(true);
-	recall(store_epoch_to_recall(0));
+	recall(store_epoch_to_expire(0));
 	look_at_processes(true, clock_coarse_ms());
 	(void) INJECTION_POINT("apply-awaits-memory");
 	usleep(LOOK_MS * 1000);
@@ -306,7 +306,7 @@ is_full(void)
 static void
 show_full(bool is_full_now)
 {
-	RaftStatus *status = store_raft_status();
+	RaftStatus *status = raftstatus_get();
 
 	if (is_full_now == atomic_load(&status->store_is_full))
 		return;
@@ -350,10 +350,10 @@ recall(uint64_t epoch)
 {
 	/* a backend that was taken over can claim an old epoch at any time */
 	me.has_debtors |= epoch != 0;
-	if (epoch <= atomic_load(&store_status()->recalled_epoch) ||
+	if (epoch <= atomic_load(&store_status()->too_old_epoch) ||
 		store_epoch_passed(epoch))
 		return;
-	atomic_store(&store_status()->recalled_epoch, epoch);
+	atomic_store(&store_status()->too_old_epoch, epoch);
 	if (may_warn())
 		elog_warning("ending the readers of old snapshots, to free memory");
 }
@@ -363,9 +363,9 @@ recall(uint64_t epoch)
  * than it can be told, the others follow when these are gone.
  */
 static void
-look_at_processes(bool wants_answers, int64_t now_ms)
+look_at_processes(bool wants_responses, int64_t now_ms)
 {
-	Eviction   *evictions = store_raft_status()->evictions;
+	Eviction   *evictions = raftstatus_get()->evictions;
 	uint32_t	n = 0;
 
 	me.has_debtors = false;
@@ -376,7 +376,7 @@ look_at_processes(bool wants_answers, int64_t now_ms)
 		if (generation % 2 == 0 || (int) slot == control_own_slot())
 			continue;
 		if ((keeps_version(slot, generation, now_ms) ||
-			 keeps_answers(slot, wants_answers, now_ms)) &&
+			 keeps_responses(slot, wants_responses, now_ms)) &&
 			n < STATUS_MAX_EVICTIONS)
 		{
 			atomic_store(&evictions[n].generation, 0);
@@ -393,7 +393,7 @@ look_at_processes(bool wants_answers, int64_t now_ms)
 static bool
 keeps_version(uint32_t slot, uint64_t generation, int64_t now_ms)
 {
-	uint64_t	recalled = atomic_load(&store_status()->recalled_epoch);
+	uint64_t	recalled = atomic_load(&store_status()->too_old_epoch);
 	Debtor	   *debtor = &me.debtors[slot];
 
 	if (debtor->generation != generation || !reads_up_to(slot, debtor->epoch))
@@ -421,13 +421,13 @@ reads_up_to(uint32_t slot, uint64_t epoch)
 
 /* Has the process left answers for too long that are in the way of others? */
 static bool
-keeps_answers(uint32_t slot, bool wants_all, int64_t now_ms)
+keeps_responses(uint32_t slot, bool wants_all, int64_t now_ms)
 {
 	RingUnread	unread = ring_unread(slot);
 
 	if (unread.since_ms == 0 || now_ms < unread.since_ms + GRACE_MS)
 		return false;
-	return (wants_all && unread.bytes > OWN_ANSWERS_BYTES) ||
+	return (wants_all && unread.bytes > OWN_RESPONSES_BYTES) ||
 		(me.is_gate_closed && unread.lent_index != 0 && needs_removal());
 }
 

@@ -34,7 +34,7 @@ static bool log_is_late(void);
 
 /* A transfer that fails holds writes up, so attempts are rare. */
 void
-overload_turn(void)
+overload_work(void)
 {
 	if (consensus->role != ENGINE_LEADER || consensus_is_alone())
 	{
@@ -43,7 +43,7 @@ overload_turn(void)
 	}
 	if (!log_is_late() && !overload_is_full())
 		return;
-	if (clock_coarse_ms() < next_attempt_ms || !roster_hand_over())
+	if (clock_coarse_ms() < next_attempt_ms || !confchange_hand_over())
 		return;
 	next_attempt_ms = clock_coarse_ms() + guc_request_timeout_ms();
 	elog_write(LOG_LEVEL_WARNING, NULL, "Check the disk of this member.",

@@ -20,7 +20,7 @@ static const char *client_urls = "";
 static bool is_published(const StoreVersion *v, const LogOp *op);
 
 void
-raft_worker_set_client_urls(const char *urls)
+raftworker_set_client_urls(const char *urls)
 {
 	client_urls = urls;
 }

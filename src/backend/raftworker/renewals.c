@@ -59,7 +59,7 @@ renewals_note_applied(const RaftEntry *entry, const ApplyResult *result)
 
 /* Thread: consensus. */
 void
-renewals_turn(void)
+renewals_work(void)
 {
 	Renewal    *taken;
 	uint32_t	n;

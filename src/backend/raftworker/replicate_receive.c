@@ -31,7 +31,7 @@ static MemContext *scratch;		/* of the message that has come */
 static bool on_frame(uint64_t from, PeerFrameKind kind, Bytes frame);
 static void on_connected(uint64_t id);
 static bool take_message(uint64_t from, Bytes frame);
-static bool commands_are_sound(const EngineMessage *m);
+static bool commands_are_valid(const EngineMessage *m);
 
 /* Give the peer station its callbacks. */
 void
@@ -40,11 +40,11 @@ replicate_init(void)
 	static const PeerOps ops = {
 		.on_frame = on_frame,
 		.on_connected = on_connected,
-		.on_call = transfer_serve,
+		.on_call = snapshot_send_serve,
 	};
 
 	scratch = mcx_create(NULL, "message of a peer");
-	peer_init(atomic_load(&store_raft_status()->cluster_id), consensus->own_id,
+	peer_init(atomic_load(&raftstatus_get()->cluster_id), consensus->own_id,
 			  &ops);
 }
 
@@ -75,11 +75,11 @@ on_frame(uint64_t from, PeerFrameKind kind, Bytes frame)
 		case PEER_FRAME_RAFT:
 			return take_message(from, frame);
 		case PEER_FRAME_PROGRESS:
-			return roster_take_progress(from, frame);
+			return confchange_take_progress(from, frame);
 		case PEER_FRAME_MATCH:
 			return rollback_take_match(from, frame);
 		case PEER_FRAME_HASH:
-			return comparison_on_frame(from, frame);
+			return corrupt_check_on_frame(from, frame);
 		default:
 			/* a later release may have more to say */
 			return true;
@@ -90,7 +90,7 @@ static void
 on_connected(uint64_t id)
 {
 	consensus_step(&(NodeEvent) {.kind = NODE_CONNECTED,.connected_to = id});
-	comparison_on_connected();
+	corrupt_check_on_connected();
 }
 
 /*
@@ -104,7 +104,7 @@ take_message(uint64_t from, Bytes frame)
 
 	mcx_reset(scratch);
 	if (engine_message_decode(frame, &m, scratch) && m.from == from &&
-		(m.kind != MESSAGE_FORWARD || commands_are_sound(&m)))
+		(m.kind != MESSAGE_FORWARD || commands_are_valid(&m)))
 	{
 		/* the follower repeats what it does not find in the log */
 		if (m.kind == MESSAGE_FORWARD && overload_is_full())
@@ -119,7 +119,7 @@ take_message(uint64_t from, Bytes frame)
 
 /* A command that apply cannot decode would end every member, for good. */
 static bool
-commands_are_sound(const EngineMessage *m)
+commands_are_valid(const EngineMessage *m)
 {
 	LogOp		op;
 

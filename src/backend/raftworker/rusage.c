@@ -36,11 +36,11 @@ static void publish_memory(ProcessUsage *usage);
 static uint64_t count_fds(void);
 
 void
-usage_start(void)
+rusage_start(void)
 {
 	pthread_t	thread;
 
-	atomic_store(&store_raft_status()->usage.started_ms,
+	atomic_store(&raftstatus_get()->usage.started_ms,
 				 clock_ms(CLOCK_BOOTTIME));
 	/* so that the first backend finds numbers */
 	publish();
@@ -65,7 +65,7 @@ usage_main(void *arg)
 static void
 publish(void)
 {
-	ProcessUsage *usage = &store_raft_status()->usage;
+	ProcessUsage *usage = &raftstatus_get()->usage;
 	struct timespec cpu;
 	struct rlimit limit;
 	struct statvfs disk;

@@ -61,7 +61,7 @@ typedef enum Outcome
 typedef struct Fetch
 {
 	const char *data_dir;
-	const TransferSource *source;
+	const SnapshotSource *source;
 	pid_t		parent;
 	int64_t		progress_ms;	/* of the last record, or the start */
 	int			nbroken;		/* calls since then */
@@ -107,7 +107,7 @@ static Outcome fail(Fetch *f, Outcome outcome, const char *fmt,...)
 			__attribute__((format(printf, 3, 4)));
 
 void
-transfer_fetch(uint64_t from, uint64_t min_index)
+snapshot_receive_start(uint64_t from, uint64_t min_index)
 {
 	if (has_thread)
 		return;
@@ -119,13 +119,13 @@ transfer_fetch(uint64_t from, uint64_t min_index)
 }
 
 bool
-transfer_is_over(void)
+snapshot_receive_is_over(void)
 {
 	return atomic_load(&is_over);
 }
 
 void
-transfer_stop(void)
+snapshot_receive_stop(void)
 {
 	atomic_store(&is_stopping, true);
 	if (has_thread)
@@ -135,13 +135,13 @@ transfer_stop(void)
 
 /* The log may not reach back to a state that is older than the own one. */
 bool
-transfer_fetch_now(uint64_t from, uint64_t min_index)
+snapshot_receive_now(uint64_t from, uint64_t min_index)
 {
 	StoreHold	hold;
 	const StoreVersion *v = store_hold_in_worker(&hold);
-	TransferSource source = {
-		.cluster_id = atomic_load(&store_raft_status()->cluster_id),
-		.own_id = atomic_load(&store_raft_status()->member_id),
+	SnapshotSource source = {
+		.cluster_id = atomic_load(&raftstatus_get()->cluster_id),
+		.own_id = atomic_load(&raftstatus_get()->member_id),
 		.min_index = min_index > v->applied_index ? min_index : v->applied_index,
 	};
 	Buf			urls = {0};
@@ -152,7 +152,7 @@ transfer_fetch_now(uint64_t from, uint64_t min_index)
 	source.urls = buf_bytes(&urls);
 	elog_info("fetching the state of member %" PRIx64 ", at index %" PRIu64
 			  " or later", from, source.min_index);
-	is_fetched = transfer_fetch_from(guc_data_dir, &source);
+	is_fetched = snapshot_receive_from(guc_data_dir, &source);
 	buf_free(&urls);
 	return is_fetched;
 }
@@ -162,7 +162,7 @@ transfer_fetch_now(uint64_t from, uint64_t min_index)
  * partial tables are removed.
  */
 bool
-transfer_fetch_from(const char *data_dir, const TransferSource *source)
+snapshot_receive_from(const char *data_dir, const SnapshotSource *source)
 {
 	int64_t		begun_ms = clock_monotonic_ms();
 	Fetch		f = {
@@ -185,7 +185,7 @@ transfer_fetch_from(const char *data_dir, const TransferSource *source)
 	else if (!is_cancelled(&f))
 		elog_warning("gave up fetching the state: %s", f.error);
 	bulk_close(f.tables);
-	swap_abandon(data_dir);
+	snapshot_install_abandon(data_dir);
 	buf_free(&f.frame);
 	return outcome == FETCH_OK;
 }
@@ -195,7 +195,7 @@ static void *
 fetch_main(void *arg)
 {
 	(void) pthread_setname_np(pthread_self(), "clav fetch");
-	(void) transfer_fetch_now(thread_from, thread_min_index);
+	(void) snapshot_receive_now(thread_from, thread_min_index);
 	atomic_store(&is_over, true);
 	consensus_wake();
 	return NULL;
@@ -246,7 +246,7 @@ static void
 begin_anew(Fetch *f)
 {
 	bulk_close(f->tables);
-	swap_abandon(f->data_dir);
+	snapshot_install_abandon(f->data_dir);
 	f->tables = NULL;
 	f->position = f->nbytes = 0;
 	f->nauth = 0;
@@ -257,7 +257,7 @@ begin_anew(Fetch *f)
 static Outcome
 call_once(Fetch *f)
 {
-	PeerCall   *call = peer_call_open(f->source->urls, f->source->cluster_id,
+	PeerCall   *call = peercall_open(f->source->urls, f->source->cluster_id,
 									  f->source->own_id,
 									  CALL_TIMEOUT_MS + (int) guc_election_timeout,
 									  f->error, sizeof(f->error));
@@ -266,7 +266,7 @@ call_once(Fetch *f)
 	if (call == NULL)
 		return FETCH_BROKEN;
 	outcome = converse(f, call);
-	peer_call_close(call);
+	peercall_close(call);
 	return outcome == FETCH_OK ? finish_tables(f) : outcome;
 }
 
@@ -283,8 +283,8 @@ converse(Fetch *f, PeerCall *call)
 	Outcome		outcome;
 
 	statewire_begin(&frame, &f->frame);
-	if (!peer_call_send(call, statewire_end(&f->frame)))
-		return fail(f, FETCH_BROKEN, "%s", peer_call_error(call));
+	if (!peercall_send(call, statewire_end(&f->frame)))
+		return fail(f, FETCH_BROKEN, "%s", peercall_error(call));
 	outcome = receive(f, call, STATE_HEAD, &frame);
 	if (outcome == FETCH_OK && f->position == 0)
 		outcome = open_tables(f, &frame);
@@ -298,7 +298,7 @@ converse(Fetch *f, PeerCall *call)
 		return outcome;
 	/* if this frame is lost, the sender drops the state a little later */
 	statewire_begin(&(StateFrame) {.kind = STATE_DONE}, &f->frame);
-	(void) peer_call_send(call, statewire_end(&f->frame));
+	(void) peercall_send(call, statewire_end(&f->frame));
 	return FETCH_OK;
 }
 
@@ -308,8 +308,8 @@ receive(Fetch *f, PeerCall *call, StateFrameKind kind, StateFrame *frame)
 {
 	if (is_cancelled(f))
 		return fail(f, FETCH_BROKEN, "the server stops");
-	if (!peer_call_receive(call, &f->frame))
-		return fail(f, FETCH_BROKEN, "%s", peer_call_error(call));
+	if (!peercall_receive(call, &f->frame))
+		return fail(f, FETCH_BROKEN, "%s", peercall_error(call));
 	if (!statewire_decode(buf_bytes(&f->frame), frame))
 		return fail(f, FETCH_BROKEN, "a frame is damaged");
 	if (frame->kind == kind)
@@ -346,7 +346,7 @@ open_tables(Fetch *f, const StateFrame *head)
 	bulk_close(f->tables);
 	f->tables = NULL;
 	buf_append(&meta.configuration, head->body.data, head->body.len);
-	rc = swap_begin(f->data_dir, dir);
+	rc = snapshot_install_begin(f->data_dir, dir);
 	if (rc == 0)
 		rc = bulk_open(dir, &meta, &f->tables);
 	buf_free(&meta.configuration);
@@ -416,7 +416,7 @@ finish_tables(Fetch *f)
 	rc = bulk_finish(f->tables);
 	bulk_close(f->tables);
 	f->tables = NULL;
-	return disk_outcome(f, rc != 0 ? rc : swap_commit(f->data_dir));
+	return disk_outcome(f, rc != 0 ? rc : snapshot_install_commit(f->data_dir));
 }
 
 /* False if the fetch was cancelled meanwhile. */

@@ -113,17 +113,17 @@ static void close_offer(Offer *offer, OfferState next);
 
 /* Thread: one for each call. */
 void
-transfer_serve(PeerCall *call, uint64_t from)
+snapshot_send_serve(PeerCall *call, uint64_t from)
 {
 	Sender		s = {.call = call,.to = from};
 
-	if (peer_call_receive(call, &s.frame))
+	if (peercall_receive(call, &s.frame))
 	{
-		bool		is_sound = statewire_decode(buf_bytes(&s.frame), &s.ask);
+		bool		is_valid = statewire_decode(buf_bytes(&s.frame), &s.ask);
 
-		if (is_sound && s.ask.kind == STATE_ASK_MEMBERS)
+		if (is_valid && s.ask.kind == STATE_ASK_MEMBERS)
 			send_members(&s);
-		else if (is_sound && s.ask.kind == STATE_ASK_STATE)
+		else if (is_valid && s.ask.kind == STATE_ASK_STATE)
 			send_state(&s);
 		else
 			(void) decline(&s, STATE_REFUSED, "the question makes no sense");
@@ -132,7 +132,7 @@ transfer_serve(PeerCall *call, uint64_t from)
 }
 
 uint64_t
-transfer_oldest_index(void)
+snapshot_send_oldest_index(void)
 {
 	uint64_t	oldest = 0;
 
@@ -150,14 +150,14 @@ transfer_oldest_index(void)
 
 /* A receiver is not too slow if the sender's own throttle holds it back. */
 void
-transfer_take_settings(void)
+snapshot_send_take_settings(void)
 {
 	int64_t		half = guc_snapshot_send_rate / 2;
 
 	atomic_store(&send_rate, guc_snapshot_send_rate);
 	atomic_store(&min_rate, guc_snapshot_min_rate < half ?
 				 guc_snapshot_min_rate : half);
-	atomic_store(&max_age_ms, guc_snapshot_max_age);
+	atomic_store(&max_age_ms, guc_read_snapshot_max_age);
 	atomic_store(&quota_bytes, guc_effective_quota());
 }
 
@@ -166,7 +166,7 @@ transfer_take_settings(void)
  * offer that is claimed after this call lists nothing that the compaction frees.
  */
 bool
-transfer_allows_removal(int64_t revision)
+snapshot_send_allows_removal(int64_t revision)
 {
 	bool		is_allowed = true;
 	uint64_t	dropped = 0;
@@ -194,7 +194,7 @@ transfer_allows_removal(int64_t revision)
 
 /* Thread: apply, which does not wait for a call that is filling a frame. */
 void
-transfer_sweep(void)
+snapshot_send_sweep(void)
 {
 	uint64_t	dropped = 0;
 	bool		has_any = false;
@@ -229,15 +229,15 @@ send_members(Sender *s)
 {
 	StateFrame	frame = {
 		.kind = STATE_MEMBERS,
-		.cluster_id = atomic_load(&store_raft_status()->cluster_id),
-		.leader_id = atomic_load(&store_raft_status()->leader_id),
+		.cluster_id = atomic_load(&raftstatus_get()->cluster_id),
+		.leader_id = atomic_load(&raftstatus_get()->leader_id),
 	};
 	StoreHold	hold;
 
 	statewire_begin(&frame, &s->frame);
 	statelist_put_members(store_hold_in_worker(&hold), &s->frame);
 	store_release_in_worker(&hold);
-	(void) peer_call_send(s->call, statewire_end(&s->frame));
+	(void) peercall_send(s->call, statewire_end(&s->frame));
 }
 
 /*
@@ -256,7 +256,7 @@ send_state(Sender *s)
 		return;
 	elog_info("sending the state to member %" PRIx64 " from record %" PRIu64
 			  " of %" PRIu64, s->to, s->ask.position, s->nrecords);
-	if (send_records(s) && peer_call_receive(s->call, &s->frame) &&
+	if (send_records(s) && peercall_receive(s->call, &s->frame) &&
 		statewire_decode(buf_bytes(&s->frame), &answer) &&
 		answer.kind == STATE_DONE)
 		note_sent(s);
@@ -410,7 +410,7 @@ send_from_offer(Sender *s, void (*fill) (Sender *, Offer *))
 	pthread_mutex_unlock(&lock);
 	if (offer == NULL)
 		return decline(s, STATE_GONE, "the sender has dropped this state");
-	return peer_call_send(s->call, statewire_end(&s->frame));
+	return peercall_send(s->call, statewire_end(&s->frame));
 }
 
 static void
@@ -467,7 +467,7 @@ decline(Sender *s, StateFrameKind kind, const char *reason)
 	StateFrame	frame = {.kind = kind,.body = bytes_from_cstr(reason)};
 
 	statewire_begin(&frame, &s->frame);
-	(void) peer_call_send(s->call, statewire_end(&s->frame));
+	(void) peercall_send(s->call, statewire_end(&s->frame));
 	return false;
 }
 
@@ -502,7 +502,7 @@ is_loaded(const Offer *offer, int64_t now_ms)
 {
 	for (int i = 0; i < STATUS_MAX_MEMBERS; i++)
 	{
-		const MemberStatus *member = &store_raft_status()->members[i];
+		const MemberStatus *member = &raftstatus_get()->members[i];
 
 		if (atomic_load(&member->id) == offer->to &&
 			atomic_load(&member->match_index) >= offer->index &&

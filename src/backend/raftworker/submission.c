@@ -62,7 +62,7 @@
  * A further expensive operation is taken while those in the log have fewer steps.
  * The last one comes on top, and a step through cold memory takes twice as long.
  */
-#define EXPENSIVE_STEPS (ADMISSION_BUDGET_STEPS / 4)
+#define EXPENSIVE_STEPS (FAIRQUEUE_BUDGET_STEPS / 4)
 /*
  * What a user is charged for the entry itself.  With these figures one user has
  * less than half of MAX_PENDING_ENTRIES and of MAX_PENDING_BYTES.
@@ -79,7 +79,7 @@ typedef struct Intake
 	/* the submission that was let out of its ring last, if it is a LOGOP */
 	MemContext *scratch;		/* what op needs besides the payload */
 	LogOp		op;
-	bool		op_is_sound;
+	bool		op_is_valid;
 	uint64_t	op_steps;
 
 	/* not yet proposed */
@@ -101,10 +101,10 @@ typedef struct Intake
 static Intake me;
 
 static bool next_submission(RaftWaiter *who, Submission *s);
-static RingGateAnswer may_leave_ring(uint32_t slot, const Submission *s);
+static RingFilterResult may_leave_ring(uint32_t slot, const Submission *s);
 static bool cleanup_may_pass(uint32_t slot, const Submission *s);
 static uint64_t charge_of(const Submission *s);
-static RingGateAnswer put_off(uint32_t slot, bool is_expensive);
+static RingFilterResult put_off(uint32_t slot, bool is_expensive);
 static uint64_t estimate(const Submission *s);
 static void forget_largest(void);
 static bool may_take_expensive(void);
@@ -139,8 +139,8 @@ void
 submission_init(void)
 {
 	me.scratch = mcx_create(NULL, "submission");
-	admission_init(control_sizes()->nslots);
-	ring_set_submission_gate(may_leave_ring);
+	fairqueue_init(control_sizes()->nslots);
+	ring_set_submission_filter(may_leave_ring);
 }
 
 /* A throttled thread leaves the rings alone until apply wakes it. */
@@ -153,7 +153,7 @@ submission_may_sleep(void)
 bool
 submission_awaits_apply(void)
 {
-	return me.is_throttled || admission_has_queues();
+	return me.is_throttled || fairqueue_has_queues();
 }
 
 /* All that is proposed, here or at another member, and not yet applied. */
@@ -207,12 +207,12 @@ submission_take(bool *has_more)
 	if (n > 0)
 		propose(batch, n);
 	me.batch_steps = 0;
-	if (admission_has_queues())
+	if (fairqueue_has_queues())
 	{
 		/* from now on apply wakes us; what it did before is seen here */
 		applythread_want_wakeups(true);
 		if (!log_is_busy() && may_take() &&
-			admission_next_turn(may_take_expensive()) >= 0)
+			fairqueue_next_turn(may_take_expensive()) >= 0)
 			*has_more = true;
 	}
 }
@@ -224,10 +224,10 @@ next_submission(RaftWaiter *who, Submission *s)
 	int			slot;
 
 	while (me.serves_queues &&
-		   (slot = admission_next_turn(may_take_expensive())) >= 0)
+		   (slot = fairqueue_next_turn(may_take_expensive())) >= 0)
 	{
 		who->slot = (uint32_t) slot;
-		admission_dequeue(who->slot);
+		fairqueue_dequeue(who->slot);
 		if (ring_submission_resume(who->slot, &who->generation, s))
 			return true;
 	}
@@ -242,30 +242,30 @@ next_submission(RaftWaiter *who, Submission *s)
  * An operation that waits is estimated again only when it has its turn: each
  * estimate may take 2 ms, and a thousand backends may have one waiting.
  */
-static RingGateAnswer
+static RingFilterResult
 may_leave_ring(uint32_t slot, const Submission *s)
 {
 	if (s->kind == SUBMIT_LOGOP && s->was_put_off && !me.serves_queues)
-		return RING_GATE_PUT_OFF;
+		return RING_FILTER_THROTTLE;
 	/* the operation that waited may be withdrawn, or its backend gone */
-	admission_dequeue(slot);
+	fairqueue_dequeue(slot);
 	if (s->kind != SUBMIT_LOGOP)
-		return RING_GATE_TAKE;
+		return RING_FILTER_TAKE;
 	mcx_reset(me.scratch);
 	me.op_steps = 0;
-	me.op_is_sound = s->payload.len > 0 &&
+	me.op_is_valid = s->payload.len > 0 &&
 		logop_decode(s->payload, &me.op, me.scratch);
-	if (!me.op_is_sound)
-		return RING_GATE_TAKE;
-	if (!admission_begin(slot, &me.op.identity))
-		return cleanup_may_pass(slot, s) ? RING_GATE_TAKE :
+	if (!me.op_is_valid)
+		return RING_FILTER_TAKE;
+	if (!fairqueue_begin(slot, &me.op.identity))
+		return cleanup_may_pass(slot, s) ? RING_FILTER_TAKE :
 			put_off(slot, !mvcc_is_small(&me.op));
 	if (!mvcc_is_small(&me.op))
 		me.op_steps = estimate(s);
 	if (me.op_steps <= CHEAP_STEPS)
-		return RING_GATE_TAKE;
-	if (may_take_expensive() && (me.serves_queues || !admission_has_queues()))
-		return RING_GATE_TAKE_ONE;
+		return RING_FILTER_TAKE;
+	if (may_take_expensive() && (me.serves_queues || !fairqueue_has_queues()))
+		return RING_FILTER_TAKE_ONE;
 	return put_off(slot, true);
 }
 
@@ -286,7 +286,7 @@ cleanup_may_pass(uint32_t slot, const Submission *s)
 		txn->success[0].delete.range.kind != KEYRANGE_POINT)
 		return false;
 	me.op_steps = estimate(s);
-	return me.op_steps <= CHEAP_STEPS && admission_overdraw(slot, charge_of(s));
+	return me.op_steps <= CHEAP_STEPS && fairqueue_overdraw(slot, charge_of(s));
 }
 
 /* What the operation in me.op takes from its user's budget. */
@@ -296,12 +296,12 @@ charge_of(const Submission *s)
 	return me.op_steps + ENTRY_STEPS + s->payload.len / ENTRY_BYTES_PER_STEP;
 }
 
-static RingGateAnswer
+static RingFilterResult
 put_off(uint32_t slot, bool is_expensive)
 {
 	counter_add(COUNTER_PROPOSALS_PUT_OFF, 1);
-	admission_enqueue(slot, is_expensive);
-	return RING_GATE_PUT_OFF;
+	fairqueue_enqueue(slot, is_expensive);
+	return RING_FILTER_THROTTLE;
 }
 
 /* What the operation in me.op will cost, in steps. */
@@ -352,7 +352,7 @@ static bool
 log_is_busy(void)
 {
 	return consensus->commit_index < consensus->last_index &&
-		atomic_load(&store_raft_status()->reads_are_local);
+		atomic_load(&raftstatus_get()->reads_are_local);
 }
 
 /* Is there room for more?  If not, apply wakes this thread when there is. */
@@ -394,7 +394,7 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 	if (s->kind == SUBMIT_WITHDRAWN)
 	{
 		counter_add(COUNTER_PROPOSALS_WITHDRAWN, 1);
-		submission_answer(who, ERR_TIMEOUT);
+		submission_response(who, ERR_TIMEOUT);
 	}
 	/* The next two do not go through the log, so any member takes them. */
 	else if (s->kind == SUBMIT_WATCH)
@@ -403,27 +403,27 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 	else if (s->kind == SUBMIT_DEFRAGMENT)
 		defragment(s, who);
 	else if (consensus->is_stopping)
-		submission_answer(who, ERR_STOPPED);
+		submission_response(who, ERR_STOPPED);
 	else if (s->kind == SUBMIT_CLUSTER)
-		submission_answer(who, move_leader(s, who));
+		submission_response(who, move_leader(s, who));
 	else if (s->kind == SUBMIT_READ)
 		consensus_step(&(NodeEvent) {.kind = NODE_READ,.read = *who});
 	else if (s->kind == SUBMIT_LEASE_RENEW)
 		renew_lease(s, who);
 	else if (s->kind != SUBMIT_LOGOP)
-		submission_answer(who, ERR_UNIMPLEMENTED);
+		submission_response(who, ERR_UNIMPLEMENTED);
 	else if ((error = check_logop(who)) != ERR_NONE)
 	{
 		if (error == ERR_INTERNAL)
 			elog_error("a backend submitted an operation that makes no sense: "
 					   "slot %u, request %" PRIu64 ", %zu bytes", who->slot,
 					   who->request_id, s->payload.len);
-		submission_answer(who, error);
+		submission_response(who, error);
 	}
 	else if ((error = memory_admit(&me.op)) != ERR_NONE ||
 			 (error = authfence_admit(&me.op)) != ERR_NONE ||
 			 (error = leases_admit(&me.op)) != ERR_NONE)
-		submission_answer(who, error);
+		submission_response(who, error);
 	else
 	{
 		entry = make_entry(s);
@@ -432,7 +432,7 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 		entry->is_leader_only = leases_is_lessors(&me.op);
 		entry->steps = me.op_steps > CHEAP_STEPS ? me.op_steps : 0;
 		me.batch_steps += entry->steps;
-		admission_charge(&entry->waiter, charge_of(s));
+		fairqueue_charge(&entry->waiter, charge_of(s));
 		batch[(*n)++] = entry;
 		return true;
 	}
@@ -456,7 +456,7 @@ defragment(const Submission *s, const RaftWaiter *who)
 	}
 	if (error != ERR_NONE)
 	{
-		submission_answer(who, error);
+		submission_response(who, error);
 		return;
 	}
 	applythread_trim();
@@ -504,7 +504,7 @@ check_logop(const RaftWaiter *who)
 {
 	ErrCode		error;
 
-	if (!me.op_is_sound || !may_submit(who, &me.op))
+	if (!me.op_is_valid || !may_submit(who, &me.op))
 		return ERR_INTERNAL;
 	if (me.op.kind == LOGOP_QUOTA_REACHED && !quota_is_near())
 		return ERR_INTERNAL;
@@ -539,10 +539,10 @@ check_user_quota(void)
 	if (identity->user.len == 0)
 		return ERR_NONE;
 	v = store_pin();
-	claim = meter_claim(v, &me.op);
+	claim = prefixusage_claim(v, &me.op);
 	/* only a backend that was taken over raises the alarm for such a user */
 	is_refused = (me.op.kind == LOGOP_QUOTA_REACHED ||
-				  (claim > 0 && meter_store_claimed(v) + claim >
+				  (claim > 0 && prefixusage_store_claimed(v) + claim >
 				   quota - quota / ROOT_QUOTA_PART)) &&
 		auth_is_limited(v, identity, NULL);
 	store_unpin();
@@ -580,10 +580,10 @@ static ErrCode
 check_sender(const RaftWaiter *who, const Identity *identity)
 {
 	if (control_is_internal((int) who->slot) ||
-		proof_covers((int) who->slot, who->generation, identity))
+		sessionauth_covers((int) who->slot, who->generation, identity))
 		return ERR_NONE;
 	/* the token was revoked while the submission was on its way */
-	return proof_has_covered((int) who->slot, who->generation, identity) ?
+	return sessionauth_has_covered((int) who->slot, who->generation, identity) ?
 		ERR_INVALID_AUTH_TOKEN : ERR_INTERNAL;
 }
 

@@ -15,9 +15,9 @@
 #include "storage/ipc/ring.h"
 
 void
-submission_answer(const RaftWaiter *who, ErrCode error)
+submission_response(const RaftWaiter *who, ErrCode error)
 {
-	admission_refund(who);
+	fairqueue_refund(who);
 	ring_complete(who->slot, who->generation, &(Completion) {
 		.request_id = who->request_id,
 		.error = error,
@@ -26,7 +26,7 @@ submission_answer(const RaftWaiter *who, ErrCode error)
 
 /* A success without a body, at this member's revision. */
 void
-submission_answer_count(const RaftWaiter *who, int64_t count)
+submission_response_count(const RaftWaiter *who, int64_t count)
 {
 	Completion	done = {
 		.request_id = who->request_id,
@@ -35,6 +35,6 @@ submission_answer_count(const RaftWaiter *who, int64_t count)
 	};
 
 	store_unpin();
-	admission_refund(who);
+	fairqueue_refund(who);
 	ring_complete(who->slot, who->generation, &done);
 }

@@ -45,7 +45,7 @@
 
 #define NICE_VALUE (-5)
 /* The node knows why a request times out, so it answers before the backend. */
-#define ANSWER_AHEAD_MS 250
+#define RESPONSE_AHEAD_MS 250
 #define EXIT_AT_ONCE 2
 
 static int	death_fd = -1;
@@ -63,7 +63,7 @@ static void take_entry(void *arg, const LogEntry *entry);
 static void start(const PersistMeta *meta, RaftLog *log, RaftNode *node);
 
 void
-raft_worker_set_death_fd(int fd)
+raftworker_set_death_fd(int fd)
 {
 	death_fd = fd;
 }
@@ -89,22 +89,22 @@ RaftWorkerMain(int slot)
 	(void) setpriority(PRIO_PROCESS, 0, NICE_VALUE);
 
 	store_attach_writer();
-	usage_start();
+	rusage_start();
 	control_attach_slot(slot);
 	ring_attach_worker();
 	snprintf(tables_dir, sizeof(tables_dir), "%s/tables", guc_data_dir);
 	snprintf(log_dir, sizeof(log_dir), "%s/log", guc_data_dir);
 
-	transfer_take_settings();
+	snapshot_send_take_settings();
 	memory_take_settings();
-	swap_tables(guc_data_dir);
+	snapshot_install_tables(guc_data_dir);
 	load_tables(&meta);
 	options = log_options(&meta);
-	swap_fit_log(guc_data_dir, &options, &meta);
+	snapshot_install_fit_log(guc_data_dir, &options, &meta);
 	archiver_start(&meta);
 	force_if_asked(&options, &meta);
 	repair_if_marked();
-	findings_init();
+	corrupt_status_init();
 	node = node_create(meta.applied_index);
 	log = load_log(&meta, node);
 	start(&meta, log, node);
@@ -194,7 +194,7 @@ load_tables(PersistMeta *meta)
 		.on_durable = on_durable,
 		.on_defragmented = on_defragmented,
 	};
-	RaftStatus *status = store_raft_status();
+	RaftStatus *status = raftstatus_get();
 
 	memset(meta, 0, sizeof(*meta));
 	persist_open_and_load(&options, meta);
@@ -208,7 +208,7 @@ load_tables(PersistMeta *meta)
 static void
 on_durable(void *arg, uint64_t index, uint64_t term)
 {
-	atomic_store(&store_raft_status()->db_size_bytes, persist_size_bytes());
+	atomic_store(&raftstatus_get()->db_size_bytes, persist_size_bytes());
 	consensus_durable(index, term);
 }
 
@@ -216,7 +216,7 @@ on_durable(void *arg, uint64_t index, uint64_t term)
 static void
 on_defragmented(void *arg, uint64_t ticket)
 {
-	RaftStatus *status = store_raft_status();
+	RaftStatus *status = raftstatus_get();
 
 	atomic_store(&status->db_size_bytes, persist_size_bytes());
 	atomic_store(&status->defragmented, ticket);
@@ -243,7 +243,7 @@ load_log(const PersistMeta *meta, RaftNode *node)
 				   sizeof(error));
 	if (log == NULL)
 		elog_fatal("%s", error);
-	atomic_store(&store_raft_status()->last_index, log_last_index(log));
+	atomic_store(&raftstatus_get()->last_index, log_last_index(log));
 	elog_info("tables stand at index %" PRIu64 ", log at index %" PRIu64,
 			  meta->applied_index, log_last_index(log));
 	return log;
@@ -263,7 +263,7 @@ start(const PersistMeta *meta, RaftLog *log, RaftNode *node)
 	ConsensusStart s = {
 		.node = node,
 		.options.timeout_ms = (uint32_t) guc_request_timeout_ms() -
-		ANSWER_AHEAD_MS,
+		RESPONSE_AHEAD_MS,
 		.options.ops = submission_node_ops,
 		.options.engine = worker_engine_start(log_dir, meta, log_last_index(log)),
 		.log_dir = log_dir,

@@ -75,7 +75,7 @@ static void put_range(Buf *out, const KeyRange *range);
 static void put_key(Buf *out, const char *name, Bytes key);
 static bool add_event(Request *req, Bytes text);
 static void send_events(void);
-static void on_kept(Request *none, const Inquiry *inquiry, const Verdict *verdict);
+static void on_kept(Request *none, const AuthRequest *authreq, const AuthReply *reply);
 static void publish_unsent(void);
 static void finish_first(bool is_kept);
 
@@ -94,13 +94,13 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 
 	if (error != ERR_NONE)
 	{
-		(void) authorize_report(v, &req->auth.identity, access, &report);
+		(void) explain_decision(v, &req->auth.identity, access, &report);
 		denials_note((uint16_t) req->rpc->id, req->auth.identity.user, report.failed, error);
 	}
 	if (!is_on(req))
 		return error;
 	if (error == ERR_NONE)
-		(void) authorize_report(v, &req->auth.identity, access, &report);
+		(void) explain_decision(v, &req->auth.identity, access, &report);
 	buf_init(&text, request_scratch(req));
 	buf_printf(&text, "\"class\":\"%s\",\"rpc\":\"%s/%s\",\"decision\":\"%s\"",
 			   class_of(req, access, error), strrchr(req->rpc->service, '.') + 1,
@@ -108,7 +108,7 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 	if (error != ERR_NONE)
 	{
 		buf_printf(&text, ",\"error\":");
-		json_put_string(&text, bytes_from_cstr(err_info(error)->text));
+		jsontext_put_string(&text, bytes_from_cstr(err_info(error)->text));
 	}
 	buf_append(&text, req->audit.members.data, req->audit.members.len);
 	if (error == ERR_NONE || req->auth.identity.kind != IDENTITY_NONE)
@@ -180,9 +180,9 @@ add_unchecked_login(Request *req)
 
 	buf_init(&text, req->mcx);
 	buf_printf(&text, "\"class\":\"logins\",\"rpc\":\"Auth/Authenticate\",\"decision\":\"denied\",\"name\":");
-	json_put_string(&text, bytes_from_cstr(req->audit.login_name));
+	jsontext_put_string(&text, bytes_from_cstr(req->audit.login_name));
 	buf_printf(&text, ",\"error\":");
-	json_put_string(&text, bytes_from_cstr(err_info(error)->text));
+	jsontext_put_string(&text, bytes_from_cstr(err_info(error)->text));
 	(void) add_event(req, buf_bytes(&text));
 }
 
@@ -322,7 +322,7 @@ put_need(Buf *out, const AccessOp *op, const AccessGrant *grant)
 	if (grant != NULL && grant->role.len > 0)
 	{
 		buf_printf(out, ",\"role\":");
-		json_put_string(out, grant->role);
+		jsontext_put_string(out, grant->role);
 	}
 	buf_put_u8(out, '}');
 	return true;
@@ -348,7 +348,7 @@ put_key(Buf *out, const char *name, Bytes key)
 	if (utf8_is_valid(key))
 	{
 		buf_printf(out, ",\"%s\":", name);
-		json_put_string(out, key);
+		jsontext_put_string(out, key);
 	}
 	else
 		buf_printf(out, ",\"%s_base64\":\"%.*s\"", name,
@@ -411,8 +411,8 @@ send_events(void)
 		nsent++;
 	}
 	if (nsent > 0)
-		(void) consult(NULL, &(Inquiry) {
-			.kind = INQUIRY_AUDIT,
+		(void) servicecall_start(NULL, &(AuthRequest) {
+			.kind = AUTHREQ_AUDIT,
 			.user = buf_bytes(&first->who),
 			.secret = buf_bytes(&lines),
 		}, on_kept);
@@ -421,11 +421,11 @@ send_events(void)
 
 /* The authenticator has answered the events that were sent. */
 static void
-on_kept(Request *none, const Inquiry *inquiry, const Verdict *verdict)
+on_kept(Request *none, const AuthRequest *authreq, const AuthReply *reply)
 {
-	Assert(none == NULL && inquiry->kind == INQUIRY_AUDIT && nsent > 0);
+	Assert(none == NULL && authreq->kind == AUTHREQ_AUDIT && nsent > 0);
 	for (; nsent > 0; nsent--)
-		finish_first(verdict->error == ERR_NONE);
+		finish_first(reply->error == ERR_NONE);
 	send_events();
 	publish_unsent();
 }

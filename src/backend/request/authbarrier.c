@@ -9,7 +9,7 @@
  *	                    |                                              ^  ^
  *	                    v refused, or rights too old        barrier    |  |
  *	                 WANTED ---------------> WAITING ------------------'  |
- *	request_run_confirmed -------------------^  `--no leader--> CUT_OFF --'
+ *	request_run_after_auth_barrier -------------------^  `--no leader--> CUT_OFF --'
  *
  * The handler runs in TENTATIVE, and again after WAITING.  So a handler must
  * change nothing before its rights are checked, and must fail if they are
@@ -46,17 +46,17 @@ static bool is_cut_off(void);
 ReqResult
 request_run(Request *req, ReqEventFn handler)
 {
-	if (!confirm_may_lag())
+	if (!authbarrier_may_lag())
 		return request_identify(req, handler);
 	req->auth_barrier.handler = handler;
-	req->auth_barrier.state = CONFIRM_TENTATIVE;
+	req->auth_barrier.state = AUTHBARRIER_TENTATIVE;
 	return request_identify(req, run_unconfirmed);
 }
 
 ReqResult
-request_run_confirmed(Request *req, ReqEventFn handler)
+request_run_after_auth_barrier(Request *req, ReqEventFn handler)
 {
-	if (!confirm_may_lag())
+	if (!authbarrier_may_lag())
 		return request_identify(req, handler);
 	if (req->state == REQ_RECEIVED)
 		request_move(req, REQ_IDENTIFYING);
@@ -65,9 +65,9 @@ request_run_confirmed(Request *req, ReqEventFn handler)
 }
 
 ReqResult
-confirm_on_expiry(Request *req, int64_t now_ms)
+authbarrier_on_expiry(Request *req, int64_t now_ms)
 {
-	Assert(req->auth_barrier.state == CONFIRM_WAITING);
+	Assert(req->auth_barrier.state == AUTHBARRIER_WAITING);
 	if (is_cut_off())
 	{
 		pending_give_up(req);
@@ -86,9 +86,9 @@ run_unconfirmed(Request *req)
 {
 	ReqResult	result = req->auth_barrier.handler(req);
 
-	if (req->auth_barrier.state != CONFIRM_WANTED)
+	if (req->auth_barrier.state != AUTHBARRIER_WANTED)
 	{
-		req->auth_barrier.state = CONFIRM_SETTLED;
+		req->auth_barrier.state = AUTHBARRIER_SETTLED;
 		return result;
 	}
 	Assert(result == REQ_FAILED && req->response.body.len == 0);
@@ -101,7 +101,7 @@ begin_wait(Request *req)
 {
 	if (is_cut_off())
 		return run_cut_off(req);
-	req->auth_barrier.state = CONFIRM_WAITING;
+	req->auth_barrier.state = AUTHBARRIER_WAITING;
 	req->wait.on_read = NULL;
 	req->wait.on_completion = on_barrier;
 	pending_submit_ring(req, SUBMIT_READ, BYTES_EMPTY);
@@ -115,7 +115,7 @@ on_barrier(Request *req, const Completion *done)
 {
 	if (done->error != ERR_NONE)
 		return is_cut_off() ? run_cut_off(req) : request_fail(req, done->error);
-	req->auth_barrier.state = CONFIRM_SETTLED;
+	req->auth_barrier.state = AUTHBARRIER_SETTLED;
 	return request_identify(req, req->auth_barrier.handler);
 }
 
@@ -124,7 +124,7 @@ run_cut_off(Request *req)
 {
 	if (guc_auth_max_staleness == 0)
 		return request_fail(req, ERR_NO_LEADER);
-	req->auth_barrier.state = CONFIRM_CUT_OFF;
+	req->auth_barrier.state = AUTHBARRIER_CUT_OFF;
 	return request_identify(req, run_unconfirmed);
 }
 
@@ -132,6 +132,6 @@ run_cut_off(Request *req)
 static bool
 is_cut_off(void)
 {
-	return atomic_load(&store_raft_status()->leader_id) == 0 &&
-		freshness_silence_ms() > FRESHNESS_INTERVAL_MS + 3 * guc_election_timeout;
+	return atomic_load(&raftstatus_get()->leader_id) == 0 &&
+		staleness_silence_ms() > STALENESS_INTERVAL_MS + 3 * guc_election_timeout;
 }

@@ -25,30 +25,30 @@ static bool is_doubtful(Request *req, const StoreVersion *v,
 static bool reads_keys(const AccessList *access);
 
 bool
-confirm_may_lag(void)
+authbarrier_may_lag(void)
 {
-	return !atomic_load(&store_raft_status()->reads_are_local);
+	return !atomic_load(&raftstatus_get()->reads_are_local);
 }
 
 ErrCode
-confirm_refusal(Request *req, ErrCode error)
+authbarrier_refusal(Request *req, ErrCode error)
 {
 	Assert(error != ERR_NONE);
-	if (req->auth_barrier.state == CONFIRM_SETTLED)
+	if (req->auth_barrier.state == AUTHBARRIER_SETTLED)
 		return error;
-	if (req->auth_barrier.state == CONFIRM_TENTATIVE)
-		req->auth_barrier.state = CONFIRM_WANTED;
+	if (req->auth_barrier.state == AUTHBARRIER_TENTATIVE)
+		req->auth_barrier.state = AUTHBARRIER_WANTED;
 	return ERR_NO_LEADER;
 }
 
 ErrCode
-confirm_decision(Request *req, const StoreVersion *v, const AccessList *access,
+authbarrier_decision(Request *req, const StoreVersion *v, const AccessList *access,
 				 ErrCode error)
 {
-	if (req->auth_barrier.state == CONFIRM_SETTLED ||
+	if (req->auth_barrier.state == AUTHBARRIER_SETTLED ||
 		(error == ERR_NONE && !is_doubtful(req, v, access)))
 		return error;
-	return confirm_refusal(req, ERR_NO_LEADER);
+	return authbarrier_refusal(req, ERR_NO_LEADER);
 }
 
 /*
@@ -57,14 +57,14 @@ confirm_decision(Request *req, const StoreVersion *v, const AccessList *access,
  * barrier.
  */
 Identity
-confirm_proposer(Request *req)
+authbarrier_proposer(Request *req)
 {
 	const Credentials *credentials = &req->protocol.credentials;
 
-	if (!req->auth.was_off || !confirm_may_lag() || credentials->has_token ||
+	if (!req->auth.was_off || !authbarrier_may_lag() || credentials->has_token ||
 		credentials->common_name.len == 0 ||
 		credentials->common_name.len > AUTH_MAX_NAME_BYTES ||
-		credentials_need_check(credentials))
+		identity_needs_check(credentials))
 		return req->auth.identity;
 	return (Identity) {.kind = IDENTITY_CN,.user = credentials->common_name};
 }
@@ -76,11 +76,11 @@ is_doubtful(Request *req, const StoreVersion *v, const AccessList *access)
 	/* the entry would lack its user, if auth has been enabled elsewhere */
 	if (access->op != NULL)
 		return req->auth.was_off &&
-			credentials_need_check(&req->protocol.credentials);
+			identity_needs_check(&req->protocol.credentials);
 	if (!reads_keys(access) || guc_auth_max_staleness == STALENESS_UNLIMITED)
 		return false;
 	return guc_auth_max_staleness == 0 ||
-		(v->auth_enabled && freshness_age_ms() > guc_auth_max_staleness * 1000);
+		(v->auth_enabled && staleness_ms() > guc_auth_max_staleness * 1000);
 }
 
 static bool

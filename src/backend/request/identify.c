@@ -49,17 +49,17 @@ static const IdentityOps *identity_ops;
 static uint32_t nunreported;
 
 static void note_usage(const Request *req, const AccessList *access);
-static void ignore_verdict(Request *req, const Inquiry *inquiry, const Verdict *verdict);
-static Inquiry make_check(const Credentials *credentials);
+static void ignore_reply(Request *req, const AuthRequest *authreq, const AuthReply *reply);
+static AuthRequest make_check(const Credentials *credentials);
 static void check_in_background(const Credentials *credentials);
 static bool look_up(Request *req, const StoreVersion *v);
 static bool look_up_shared(Request *req);
-static void on_hit_checked(Request *none, const Inquiry *inquiry,
-						   const Verdict *verdict);
-static void on_hit_usage(Request *none, const Inquiry *inquiry,
-						 const Verdict *verdict);
-static void on_token(Request *req, const Inquiry *inquiry,
-					 const Verdict *verdict);
+static void on_hit_checked(Request *none, const AuthRequest *authreq,
+						   const AuthReply *reply);
+static void on_hit_usage(Request *none, const AuthRequest *authreq,
+						 const AuthReply *reply);
+static void on_token(Request *req, const AuthRequest *authreq,
+					 const AuthReply *reply);
 static ErrCode identity_error(Request *req, const StoreVersion *v);
 static MemContext *name_context(Request *req);
 static void keep_identity(Request *req, MemContext *mcx,
@@ -72,10 +72,10 @@ ReqResult
 request_identify(Request *req, ReqEventFn then)
 {
 	const Credentials *credentials = &req->protocol.credentials;
-	Inquiry		inquiry;
+	AuthRequest		authreq;
 	bool		is_known;
 
-	Assert(then != NULL && req->state != REQ_ANSWERED);
+	Assert(then != NULL && req->state != REQ_FINISHED);
 	if (req->state == REQ_RECEIVED)
 		request_move(req, REQ_IDENTIFYING);
 	if ((req->rpc->flags & RPC_FLAG_OPEN) != 0)
@@ -98,12 +98,12 @@ request_identify(Request *req, ReqEventFn then)
 		req->auth.identity_error = ERR_INVALID_AUTH_TOKEN;
 		return then(req);
 	}
-	inquiry = make_check(credentials);
-	if (credentials->has_token && req->auth_barrier.state == CONFIRM_TENTATIVE)
-		inquiry.kind = INQUIRY_TOKEN_IF_KNOWN;
+	authreq = make_check(credentials);
+	if (credentials->has_token && req->auth_barrier.state == AUTHBARRIER_TENTATIVE)
+		authreq.kind = AUTHREQ_TOKEN_IF_KNOWN;
 	req->wait.on_completion = NULL;
 	req->auth.on_identified = then;
-	(void) consult(req, &inquiry, on_token);
+	(void) servicecall_start(req, &authreq, on_token);
 	if (request_is_permitted(req))
 		request_move(req, REQ_WAITING);
 	return REQ_PENDING;
@@ -117,16 +117,16 @@ request_act_as(Request *req, const Identity *identity)
 }
 
 void
-credentials_renew(const Credentials *credentials)
+request_renew_credentials(const Credentials *credentials)
 {
-	if (credentials->has_token && credentials_need_check(credentials))
+	if (credentials->has_token && identity_needs_check(credentials))
 		check_in_background(credentials);
 }
 
 void
 identify_on_revocations(void)
 {
-	uint32_t	slots = proof_take_revoked();
+	uint32_t	slots = sessionauth_take_revoked();
 
 	for (uint32_t slot = 0; slots != 0; slot++, slots >>= 1)
 	{
@@ -161,8 +161,8 @@ request_authorize(Request *req, const StoreVersion *v,
 	Assert(req->state != REQ_RECEIVED);
 	if (error == ERR_NONE)
 		error = authorize(v, &req->auth.identity, access);
-	error = confirm_decision(req, v, access, error);
-	if (req->auth_barrier.state == CONFIRM_WANTED)
+	error = authbarrier_decision(req, v, access, error);
+	if (req->auth_barrier.state == AUTHBARRIER_WANTED)
 		return error;
 	if (unlikely(identity_ops != NULL) && req->auth.identity_error == ERR_NONE &&
 		(req->rpc->flags & RPC_FLAG_OPEN) == 0)
@@ -188,7 +188,7 @@ request_recheck(Request *req, const StoreVersion *v, const KeyRange *range, uint
 
 	Assert(request_is_permitted(req));
 	/* authorize() refuses it too, but this error makes a client log in again */
-	if (login_is_revoked(v, req->auth.identity.login_index))
+	if (simpletoken_is_revoked(v, req->auth.identity.login_index))
 		return ERR_TOKEN_REVOKED;
 	/*
 	 * authorize() checks that the user still exists and has the same password
@@ -248,40 +248,40 @@ note_usage(const Request *req, const AccessList *access)
 		const AccessOp *op = &access->ops[i];
 		UsageItem	item;
 		Buf			who;
-		Inquiry		inquiry = {.kind = INQUIRY_USAGE};
+		AuthRequest		authreq = {.kind = AUTHREQ_USAGE};
 
 		if (op->need != NEED_READ && op->need != NEED_WRITE)
 			continue;
-		item = usage_item(op->need == NEED_READ ? USAGE_READ : USAGE_WRITE, &op->range);
-		if (!usage_add(&known[place].set, &item))
+		item = keyusage_item(op->need == NEED_READ ? USAGE_READ : USAGE_WRITE, &op->range);
+		if (!keyusage_add(&known[place].set, &item))
 			continue;
 		buf_init(&who, NULL);
 		identity_encode(&req->auth.identity, &who);
-		inquiry.user = buf_bytes(&who);
-		inquiry.secret = bytes_make(&item, sizeof(item));
+		authreq.user = buf_bytes(&who);
+		authreq.secret = bytes_make(&item, sizeof(item));
 		/* the authenticator believes it only with a session authorization */
 		if (sessiontoken_is_provisional(&req->protocol.credentials))
 		{
 			nunreported++;
-			consult_after_tokens(&inquiry, on_hit_usage);
+			servicecall_start_after_tokens(&authreq, on_hit_usage);
 		}
 		else
-			(void) consult(NULL, &inquiry, ignore_verdict);
+			(void) servicecall_start(NULL, &authreq, ignore_reply);
 		buf_free(&who);
 	}
 }
 
 static void
-ignore_verdict(Request *req, const Inquiry *inquiry, const Verdict *verdict)
+ignore_reply(Request *req, const AuthRequest *authreq, const AuthReply *reply)
 {
 }
 
 /* The request to the authenticator, which borrows from the credentials. */
-static Inquiry
+static AuthRequest
 make_check(const Credentials *credentials)
 {
-	return (Inquiry) {
-		.kind = credentials->has_token ? INQUIRY_TOKEN : INQUIRY_CONNECTION_USER,
+	return (AuthRequest) {
+		.kind = credentials->has_token ? AUTHREQ_TOKEN : AUTHREQ_CONNECTION_USER,
 		.secret = credentials_text(credentials),
 		.place = sessiontoken_assign(credentials, stream_end_token),
 	};
@@ -290,9 +290,9 @@ make_check(const Credentials *credentials)
 static void
 check_in_background(const Credentials *credentials)
 {
-	const Inquiry inquiry = make_check(credentials);
+	const AuthRequest authreq = make_check(credentials);
 
-	(void) consult(NULL, &inquiry, on_token);
+	(void) servicecall_start(NULL, &authreq, on_token);
 }
 
 /*
@@ -363,29 +363,29 @@ look_up_shared(Request *req)
 	keep_identity(req, mcx, &identity);
 	if (sessiontoken_begin_hit(credentials, &identity, stream_end_token))
 	{
-		const Inquiry inquiry = make_check(credentials);
+		const AuthRequest authreq = make_check(credentials);
 
 		counter_add(COUNTER_TOKEN_CACHE_HITS, 1);
 		nunreported++;
-		(void) consult(NULL, &inquiry, on_hit_checked);
+		(void) servicecall_start(NULL, &authreq, on_hit_checked);
 	}
 	return true;
 }
 
 /* The authenticator has checked the token of a hit, or has died. */
 static void
-on_hit_checked(Request *none, const Inquiry *inquiry, const Verdict *verdict)
+on_hit_checked(Request *none, const AuthRequest *authreq, const AuthReply *reply)
 {
-	const Credentials credentials = credentials_make(true, inquiry->secret);
+	const Credentials credentials = credentials_make(true, authreq->secret);
 
 	nunreported--;
-	on_token(NULL, inquiry, verdict);
-	sessiontoken_end_hit(&credentials, inquiry->place,
-						 verdict->error == ERR_NONE, stream_end_token);
+	on_token(NULL, authreq, reply);
+	sessiontoken_end_hit(&credentials, authreq->place,
+						 reply->error == ERR_NONE, stream_end_token);
 }
 
 static void
-on_hit_usage(Request *none, const Inquiry *inquiry, const Verdict *verdict)
+on_hit_usage(Request *none, const AuthRequest *authreq, const AuthReply *reply)
 {
 	nunreported--;
 }
@@ -395,23 +395,23 @@ on_hit_usage(Request *none, const Inquiry *inquiry, const Verdict *verdict)
  * waits for it, if there is one.
  */
 static void
-on_token(Request *req, const Inquiry *inquiry, const Verdict *verdict)
+on_token(Request *req, const AuthRequest *authreq, const AuthReply *reply)
 {
 	const Credentials credentials =
-		credentials_make(inquiry->kind != INQUIRY_CONNECTION_USER,
-						 inquiry->secret);
+		credentials_make(authreq->kind != AUTHREQ_CONNECTION_USER,
+						 authreq->secret);
 	bool		is_over;
 
 	/*
 	 * ERR_NOT_CHECKED: the authenticator has died or this member lags; it says
 	 * nothing about the token
 	 */
-	is_over = verdict->error != ERR_NOT_CHECKED &&
-		sessiontoken_keep(&credentials, verdict);
+	is_over = reply->error != ERR_NOT_CHECKED &&
+		sessiontoken_keep(&credentials, reply);
 	if (req != NULL)
 	{
-		req->auth.identity_error = verdict->error;
-		if (verdict->error == ERR_NONE)
+		req->auth.identity_error = reply->error;
+		if (reply->error == ERR_NONE)
 		{
 			if (!look_up(req, store_pin()))
 				req->auth.identity_error = ERR_INVALID_AUTH_TOKEN;

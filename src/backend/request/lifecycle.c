@@ -38,7 +38,7 @@
 #define UNSENT_MAX_BYTES ((size_t) 1024 * 1024)
 
 /* after answers of this size, further completions wait for the next turn */
-#define TURN_ANSWER_BYTES ((size_t) 1024 * 1024)
+#define TURN_RESPONSE_BYTES ((size_t) 1024 * 1024)
 
 static void run_timers(int64_t now_ms);
 static ReqResult continue_from_ring(Request *req, const Completion *done);
@@ -109,7 +109,7 @@ request_destroy(Request *req)
 void
 request_cancel(Request *req)
 {
-	if (req->started_ms != 0 && req->state != REQ_ANSWERED)
+	if (req->started_ms != 0 && req->state != REQ_FINISHED)
 		settle_report_end(req, GRPC_CANCELED, clock_monotonic_us());
 	req->protocol.state = NULL;
 	request_destroy(req);
@@ -144,7 +144,7 @@ request_resume(Request *req, ReqResult result)
 void
 requests_on_completions(void)
 {
-	uint64_t	limit = settle_response_bytes() + TURN_ANSWER_BYTES;
+	uint64_t	limit = settle_response_bytes() + TURN_RESPONSE_BYTES;
 	Completion	done;
 
 	while (settle_response_bytes() < limit && ring_completion_next(&done))
@@ -160,7 +160,7 @@ requests_on_completions(void)
 		}
 		ring_completion_done();
 	}
-	consult_on_verdicts();
+	servicecall_on_replies();
 	identify_on_revocations();
 	pending_send_unsent();
 }
@@ -187,9 +187,9 @@ requests_expire(int64_t now_ms)
 		bool		is_clients = req->protocol.deadline_ms > 0 &&
 			req->protocol.deadline_ms <= now_ms;
 
-		if (req->auth_barrier.state == CONFIRM_WAITING)
+		if (req->auth_barrier.state == AUTHBARRIER_WAITING)
 		{
-			request_settle(req, confirm_on_expiry(req, now_ms));
+			request_settle(req, authbarrier_on_expiry(req, now_ms));
 			continue;
 		}
 		if (!is_clients && req->pending.ring_id != 0 && req->pending.ring_kind == SUBMIT_READ)
@@ -276,7 +276,7 @@ continue_from_ring(Request *req, const Completion *done)
 static bool
 may_have_effect(ErrCode error)
 {
-	return error == ERR_NONE || error == ERR_TIMEOUT || error == ERR_ANSWER_DROPPED;
+	return error == ERR_NONE || error == ERR_TIMEOUT || error == ERR_RESPONSE_DROPPED;
 }
 
 /*

@@ -119,7 +119,7 @@ pending_unsent_bytes(void)
 }
 
 void
-pending_consultation(PendingCaller *caller, int64_t timeout_ms)
+pending_add_service_call(PendingCaller *caller, int64_t timeout_ms)
 {
 	Request    *req = caller->req;
 

@@ -28,7 +28,7 @@
 #define DEFAULT_MAX_USER_LEASES 1000000
 
 ErrCode
-limits_check_quota(const StoreVersion *v, const LogOp *op)
+quota_check(const StoreVersion *v, const LogOp *op)
 {
 	uint64_t	cost = logop_cost(op);
 	uint64_t	quota;
@@ -45,7 +45,7 @@ limits_check_quota(const StoreVersion *v, const LogOp *op)
 }
 
 uint32_t
-limits_leases_per_user(void)
+quota_leases_per_user(void)
 {
 	int64_t		share = guc_effective_quota() / LEASE_SHARE / USER_SHARE /
 		LEASE_LIVE_BYTES;

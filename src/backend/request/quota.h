@@ -14,9 +14,9 @@
  * ERR_TOO_MANY_LEASES if leases use up their part of it.  An operation that
  * stores nothing is always allowed.
  */
-extern ErrCode limits_check_quota(const StoreVersion *v, const LogOp *op);
+extern ErrCode quota_check(const StoreVersion *v, const LogOp *op);
 
 /* The limit on a user's leases, which a grant takes along to apply. */
-extern uint32_t limits_leases_per_user(void);
+extern uint32_t quota_leases_per_user(void);
 
 #endif							/* REQUEST_QUOTA_H */

@@ -65,8 +65,8 @@ static ReqResult submit_entry(Request *req, const LogOp *op);
 static ReqResult begin_wait(Request *req);
 static ReqResult refuse_no_space(Request *req, const LogOp *refused);
 static ReqResult answer_no_space(Request *req, const Completion *done);
-static void go_on_with_verdict(Request *req, const Inquiry *inquiry,
-							   const Verdict *verdict);
+static void go_on_with_verdict(Request *req, const AuthRequest *authreq,
+							   const AuthReply *reply);
 
 void
 requests_note_input(bool is_all_read)
@@ -81,16 +81,16 @@ request_permit(Request *req, const LogOp *op)
 	AccessList	access;
 	ErrCode		error;
 
-	access_init(&access, request_scratch(req));
-	access_add_logop(&access, op);
+	required_init(&access, request_scratch(req));
+	required_add_logop(&access, op);
 	error = request_authorize(req, v, &access);
 	/* after the rights: only clients that may write learn about alarms and quota */
 	if (error == ERR_NONE)
 		error = alarm_check(v, op);
 	if (error == ERR_NONE)
-		error = limits_check_quota(v, op);
+		error = quota_check(v, op);
 	store_unpin();
-	return error == ERR_NONE ? ERR_NONE : confirm_refusal(req, error);
+	return error == ERR_NONE ? ERR_NONE : authbarrier_refusal(req, error);
 }
 
 ReqResult
@@ -98,14 +98,14 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 {
 	ErrCode		error = request_permit(req, op);
 
-	Assert(req->state != REQ_RECEIVED && req->state != REQ_ANSWERED);
+	Assert(req->state != REQ_RECEIVED && req->state != REQ_FINISHED);
 	if (error == ERR_NO_SPACE)
 		return refuse_no_space(req, op);
 	if (error != ERR_NONE)
 		return request_fail(req, error);
-	op->identity = confirm_proposer(req);
+	op->identity = authbarrier_proposer(req);
 	if (op->kind == LOGOP_LEASE_GRANT && op->identity.user.len > 0)
-		op->lease.max_owned = limits_leases_per_user();
+		op->lease.max_owned = quota_leases_per_user();
 	req->wait.on_read = NULL;
 	req->wait.on_completion = on_completion != NULL ? on_completion : result_take;
 	return logop_changes_auth(op->kind) ? propose_auth_change(req, op) :
@@ -115,8 +115,8 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 ReqResult
 request_read_barrier(Request *req, ReqReadFn on_read)
 {
-	if (atomic_load(&store_raft_status()->reads_are_local) &&
-		req->auth_barrier.state == CONFIRM_SETTLED)
+	if (atomic_load(&raftstatus_get()->reads_are_local) &&
+		req->auth_barrier.state == AUTHBARRIER_SETTLED)
 		return on_read(req);
 	return request_ask_worker(req, on_read);
 }
@@ -143,9 +143,9 @@ request_renew_lease(Request *req, int64_t id, ReqCompletionFn on_completion)
 	ErrCode		error;
 
 	Assert(on_completion != NULL);
-	access_init(&access, request_scratch(req));
-	access_add(&access, NEED_IDENTITY);
-	access_add_lease(&access, NEED_LEASE_WRITE, id);
+	required_init(&access, request_scratch(req));
+	required_add(&access, NEED_IDENTITY);
+	required_add_lease(&access, NEED_LEASE_WRITE, id);
 	error = request_authorize(req, v, &access);
 	store_unpin();
 	if (error != ERR_NONE)
@@ -160,7 +160,7 @@ request_renew_lease(Request *req, int64_t id, ReqCompletionFn on_completion)
 }
 
 ReqResult
-request_consult(Request *req, const Inquiry *inquiry, ReqVerdictFn on_verdict)
+request_call_service(Request *req, const AuthRequest *authreq, ReqReplyFn on_reply)
 {
 	ErrCode		error;
 
@@ -170,13 +170,13 @@ request_consult(Request *req, const Inquiry *inquiry, ReqVerdictFn on_verdict)
 				   req->rpc->method);
 		return request_fail(req, ERR_INTERNAL);
 	}
-	if (inquiry->user.len + inquiry->secret.len > INQUIRY_MAX_BYTES)
+	if (authreq->user.len + authreq->secret.len > AUTHREQ_MAX_BYTES)
 		return request_fail(req, ERR_REQUEST_TOO_LARGE);
-	Assert(on_verdict != NULL);
+	Assert(on_reply != NULL);
 	req->wait.on_completion = NULL;
 	req->wait.on_read = NULL;
-	req->wait.on_reply = on_verdict;
-	error = consult(req, inquiry, go_on_with_verdict);
+	req->wait.on_reply = on_reply;
+	error = servicecall_start(req, authreq, go_on_with_verdict);
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	return begin_wait(req);
@@ -293,12 +293,12 @@ refuse_no_space(Request *req, const LogOp *refused)
 	LogOp		op = {
 		.kind = LOGOP_QUOTA_REACHED,
 		.identity = req->auth.identity,
-		.alarm.member_id = atomic_load(&store_raft_status()->member_id),
+		.alarm.member_id = atomic_load(&raftstatus_get()->member_id),
 	};
 	const StoreVersion *v = store_pin();
 	AccessList	admin = {.ops = &(AccessOp) {.need = NEED_ADMIN},.n = 1};
 	bool		raises = !alarm_is_on(v, ALARM_NO_SPACE) &&
-		limits_check_quota(v, refused) == ERR_NO_SPACE &&
+		quota_check(v, refused) == ERR_NO_SPACE &&
 		authorize(v, &req->auth.identity, &admin) == ERR_NONE;
 
 	store_unpin();
@@ -319,8 +319,8 @@ answer_no_space(Request *req, const Completion *done)
 }
 
 static void
-go_on_with_verdict(Request *req, const Inquiry *inquiry, const Verdict *verdict)
+go_on_with_verdict(Request *req, const AuthRequest *authreq, const AuthReply *reply)
 {
 	if (req != NULL)
-		request_settle(req, req->wait.on_reply(req, verdict));
+		request_settle(req, req->wait.on_reply(req, reply));
 }

@@ -82,7 +82,7 @@ request_make_response(Request *req)
 void
 request_put_header(const Request *req, Buf *out)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	int64_t		revision = 0;
 	size_t		start;
 

@@ -21,7 +21,7 @@
 #include "result.h"
 
 /* as for reads: a connection could not send more */
-#define ANSWER_MAX_BYTES ((size_t) 255 * 1024 * 1024)
+#define RESPONSE_MAX_BYTES ((size_t) 255 * 1024 * 1024)
 /* of all results that wait, without what they borrow */
 #define WAITING_MAX_BYTES ((size_t) 64 * 1024 * 1024)
 /* for the header, which is put in front later */
@@ -64,7 +64,7 @@ begin_waiting(Request *req, const Completion *done)
 	WaitingResult *result;
 
 	if (waiting_bytes >= WAITING_MAX_BYTES)
-		return request_fail(req, ERR_ANSWER_DROPPED);
+		return request_fail(req, ERR_RESPONSE_DROPPED);
 	result = mcx_alloc0(req->mcx, sizeof(*result));
 	result->done = *done;
 	result->done.body = memcpy(mcx_alloc(req->mcx, done->body_len), done->body,
@@ -85,8 +85,8 @@ look_for_room(Request *req)
 
 	if (req->protocol.ops->has_room(req))
 		outcome = assemble(req, &result->done);
-	else if (store_hold_is_recalled(&result->hold))
-		outcome = request_fail(req, ERR_ANSWER_DROPPED);
+	else if (store_hold_is_too_old(&result->hold))
+		outcome = request_fail(req, ERR_RESPONSE_DROPPED);
 	else
 		return request_wait_until(req, clock_monotonic_ms() + LOOK_MS,
 								  look_for_room);
@@ -108,23 +108,23 @@ end_waiting(void *arg)
 static ReqResult
 assemble(Request *req, const Completion *done)
 {
-	const Loan *loans = done->body;
-	const uint8_t *fields = (const uint8_t *) (loans + done->nloans);
-	size_t		fields_len = done->body_len - done->nloans * sizeof(Loan);
+	const ValueRef *refs = done->body;
+	const uint8_t *fields = (const uint8_t *) (refs + done->nloans);
+	size_t		fields_len = done->body_len - done->nloans * sizeof(ValueRef);
 	size_t		total = fields_len;
 	size_t		at = 0;
 
 	for (uint32_t i = 0; i < done->nloans; i++)
-		total += loans[i].bytes.len;
-	if (total > ANSWER_MAX_BYTES)
-		return request_fail(req, ERR_ANSWER_DROPPED);
+		total += refs[i].bytes.len;
+	if (total > RESPONSE_MAX_BYTES)
+		return request_fail(req, ERR_RESPONSE_DROPPED);
 	buf_reserve(&req->response.body, total + HEADER_ROOM_BYTES);
 	for (uint32_t i = 0; i < done->nloans; i++)
 	{
-		Assert(at <= loans[i].offset && loans[i].offset <= fields_len);
-		buf_append(&req->response.body, fields + at, loans[i].offset - at);
-		buf_append(&req->response.body, loans[i].bytes.data, loans[i].bytes.len);
-		at = loans[i].offset;
+		Assert(at <= refs[i].offset && refs[i].offset <= fields_len);
+		buf_append(&req->response.body, fields + at, refs[i].offset - at);
+		buf_append(&req->response.body, refs[i].bytes.data, refs[i].bytes.len);
+		at = refs[i].offset;
 	}
 	buf_append(&req->response.body, fields + at, fields_len - at);
 	return REQ_DONE;

@@ -27,64 +27,64 @@
 #define TOKEN_TIMEOUT_MS 5000
 
 /* on the heap: the inquiry may outlive its request */
-typedef struct Consultation
+typedef struct ServiceCall
 {
-	STAILQ_ENTRY(Consultation) link;
+	STAILQ_ENTRY(ServiceCall) link;
 	PendingCaller caller;
-	ConsultDoneFn done;
+	ServiceCallDoneFn done;
 	Buf			text;			/* the inquiry */
-} Consultation;
+} ServiceCall;
 
 typedef struct Line
 {
-	STAILQ_HEAD(, Consultation) waiting;
+	STAILQ_HEAD(, ServiceCall) waiting;
 	int64_t		length;
 } Line;
 
-/* by MailboxLane; the authenticator has the first inquiry of each line */
+/* by MailboxChannel; the authenticator has the first inquiry of each line */
 static Line lines[] = {
 	[MAILBOX_PASSWORDS] = {.waiting = STAILQ_HEAD_INITIALIZER(lines[MAILBOX_PASSWORDS].waiting)},
 	[MAILBOX_TOKENS] = {.waiting = STAILQ_HEAD_INITIALIZER(lines[MAILBOX_TOKENS].waiting)},
 	/* the backend asks the signer in another way, and has this lane free */
 	[MAILBOX_SIGNATURES] = {.waiting = STAILQ_HEAD_INITIALIZER(lines[MAILBOX_SIGNATURES].waiting)},
 	[MAILBOX_AUDIT] = {.waiting = STAILQ_HEAD_INITIALIZER(lines[MAILBOX_AUDIT].waiting)},
-	[MAILBOX_STEWARD] = {.waiting = STAILQ_HEAD_INITIALIZER(lines[MAILBOX_STEWARD].waiting)},
+	[MAILBOX_ADMIN] = {.waiting = STAILQ_HEAD_INITIALIZER(lines[MAILBOX_ADMIN].waiting)},
 };
 
-static ErrCode enqueue(MailboxLane lane, Request *req, const Inquiry *inquiry,
-					   ConsultDoneFn done);
-static MailboxLane lane_of(InquiryKind kind);
-static void send_first(MailboxLane lane);
-static Consultation *remove_first(Line *line);
-static void destroy(Consultation *consultation);
-static void hand_over(Consultation *first, MailboxState state, Bytes answer);
+static ErrCode enqueue(MailboxChannel channel, Request *req, const AuthRequest *authreq,
+					   ServiceCallDoneFn done);
+static MailboxChannel lane_of(AuthRequestKind kind);
+static void send_first(MailboxChannel channel);
+static ServiceCall *remove_first(Line *line);
+static void destroy(ServiceCall *consultation);
+static void hand_over(ServiceCall *first, MailboxState state, Bytes answer);
 
 ErrCode
-consult(Request *req, const Inquiry *inquiry, ConsultDoneFn done)
+servicecall_start(Request *req, const AuthRequest *authreq, ServiceCallDoneFn done)
 {
-	return enqueue(lane_of(inquiry->kind), req, inquiry, done);
+	return enqueue(lane_of(authreq->kind), req, authreq, done);
 }
 
 void
-consult_after_tokens(const Inquiry *inquiry, ConsultDoneFn done)
+servicecall_start_after_tokens(const AuthRequest *authreq, ServiceCallDoneFn done)
 {
-	Assert(inquiry->kind == INQUIRY_USAGE);
-	(void) enqueue(MAILBOX_TOKENS, NULL, inquiry, done);
+	Assert(authreq->kind == AUTHREQ_USAGE);
+	(void) enqueue(MAILBOX_TOKENS, NULL, authreq, done);
 }
 
 void
-consult_on_verdicts(void)
+servicecall_on_replies(void)
 {
-	for (MailboxLane lane = 0; lane < lengthof(lines); lane++)
+	for (MailboxChannel channel = 0; channel < lengthof(lines); channel++)
 	{
-		Line	   *line = &lines[lane];
+		Line	   *line = &lines[channel];
 		MailboxState state;
 		Bytes		answer;
 
 		while (!STAILQ_EMPTY(&line->waiting) &&
-			   (state = mailbox_look(lane, &answer)) != MAILBOX_WAITING)
+			   (state = mailbox_poll(channel, &answer)) != MAILBOX_WAITING)
 		{
-			Consultation *first = remove_first(line);
+			ServiceCall *first = remove_first(line);
 			Buf			copy;
 
 			/*
@@ -94,8 +94,8 @@ consult_on_verdicts(void)
 			 */
 			buf_init(&copy, NULL);
 			buf_append(&copy, answer.data, answer.len);
-			mailbox_wipe(lane);
-			send_first(lane);
+			mailbox_wipe(channel);
+			send_first(channel);
 			hand_over(first, state, buf_bytes(&copy));
 			secret_wipe(copy.data, copy.len);
 			buf_free(&copy);
@@ -105,47 +105,47 @@ consult_on_verdicts(void)
 
 /* A mailbox holds one question, so only the first inquiry of a line is sent. */
 static ErrCode
-enqueue(MailboxLane lane, Request *req, const Inquiry *inquiry,
-		ConsultDoneFn done)
+enqueue(MailboxChannel channel, Request *req, const AuthRequest *authreq,
+		ServiceCallDoneFn done)
 {
-	Line	   *line = &lines[lane];
-	Consultation *last;
+	Line	   *line = &lines[channel];
+	ServiceCall *last;
 
 	Assert(done != NULL);
-	if (lane == MAILBOX_PASSWORDS && line->length > guc_auth_hash_queue / 2)
+	if (channel == MAILBOX_PASSWORDS && line->length > guc_auth_hash_queue / 2)
 		return ERR_TOO_MANY_LOGINS;
 	last = xcalloc(1, sizeof(*last));
 	last->caller.req = req;
 	last->done = done;
 	buf_init(&last->text, NULL);
-	inquiry_encode(inquiry, &last->text);
+	authmsg_encode_request(authreq, &last->text);
 	STAILQ_INSERT_TAIL(&line->waiting, last, link);
 	line->length++;
 	if (req != NULL)
-		pending_consultation(&last->caller, lane == MAILBOX_TOKENS ?
+		pending_add_service_call(&last->caller, channel == MAILBOX_TOKENS ?
 							 TOKEN_TIMEOUT_MS : PASSWORD_TIMEOUT_MS);
 	if (STAILQ_FIRST(&line->waiting) == last)
-		send_first(lane);
+		send_first(channel);
 	return ERR_NONE;
 }
 
 /* The mailbox that carries inquiries of this kind. */
-static MailboxLane
-lane_of(InquiryKind kind)
+static MailboxChannel
+lane_of(AuthRequestKind kind)
 {
 	switch (kind)
 	{
-		case INQUIRY_LOGIN:
-		case INQUIRY_HASH:
+		case AUTHREQ_LOGIN:
+		case AUTHREQ_HASH:
 			return MAILBOX_PASSWORDS;
-		case INQUIRY_AUDIT:
-		case INQUIRY_USAGE:
+		case AUTHREQ_AUDIT:
+		case AUTHREQ_USAGE:
 			return MAILBOX_AUDIT;
-		case INQUIRY_CANCEL:
-		case INQUIRY_KILL:
-		case INQUIRY_SET:
-		case INQUIRY_RELOAD:
-			return MAILBOX_STEWARD;
+		case AUTHREQ_CANCEL:
+		case AUTHREQ_KILL:
+		case AUTHREQ_SET:
+		case AUTHREQ_RELOAD:
+			return MAILBOX_ADMIN;
 		default:
 			return MAILBOX_TOKENS;
 	}
@@ -153,10 +153,10 @@ lane_of(InquiryKind kind)
 
 /* Send the first inquiry of the line, without those whose request has ended. */
 static void
-send_first(MailboxLane lane)
+send_first(MailboxChannel channel)
 {
-	Line	   *line = &lines[lane];
-	Consultation *first;
+	Line	   *line = &lines[channel];
+	ServiceCall *first;
 
 	while ((first = STAILQ_FIRST(&line->waiting)) != NULL &&
 		   first->caller.is_abandoned)
@@ -165,13 +165,13 @@ send_first(MailboxLane lane)
 		return;
 	if (first->caller.req != NULL)
 		first->caller.req->audit.login_name = NULL;
-	mailbox_ask(lane, buf_bytes(&first->text));
+	mailbox_send(channel, buf_bytes(&first->text));
 }
 
-static Consultation *
+static ServiceCall *
 remove_first(Line *line)
 {
-	Consultation *first = STAILQ_FIRST(&line->waiting);
+	ServiceCall *first = STAILQ_FIRST(&line->waiting);
 
 	Assert(first != NULL && line->length > 0);
 	STAILQ_REMOVE_HEAD(&line->waiting, link);
@@ -181,30 +181,30 @@ remove_first(Line *line)
 
 /* Give the verdict to the function that the inquiry was made with. */
 static void
-hand_over(Consultation *first, MailboxState state, Bytes answer)
+hand_over(ServiceCall *first, MailboxState state, Bytes answer)
 {
 	Request    *req = first->caller.req;
-	Inquiry		inquiry;
-	Verdict		verdict = {.error = ERR_NONE};
+	AuthRequest		authreq;
+	AuthReply		reply = {.error = ERR_NONE};
 
 	if (state == MAILBOX_LOST)
-		verdict.error = ERR_NOT_CHECKED;
-	else if (!verdict_decode(answer, &verdict))
+		reply.error = ERR_NOT_CHECKED;
+	else if (!authmsg_decode_reply(answer, &reply))
 	{
 		elog_error("the authenticator's answer makes no sense");
-		verdict = (Verdict) {.error = ERR_INTERNAL};
+		reply = (AuthReply) {.error = ERR_INTERNAL};
 	}
 	/* this process has encoded the text */
-	if (!inquiry_decode(buf_bytes(&first->text), &inquiry))
+	if (!authmsg_decode_request(buf_bytes(&first->text), &authreq))
 		elog_fatal("an inquiry has changed in memory");
 	if (req != NULL)
 		pending_forget(req);
-	first->done(req, &inquiry, &verdict);
+	first->done(req, &authreq, &reply);
 	destroy(first);
 }
 
 static void
-destroy(Consultation *consultation)
+destroy(ServiceCall *consultation)
 {
 	secret_wipe(consultation->text.data, consultation->text.len);
 	buf_free(&consultation->text);

@@ -17,24 +17,24 @@
  * Called with the verdict on an inquiry.  Both are valid until this returns.
  * req is NULL if no request waits for the verdict, or if the request has ended.
  */
-typedef void (*ConsultDoneFn) (Request *req, const Inquiry *inquiry,
-							   const Verdict *verdict);
+typedef void (*ServiceCallDoneFn) (Request *req, const AuthRequest *authreq,
+							   const AuthReply *reply);
 
 /*
  * Copy the inquiry and put it into its line.  The request becomes pending
  * (request/pending.h); req is NULL if no request waits for the verdict.  Returns
  * ERR_TOO_MANY_LOGINS if too many passwords of this connection wait already.
  */
-extern ErrCode consult(Request *req, const Inquiry *inquiry,
-					   ConsultDoneFn done);
+extern ErrCode servicecall_start(Request *req, const AuthRequest *authreq,
+					   ServiceCallDoneFn done);
 
 /*
- * The same for an INQUIRY_USAGE that the authenticator must not get before the
+ * The same for an AUTHREQ_USAGE that the authenticator must not get before the
  * tokens that wait now.
  */
-extern void consult_after_tokens(const Inquiry *inquiry, ConsultDoneFn done);
+extern void servicecall_start_after_tokens(const AuthRequest *authreq, ServiceCallDoneFn done);
 
 /* Take the verdicts that have come, and call the function `done` of each. */
-extern void consult_on_verdicts(void);
+extern void servicecall_on_replies(void);
 
 #endif							/* REQUEST_SERVICECALL_H */

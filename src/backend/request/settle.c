@@ -41,7 +41,7 @@ request_settle(Request *req, ReqResult result)
 {
 	ErrCode		audit_error;
 
-	Assert(req->state != REQ_ANSWERED);
+	Assert(req->state != REQ_FINISHED);
 	if (result == REQ_PENDING && req->response.error == ERR_NONE)
 	{
 		if (goes_on(req))
@@ -120,7 +120,7 @@ finish(Request *req)
 		request_fail(req, ERR_NO_LEADER);
 	pending_give_up(req);
 	timer_forget(req);
-	request_move(req, REQ_ANSWERED);
+	request_move(req, REQ_FINISHED);
 	if (req->response.error != ERR_NONE)
 	{
 		/* an error must not be sent with a part of the answer */
@@ -149,7 +149,7 @@ has_missed_leader(const Request *req)
 	return (req->rpc->id == RPC_LEASE_LEASE_KEEP_ALIVE ||
 			req->rpc->id == RPC_LEASE_LEASE_TIME_TO_LIVE ||
 			req->rpc->id == RPC_CLUSTER_MEMBER_PROMOTE) &&
-		atomic_load(&store_raft_status()->leader_id) == 0;
+		atomic_load(&raftstatus_get()->leader_id) == 0;
 }
 
 /* Refusals for lack of room share one code of gRPC, but need different remedies. */

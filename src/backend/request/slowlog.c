@@ -95,7 +95,7 @@ write_line(const SlowLine *line)
 	Buf			user;
 
 	buf_init(&user, NULL);
-	json_put_string(&user, bytes_make(line->user.data,
+	jsontext_put_string(&user, bytes_make(line->user.data,
 									  size_min(line->user.len, SLOT_USER_BYTES - 1)));
 	elog_write(line->level, NULL, NULL,
 			   "duration: %.3f ms  %s=\"%s\" outcome=%s address=%s user=%.*s",

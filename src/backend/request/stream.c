@@ -55,7 +55,7 @@ request_send(Request *req, Buf *fields)
 {
 	static Buf	message;
 
-	Assert(request_is_stream(req) && req->state != REQ_ANSWERED);
+	Assert(request_is_stream(req) && req->state != REQ_FINISHED);
 	if (!request_is_permitted(req))
 	{
 		elog_error("%s was about to send without permission",

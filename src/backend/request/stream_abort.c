@@ -90,7 +90,7 @@ stream_end_token(const Credentials *credentials)
 	nrevocations++;
 	while (req != NULL)
 	{
-		if (!credentials_equal(&req->protocol.credentials, credentials))
+		if (!sessiontoken_same_credentials(&req->protocol.credentials, credentials))
 		{
 			req = LIST_NEXT(req, stream.lasting_link);
 			continue;
@@ -122,7 +122,7 @@ stream_check_leader(int64_t now_ms)
 	if (LIST_EMPTY(&guarded) || now_ms < next_check_ms)
 		return;
 	next_check_ms = now_ms + guc_election_timeout;
-	if (atomic_load(&store_raft_status()->leader_id) != 0)
+	if (atomic_load(&raftstatus_get()->leader_id) != 0)
 	{
 		leaderless_ms = 0;
 		return;

@@ -67,13 +67,13 @@
 
 #define READ_BYTES (64 * 1024)
 /* small, so that the limits of preauth.c are checked often enough */
-#define STRANGER_READ_BYTES 4096
+#define PREAUTH_READ_BYTES 4096
 #define CONSOLE_NICE_STEP 10
 #define READS_PER_TURN 16
 #define WRITE_BYTES_PER_TURN (256 * 1024)
 /* no answer can overtake the bytes that wait in the socket */
 #define SOCKET_UNSENT_BYTES (128 * 1024)
-#define REFUSER_LIFETIME_MS 3000
+#define DEAD_END_LIFETIME_MS 3000
 #define SHUTDOWN_LIFETIME_MS 10000
 #define LAST_WORDS_MS 5000
 /* between looks for the answer to a cleanup that takes longer */
@@ -119,7 +119,7 @@ static void give_way(void);
 static void prepare_signals(void);
 static void set_user(Bytes user);
 static bool handshake(void);
-static size_t ask_signer(const SigningQuestion *question, uint8_t *signature,
+static size_t ask_signer(const SigningRequest *request, uint8_t *signature,
 						 size_t size);
 static MailboxState await_signer(Bytes *answer);
 static SessionProtocol sniff_protocol(ListenerUse use);
@@ -160,7 +160,7 @@ BackendMain(const BackendStart *start)
 	/* for top and perf */
 	(void) pthread_setname_np(pthread_self(), "clav backend");
 	prepare_signals();
-	remotekey_set_signer(ask_signer);
+	provider_set_signer(ask_signer);
 	backend.deadline_ms = clock_coarse_ms() + guc_handshake_timeout;
 	backend.conn = conn_create(start->fd, start->tls);
 	/* clients of PostgreSQL ask for TLS in clear */
@@ -173,7 +173,7 @@ BackendMain(const BackendStart *start)
 	if (!handshake())
 		end_process(0);
 	set_user(connuser_find(backend.conn));
-	proof_set_handshake(conn_is_tls(backend.conn), buf_bytes(&backend.user));
+	sessionauth_set_handshake(conn_is_tls(backend.conn), buf_bytes(&backend.user));
 	protocol = sniff_protocol(start->use);
 	if (protocol == PROTOCOL_UNKNOWN)
 		end_process(0);
@@ -201,12 +201,12 @@ attach(const BackendStart *start)
 	activity_write_title();
 	atomic_store(&control_self()->state, SLOT_HANDSHAKE);
 	connuser_prepare(backend.conn);
-	if (rules_current() != NULL || start->is_plain_too ||
+	if (hba_current() != NULL || start->is_plain_too ||
 		(start->tls != NULL && guc_trusted_ca_file[0] != '\0'))
-		proof_prepare();
+		sessionauth_prepare();
 	if (start->use == LISTENER_FOR_CONSOLE)
 	{
-		pg_session_prepare_process();
+		execute_prepare_process();
 		consolelimit_begin();
 		give_way();
 	}
@@ -217,7 +217,7 @@ attach(const BackendStart *start)
 	wakeup_forget_others(start->slot);
 	sandbox_enter(backend.signal_fd);
 	backend.reload_generation = start->reload_generation;
-	rules_set_generation(start->reload_generation);
+	hba_set_generation(start->reload_generation);
 	backend.certificate_generation = start->certificate_generation;
 }
 
@@ -307,23 +307,23 @@ handshake(void)
  * read from it meanwhile.
  */
 static size_t
-ask_signer(const SigningQuestion *question, uint8_t *signature, size_t size)
+ask_signer(const SigningRequest *request, uint8_t *signature, size_t size)
 {
 	Buf			text;
 	Bytes		answer;
 	MailboxState state = MAILBOX_LOST;
 
 	buf_init(&text, backend.mcx);
-	signing_encode(question, &text);
+	signing_encode(request, &text);
 	/* epoll then tells of the socket only if the client has gone */
 	poll_socket(0);
 	/* if the signer dies, its successor is asked; but no third one */
 	for (int i = 0; i < 2 && state == MAILBOX_LOST; i++)
 	{
-		mailbox_ask(MAILBOX_SIGNATURES, buf_bytes(&text));
+		mailbox_send(MAILBOX_SIGNATURES, buf_bytes(&text));
 		state = await_signer(&answer);
 	}
-	if (state != MAILBOX_ANSWERED || answer.len > size)
+	if (state != MAILBOX_REPLIED || answer.len > size)
 		return 0;
 	memcpy(signature, answer.data, answer.len);
 	return answer.len;
@@ -336,7 +336,7 @@ await_signer(Bytes *answer)
 	MailboxState state;
 
 	backend.is_readable = false;
-	while ((state = mailbox_look(MAILBOX_SIGNATURES, answer)) ==
+	while ((state = mailbox_poll(MAILBOX_SIGNATURES, answer)) ==
 		   MAILBOX_WAITING && !backend.is_ending && !backend.is_readable &&
 		   clock_coarse_ms() < backend.deadline_ms)
 		wait_for_events();
@@ -355,7 +355,7 @@ sniff_protocol(ListenerUse use)
 		size_t		got = 0;
 		ConnResult	result = conn_read(backend.conn,
 									   backend.input + backend.input_len,
-									   STRANGER_READ_BYTES -
+									   PREAUTH_READ_BYTES -
 									   backend.input_len, &got);
 
 		if (result == CONN_OK)
@@ -410,9 +410,9 @@ open_session(const BackendStart *start, SessionProtocol protocol)
 			backend.proof_ms = clock_coarse_ms() + guc_first_request_timeout;
 	}
 	else
-		backend.deadline_ms = clock_coarse_ms() + REFUSER_LIFETIME_MS;
+		backend.deadline_ms = clock_coarse_ms() + DEAD_END_LIFETIME_MS;
 	backend.has_streams = protocol == PROTOCOL_HTTP2;
-	stranger_begin(start, backend.user.len > 0);
+	preauth_begin(start, backend.user.len > 0);
 	if (protocol == PROTOCOL_POSTGRES)
 	{
 		const PgConn console = consoleconn_make(backend.conn, start, conn.common_name);
@@ -434,9 +434,9 @@ serve(void)
 {
 	for (;;)
 	{
-		if (stranger_is_turned_away() && backend.deadline_ms < 0)
-			end_session_by(clock_coarse_ms() + REFUSER_LIFETIME_MS);
-		if (!write_output() || stranger_holds_too_much())
+		if (preauth_is_refused() && backend.deadline_ms < 0)
+			end_session_by(clock_coarse_ms() + DEAD_END_LIFETIME_MS);
+		if (!write_output() || preauth_holds_too_much())
 			return;
 		if (session_is_over(backend.session) ||
 			(backend.peer_closed && backend.output.len == 0))
@@ -448,7 +448,7 @@ serve(void)
 			return;
 		wait_for_events();
 		/* a socket that is not polled reports only that the client has gone */
-		if (backend.is_readable && backend.polled == 0 && stranger_must_wait())
+		if (backend.is_readable && backend.polled == 0 && preauth_must_wait())
 			return;
 		if (may_read() && (backend.is_readable ||
 						   conn_has_pending(backend.conn)) && !read_input())
@@ -490,7 +490,7 @@ static bool
 may_read(void)
 {
 	return !backend.peer_closed && (!backend.is_blocked || backend.has_sent) &&
-		!requests_are_congested() && !stranger_must_wait() &&
+		!requests_are_congested() && !preauth_must_wait() &&
 		(backend.session == NULL || session_wants_input(backend.session));
 }
 
@@ -501,7 +501,7 @@ read_input(void)
 	for (int i = 0; i < READS_PER_TURN && may_read(); i++)
 	{
 		size_t		got = 0;
-		size_t		size = stranger_is_limited() ? STRANGER_READ_BYTES : READ_BYTES;
+		size_t		size = preauth_is_limited() ? PREAUTH_READ_BYTES : READ_BYTES;
 		ConnResult	result = conn_read(backend.conn, backend.input, size, &got);
 
 		backend.has_sent = false;
@@ -547,7 +547,7 @@ give_input(size_t len)
 										  bytes_make(backend.input, len));
 
 	secret_wipe(backend.input, len);
-	stranger_weigh();
+	preauth_measure_memory();
 	return goes_on;
 }
 
@@ -571,7 +571,7 @@ write_output(void)
 		if (backend.output.len == 0)
 		{
 			backend.is_blocked = false;
-			stranger_weigh();
+			preauth_measure_memory();
 			/* after the end of input, epoll would report EPOLLIN for ever */
 			poll_socket(may_read() ? EPOLLIN : 0);
 			return true;
@@ -805,22 +805,22 @@ take_settings(uint64_t generation)
 {
 	char		error[512];
 	Buf			text;
-	char	   *old_modules = strdup(rules_modules());
+	char	   *old_modules = strdup(hba_modules_setting());
 	bool		had_rbac = guc_rbac;
 	bool		has_changed;
 
 	published_take_settings();
 	activity_write_title();
 	buf_init(&text, NULL);
-	if (published_get(PUBLISHED_RULES, &text))
+	if (published_get(PUBLISHED_HBA, &text))
 	{
-		if (rules_take(buf_bytes(&text), error, sizeof(error)))
-			rules_set_generation(generation);
+		if (hba_install(buf_bytes(&text), error, sizeof(error)))
+			hba_set_generation(generation);
 		else
 			elog_error("host rules not reloaded: %s", error);
 	}
 	buf_free(&text);
-	has_changed = strcmp(old_modules, rules_modules()) != 0 || had_rbac != guc_rbac;
+	has_changed = strcmp(old_modules, hba_modules_setting()) != 0 || had_rbac != guc_rbac;
 	free(old_modules);
 	return has_changed;
 }
@@ -864,7 +864,7 @@ end_process(int status)
 	backend.session = NULL;
 	conn_destroy(backend.conn);
 	/* a stranger has no cleanup, and a newcomer may wait for its place */
-	if (backend.has_rings && !(backend.is_ending && stranger_is_limited()))
+	if (backend.has_rings && !(backend.is_ending && preauth_is_limited()))
 		say_last_words();
 	exit(status);
 }

@@ -32,7 +32,7 @@ static void cancel(int32_t pid, uint32_t key);
 PgConn
 consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
 {
-	const HbaOrigin origin = proof_origin(control_own_slot());
+	const HbaOrigin origin = sessionauth_origin(control_own_slot());
 	const bool	offers_tls = start->tls != NULL;
 	const bool	is_clear = offers_tls && !conn_is_tls(conn);
 
@@ -83,11 +83,11 @@ make_cancel_key(void)
 static bool
 claim_slot(void)
 {
-	const bool	is_local = proof_origin(control_own_slot()).is_local;
-	const uint64_t user_key = proof_user_key(control_own_slot());
+	const bool	is_local = sessionauth_origin(control_own_slot()).is_local;
+	const uint64_t user_key = sessionauth_user_key(control_own_slot());
 	int			n = 0;
 
-	stranger_end();
+	preauth_end();
 	/* without authentication there are no users to keep apart */
 	if (user_key == 0)
 		return true;
@@ -98,8 +98,8 @@ claim_slot(void)
 		/* a free slot has an even generation; its pages stay untouched */
 		if (control_generation(slot) % 2 == 0 || !atomic_load(&control_slot(slot)->claims_identity))
 			continue;
-		origin = proof_origin(slot);
-		n += origin.is_console && origin.is_local == is_local && proof_user_key(slot) == user_key;
+		origin = sessionauth_origin(slot);
+		n += origin.is_console && origin.is_local == is_local && sessionauth_user_key(slot) == user_key;
 	}
 	return n <= (is_local ? LOCAL_CONSOLE_CONNECTIONS : CONSOLE_CONNECTIONS) / 2;
 }
@@ -117,16 +117,16 @@ cancel(int32_t pid, uint32_t key)
 
 	snprintf(number, sizeof(number), "%d", pid);
 	buf_init(&text, NULL);
-	inquiry_encode(&(Inquiry) {
-		.kind = INQUIRY_CANCEL,
+	authmsg_encode_request(&(AuthRequest) {
+		.kind = AUTHREQ_CANCEL,
 		.user = bytes_from_cstr(number),
 		.secret = bytes_make(&key, sizeof(key)),
 	}, &text);
-	mailbox_ask(MAILBOX_STEWARD, buf_bytes(&text));
+	mailbox_send(MAILBOX_ADMIN, buf_bytes(&text));
 	buf_free(&text);
 	for (int ms = 0; ms < CANCEL_MS; ms++)
 	{
-		if (mailbox_look(MAILBOX_STEWARD, &answer) != MAILBOX_WAITING)
+		if (mailbox_poll(MAILBOX_ADMIN, &answer) != MAILBOX_WAITING)
 			return;
 		nanosleep(&(struct timespec) {.tv_nsec = 1000000}, NULL);
 	}

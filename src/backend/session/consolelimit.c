@@ -9,7 +9,7 @@
  * Memory: RLIMIT_DATA counts all private memory of the process, and not the
  * shared store.
  *
- * Time: a cancel request, statement_timeout, snapshot_max_age and a closed
+ * Time: a cancel request, statement_timeout, read_snapshot_max_age and a closed
  * connection are noticed only in the event loop.  But SQLite cannot pause while
  * it compiles a query, sorts, or computes an expression without a loop.  The
  * timer counts processor time, so a busy machine does not make it expire.
@@ -57,11 +57,11 @@ consolelimit_restart_timer(void)
 		elog_fatal("could not limit the time of this process: %s", strerror(errno));
 }
 
-/* Permit engine_memory_bytes() more than the process has now.  A lower limit stays. */
+/* Permit sqlexec_memory_bytes() more than the process has now.  A lower limit stays. */
 static void
 limit_memory(void)
 {
-	rlim_t		bytes = data_bytes() + (rlim_t) engine_memory_bytes();
+	rlim_t		bytes = data_bytes() + (rlim_t) sqlexec_memory_bytes();
 	struct rlimit old;
 
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)

@@ -77,7 +77,7 @@ static void want_permit(bool is_wanted);
 static size_t heap_bytes(void);
 
 void
-stranger_begin(const BackendStart *start, bool has_user)
+preauth_begin(const BackendStart *start, bool has_user)
 {
 	static const IdentityOps ops = {.decided = on_decision,.logged_in = on_login};
 
@@ -87,7 +87,7 @@ stranger_begin(const BackendStart *start, bool has_user)
 
 	/*
 	 * The console reads only a few kB before its login.  A certificate or a
-	 * password alone earns no slot there, so the session calls stranger_end().
+	 * password alone earns no slot there, so the session calls preauth_end().
 	 */
 	if (start->use == LISTENER_FOR_CONSOLE)
 		return;
@@ -106,25 +106,25 @@ stranger_begin(const BackendStart *start, bool has_user)
 }
 
 void
-stranger_end(void)
+preauth_end(void)
 {
 	become_known();
 }
 
 bool
-stranger_is_limited(void)
+preauth_is_limited(void)
 {
 	return stranger.is_limited;
 }
 
 bool
-stranger_is_turned_away(void)
+preauth_is_refused(void)
 {
 	return stranger.refusal != ERR_NONE;
 }
 
 void
-stranger_weigh(void)
+preauth_measure_memory(void)
 {
 	size_t		bytes;
 	bool		is_busy;
@@ -145,13 +145,13 @@ stranger_weigh(void)
 }
 
 bool
-stranger_must_wait(void)
+preauth_must_wait(void)
 {
 	return stranger.is_limited && stranger.must_wait;
 }
 
 bool
-stranger_holds_too_much(void)
+preauth_holds_too_much(void)
 {
 	return stranger.is_limited && stranger.holds_too_much;
 }
@@ -203,7 +203,7 @@ admit_user(const StoreVersion *v, const Identity *identity)
 static bool
 claim_user_slot(void)
 {
-	const uint64_t user_key = proof_user_key(control_own_slot());
+	const uint64_t user_key = sessionauth_user_key(control_own_slot());
 	const int	nslots = (int) control_sizes()->nslots;
 	uint32_t	nused = 0;
 	uint32_t	nown = 0;

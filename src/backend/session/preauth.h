@@ -10,19 +10,19 @@
 #include "session/backend.h"
 
 /* before the session is made; has_user: by a certificate or a host rule */
-extern void stranger_begin(const BackendStart *start, bool has_user);
+extern void preauth_begin(const BackendStart *start, bool has_user);
 /* a client of the console has logged in: it is not evicted any more */
-extern void stranger_end(void);
+extern void preauth_end(void);
 /* do the limits on memory still apply? */
-extern bool stranger_is_limited(void);
+extern bool preauth_is_limited(void);
 /* a limit on connections has refused the client: end the session */
-extern bool stranger_is_turned_away(void);
+extern bool preauth_is_refused(void);
 
 /* measure the memory, after input or output; the next two give the result */
-extern void stranger_weigh(void);
+extern void preauth_measure_memory(void);
 /* read no input now; the backend is woken when that may have changed */
-extern bool stranger_must_wait(void);
+extern bool preauth_must_wait(void);
 /* close the connection */
-extern bool stranger_holds_too_much(void);
+extern bool preauth_holds_too_much(void);
 
 #endif							/* SESSION_PREAUTH_H */

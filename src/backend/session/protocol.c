@@ -26,7 +26,7 @@ struct Session
 #define CALL(session, function, ...) \
 	((session)->grpc != NULL ? grpc_session_##function((session)->grpc, ##__VA_ARGS__) : \
 	 (session)->http != NULL ? http_session_##function((session)->http, ##__VA_ARGS__) : \
-	 pg_session_##function((session)->pg, ##__VA_ARGS__))
+	 pgsession_##function((session)->pg, ##__VA_ARGS__))
 
 SessionProtocol
 session_sniff(Bytes first, const char *alpn, ListenerUse use)
@@ -64,7 +64,7 @@ session_create(MemContext *mcx, SessionProtocol protocol, const HttpConn *conn,
 		.refuse_with = conn->refuse_with,
 		.http = use == LISTENER_FOR_GRPC ? NULL : &gateway_handler,
 		.is_without_calls = use == LISTENER_FOR_HTTP,
-		.is_stranger = stranger_is_limited() ? stranger_is_limited : NULL,
+		.is_stranger = preauth_is_limited() ? preauth_is_limited : NULL,
 		.is_tls = conn->is_tls,
 		.has_certificate = conn->has_certificate,
 		.is_loopback = conn->is_loopback,
@@ -83,7 +83,7 @@ session_create_console(MemContext *mcx, const PgConn *conn)
 {
 	Session    *session = mcx_alloc0(mcx, sizeof(*session));
 
-	session->pg = pg_session_create(mcx, conn);
+	session->pg = pgsession_create(mcx, conn);
 	return session;
 }
 
@@ -104,7 +104,7 @@ session_wants_input(const Session *session)
 {
 	return session->grpc != NULL || (session->http != NULL ?
 									 http_session_wants_input(session->http) :
-									 pg_session_wants_input(session->pg));
+									 pgsession_wants_input(session->pg));
 }
 
 Bytes
@@ -129,7 +129,7 @@ void
 session_cancel(Session *session)
 {
 	if (session->pg != NULL)
-		pg_session_cancel(session->pg);
+		pgsession_cancel(session->pg);
 }
 
 int64_t

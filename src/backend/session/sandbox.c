@@ -75,7 +75,7 @@ sandbox_prepare(char *error, size_t error_size)
 		return true;
 	if (!make_filter(why, sizeof(why)))
 		return errtext_fail(error, error_size, "could not make the filter for system calls: %s", why);
-	if (errand_run(try_filter, NULL, error, error_size))
+	if (run_in_child(try_filter, NULL, error, error_size))
 		return true;
 	filter.len = 0;
 	return false;
@@ -167,7 +167,7 @@ make_filter(char *error, size_t error_size)
 
 	if (fd < 0)
 		return errtext_fail(error, error_size, "%s", strerror(errno));
-	is_compiled = errand_run(compile, &fd, error, error_size);
+	is_compiled = run_in_child(compile, &fd, error, error_size);
 	bytes = pread(fd, instructions, sizeof(instructions), 0);
 	close(fd);
 	if (!is_compiled)

@@ -11,7 +11,7 @@
 static void put_escaped(Buf *out, uint8_t c);
 
 void
-json_put_string(Buf *out, Bytes text)
+jsontext_put_string(Buf *out, Bytes text)
 {
 	size_t		i = 0;
 

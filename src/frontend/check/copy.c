@@ -136,7 +136,7 @@ is_wanted(const char *name)
 	if (strcmp(name, "DB_CONFIG") == 0)
 		elog_fatal_hint(NULL, "Claviger does not make this file.  Move it away.",
 						"tables with a file DB_CONFIG cannot be checked");
-	return !raft_data_dir_ignores(name) &&
+	return !datadir_ignores(name) &&
 		!bytes_has_prefix(bytes_from_cstr(name), "spare");
 }
 

@@ -27,7 +27,7 @@ static void on_message(LogLevel level, int64_t at_ms, const char *process,
 static void print_position(const char *label, const StoreVersion *v);
 static uint32_t hash_state(const StoreVersion *v, bool keys_only);
 static void print_contents(const StoreVersion *v);
-static uint64_t report_rehearsal(const Rehearsal *rehearsal);
+static uint64_t report_rehearsal(const DryRun *rehearsal);
 static uint64_t verify_pages(void);
 static uint64_t verify_spool(void);
 static void verify_spool_file(const char *path);
@@ -35,7 +35,7 @@ static void verify_spool_file(const char *path);
 void
 examine_copy(volatile Verdict *result)
 {
-	Rehearsal	rehearsal;
+	DryRun	rehearsal;
 	uint64_t	nflaws;
 
 	verdict = result;
@@ -43,16 +43,16 @@ examine_copy(volatile Verdict *result)
 	snapinput_open_store();
 
 	set_verdict(VERDICT_REFUSED);
-	if (!raft_data_dir_is_initialised("."))
+	if (!datadir_is_initialised("."))
 	{
 		set_verdict(VERDICT_UNKNOWN);
 		elog_fatal("the directory has no data: its first start was interrupted");
 	}
-	rehearsal_load_tables(".", &rehearsal);
+	dryrun_load_tables(".", &rehearsal);
 	printf("member:   %" PRIx64 " of cluster %" PRIx64 "\n",
 		   rehearsal.meta.member_id, rehearsal.meta.cluster_id);
 	print_position("tables:", store_draft());
-	rehearsal_replay_log(".", &rehearsal);
+	dryrun_replay_log(".", &rehearsal);
 
 	set_verdict(VERDICT_FLAWED);
 	printf("log:      %" PRIu64 " entries from index %" PRIu64 "\n",
@@ -118,7 +118,7 @@ print_contents(const StoreVersion *v)
 {
 	printf("contents: keys %" PRIu64 ", leases %" PRIu64 ", users %" PRIu64
 		   ", roles %" PRIu64 ", members %" PRIu64 ", authentication %s\n",
-		   cowtree_living(&v->keys), v->leases.nitems, v->users.nitems,
+		   cowtree_live(&v->keys), v->leases.nitems, v->users.nitems,
 		   v->roles.nitems, v->members.nitems, v->auth_enabled ? "on" : "off");
 	COWTREE_FOREACH(item, &v->alarms)
 	{
@@ -131,7 +131,7 @@ print_contents(const StoreVersion *v)
 
 /* Returns the number of flaws. */
 static uint64_t
-report_rehearsal(const Rehearsal *rehearsal)
+report_rehearsal(const DryRun *rehearsal)
 {
 	if (rehearsal->is_forced)
 		elog_warning("force_new_cluster was interrupted: the next start removes "

@@ -46,7 +46,7 @@ static bool begin_watch(Replay *replay);
 static bool step(Replay *replay);
 static bool look_at_both(Replay *replay);
 static bool drop_ended_leases(Replay *replay);
-static bool apply_answer(Replay *replay, const Etcdserverpb__WatchResponse *answer);
+static bool apply_response(Replay *replay, const Etcdserverpb__WatchResponse *answer);
 static bool apply_revision(Replay *replay, Mvccpb__Event **events, size_t n);
 static Etcdserverpb__TxnResponse *send_txn(Replay *replay, Mvccpb__Event **events, size_t n);
 static Etcdserverpb__RequestOp *make_operation(MemContext *mcx, const Mvccpb__Event *event);
@@ -149,7 +149,7 @@ step(Replay *replay)
 		case REMOTE_FAILED:
 			break;
 	}
-	return answer != NULL ? apply_answer(replay, answer) : interrupt(replay, watch);
+	return answer != NULL ? apply_response(replay, answer) : interrupt(replay, watch);
 }
 
 /* Notice a dead server or a foreign write even while etcd has no changes. */
@@ -182,16 +182,16 @@ look_at_both(Replay *replay)
 static bool
 drop_ended_leases(Replay *replay)
 {
-	LeaseIds	living;
+	LeaseIds	live;
 	LeaseIds	copied;
 
-	if (!leases_list(replay->from, replay->mcx, &living))
+	if (!leases_list(replay->from, replay->mcx, &live))
 		return interrupt(replay, replay->from);
 	if (!leases_list(replay->to, replay->mcx, &copied))
 		return interrupt(replay, replay->to);
 	for (size_t i = 0; i < copied.n; i++)
 	{
-		if (copied.ids[i] != TRIAL_MARK_LEASE && !leases_contain(&living, copied.ids[i]) &&
+		if (copied.ids[i] != TRIAL_MARK_LEASE && !leases_contain(&live, copied.ids[i]) &&
 			!leases_revoke_if_empty(replay->to, copied.ids[i]))
 			return interrupt(replay, replay->to);
 	}
@@ -200,7 +200,7 @@ drop_ended_leases(Replay *replay)
 
 /* An answer has whole revisions, because the watch does not ask for fragments. */
 static bool
-apply_answer(Replay *replay, const Etcdserverpb__WatchResponse *answer)
+apply_response(Replay *replay, const Etcdserverpb__WatchResponse *answer)
 {
 	size_t		end = 0;
 

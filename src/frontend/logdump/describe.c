@@ -169,9 +169,9 @@ show_limits(Line *line, Bytes limits)
 	Limit		limit;
 
 	line_flag(line, "limits_replace_roles",
-			  limits_open(limits, &items) & LIMITS_REPLACE_ROLES);
+			  policy_open(limits, &items) & POLICY_REPLACE_ROLES);
 	line_open(line, "limits", '[');
-	while (limits_next(&items, &limit))
+	while (policy_next(&items, &limit))
 	{
 		line_open(line, NULL, '{');
 		line_word(line, "effect", limit.flags & LIMIT_ALLOW ? "allow" : "deny");

@@ -21,7 +21,7 @@
 
 /* shorter user names are no tokens */
 
-/* limits of the server: AUTH_MAX_NAME_BYTES and PROOF_MAX_RIGHTS_BYTES */
+/* limits of the server: AUTH_MAX_NAME_BYTES and SESSIONAUTH_MAX_PRIVILEGE_BYTES */
 #define MAX_NAME_BYTES 1024
 #define MAX_LIMITS_BYTES 2048
 /* with their lengths, so that they fit into a packet; the server picks those that it knows */
@@ -67,9 +67,9 @@ static HostReportFn send_report;
 static MemContext *mcx;			/* of the question */
 static char *explanation;
 
-static ClavResult call(const ClavModule *module, const ModuleQuestion *question,
+static ClavResult call(const ClavModule *module, const ModuleRequest *request,
 					   const ClavLogin *login, ClavGrant *grant);
-static void answer_limit(const ClavModule *module, const ModuleQuestion *question);
+static void answer_limit(const ClavModule *module, const ModuleRequest *request);
 static bool start(const ClavModule *module, Bytes settings);
 static void check_grant(ClavResult *result, const ClavGrant *grant);
 static void encode_roles(const ClavGrant *grant, Buf *out);
@@ -89,35 +89,35 @@ host_set_report(HostReportFn report)
  * credentials.
  */
 ClavResult
-host_answer(const ClavModule *module, const ModuleQuestion *question)
+host_response(const ClavModule *module, const ModuleRequest *request)
 {
 	ClavLogin	login;
 	ClavGrant	grant = {.user = NULL};
-	ModuleReport report = {.kind = MODULE_ANSWER};
+	ModuleReport report = {.kind = MODULE_RESPONSE};
 	Buf			roles;
 	ClavResult	result;
 
 	Assert(module != NULL);
 	mcx = mcx_create(NULL, "question");
-	if (question->call == MODULE_LIMIT)
+	if (request->call == MODULE_LIMIT)
 	{
-		answer_limit(module, question);
+		answer_limit(module, request);
 		mcx_destroy(mcx);
 		return CLAV_OK;
 	}
 	login = (ClavLogin) {
-		.user = text_of(question->user),
-		.canonical_user = text_of(question->canonical_user),
-		.password = text_of(question->password),
-		.token = text_of(question->token),
-		.address = text_of(question->address),
+		.user = text_of(request->user),
+		.canonical_user = text_of(request->canonical_user),
+		.password = text_of(request->password),
+		.token = text_of(request->token),
+		.address = text_of(request->address),
 	};
 	buf_init(&roles, mcx);
 	explanation = NULL;
-	result = call(module, question, &login, &grant);
-	if (question->call == MODULE_AUTHENTICATE)
+	result = call(module, request, &login, &grant);
+	if (request->call == MODULE_AUTHENTICATE)
 		check_grant(&result, &grant);
-	if (question->call == MODULE_START)
+	if (request->call == MODULE_START)
 	{
 		report.n = host_functions(module);
 		report.max_processes = module->max_processes;
@@ -150,13 +150,13 @@ host_answer(const ClavModule *module, const ModuleQuestion *question)
 
 /* A module without a function for a hook has nothing against it. */
 static ClavResult
-call(const ClavModule *module, const ModuleQuestion *question,
+call(const ClavModule *module, const ModuleRequest *request,
 	 const ClavLogin *login, ClavGrant *grant)
 {
-	switch (question->call)
+	switch (request->call)
 	{
 		case MODULE_START:
-			return start(module, question->settings) ? CLAV_OK : CLAV_REFUSED;
+			return start(module, request->settings) ? CLAV_OK : CLAV_REFUSED;
 		case MODULE_AUTHENTICATE:
 			if (module->authenticate != NULL)
 				return module->authenticate(login, grant);
@@ -167,9 +167,9 @@ call(const ClavModule *module, const ModuleQuestion *question,
 			return module->admit == NULL ? CLAV_OK : module->admit(login);
 		case MODULE_OUTCOME:
 			return module->outcome == NULL ? CLAV_OK :
-				module->outcome(login, (ClavResult) question->result);
+				module->outcome(login, (ClavResult) request->result);
 		case MODULE_AUDIT:
-			return keep_events(module, text_of(question->event));
+			return keep_events(module, text_of(request->event));
 		case MODULE_LIMIT:
 		case MODULE_CALLS:
 			break;
@@ -197,17 +197,17 @@ keep_events(const ClavModule *module, char *lines)
 
 /* The module's changes to the rights of a user; none if it is no strategy. */
 static void
-answer_limit(const ClavModule *module, const ModuleQuestion *question)
+answer_limit(const ClavModule *module, const ModuleRequest *request)
 {
 	ClavGrant	missing = {.user = NULL};
 	const ClavSubject subject = {
-		.user = text_of(question->user),
-		.address = text_of(question->address),
-		.roles = question->roles,
+		.user = text_of(request->user),
+		.address = text_of(request->address),
+		.roles = request->roles,
 		.missing = &missing,
 	};
 	ClavPolicy	policy = {.recheck_s = 0};
-	ModuleReport report = {.kind = MODULE_ANSWER};
+	ModuleReport report = {.kind = MODULE_RESPONSE};
 	Buf			roles;
 
 	buf_init(&roles, mcx);
@@ -420,8 +420,8 @@ add_limit(ClavPolicy *policy, uint8_t flags, ClavAccess access, Bytes key, Bytes
 	/* more is refused in answer_limit() */
 	if (policy->limits.len > MAX_LIMITS_BYTES)
 		return;
-	limits_begin(&policy->limits, 0);
-	limits_add(&policy->limits, flags | (uint8_t) (access & CLAV_READWRITE), key, end);
+	policy_begin(&policy->limits, 0);
+	policy_add(&policy->limits, flags | (uint8_t) (access & CLAV_READWRITE), key, end);
 }
 
 /* Add a limit for all keys that begin with prefix. */

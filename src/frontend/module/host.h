@@ -22,7 +22,7 @@ extern void host_set_report(HostReportFn report);
  * Malformed settings of MODULE_START are reported as log lines and
  * CLAV_REFUSED.  Returns the result.
  */
-extern ClavResult host_answer(const ClavModule *module, const ModuleQuestion *question);
+extern ClavResult host_response(const ClavModule *module, const ModuleRequest *request);
 
 /* ---- settings.c ---- */
 

@@ -56,7 +56,7 @@ static bool is_starting;		/* report_to_person() says nothing of success */
 static const ClavModule *load(const char *dir, const char *name);
 static char *default_dir(void);
 static int	serve(const ClavModule *module, const char *name);
-static void work_until_question(const ClavModule *module);
+static void work_until_request(const ClavModule *module);
 static void report_to_server(const ModuleReport *report);
 static int	try_module(const ClavModule *module, int argc, char **argv);
 static const Command *find_command(const char *name);
@@ -193,20 +193,20 @@ serve(const ClavModule *module, const char *name)
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	while ((n = recv(server_fd, packet, sizeof(packet), 0)) > 0)
 	{
-		ModuleQuestion question;
+		ModuleRequest request;
 		bool		is_good;
 
-		if (!module_question_decode(bytes_make(packet, (size_t) n), &question))
+		if (!module_request_decode(bytes_make(packet, (size_t) n), &request))
 		{
 			clav_log(CLAV_ERROR, "the server's question makes no sense");
 			return 1;
 		}
-		is_good = host_answer(module, &question) == CLAV_OK || question.call != MODULE_START;
+		is_good = host_response(module, &request) == CLAV_OK || request.call != MODULE_START;
 		secret_wipe(packet, (size_t) n);
 		/* without its settings, the module cannot do anything */
 		if (!is_good)
 			return 1;
-		work_until_question(module);
+		work_until_request(module);
 	}
 	return 0;
 }
@@ -216,7 +216,7 @@ serve(const ClavModule *module, const char *name)
  * also if a question waits already.
  */
 static void
-work_until_question(const ClavModule *module)
+work_until_request(const ClavModule *module)
 {
 	static int64_t due_ms;		/* -1: never again; 0: now */
 	struct pollfd server = {.fd = server_fd,.events = POLLIN};
@@ -262,7 +262,7 @@ report_to_server(const ModuleReport *report)
 static int
 try_module(const ClavModule *module, int argc, char **argv)
 {
-	ModuleQuestion question = {
+	ModuleRequest request = {
 		.call = MODULE_START,
 		.address = BYTES_LITERAL("local"),
 	};
@@ -283,30 +283,30 @@ try_module(const ClavModule *module, int argc, char **argv)
 	if (command == NULL || argc < 1 + command->needs_user ||
 		(argc > 1 + command->needs_user && command->call != MODULE_LIMIT))
 		return usage();
-	question.settings = buf_bytes(&settings);
+	request.settings = buf_bytes(&settings);
 	is_starting = command->call != MODULE_START;
-	host_answer(module, &question);
+	host_response(module, &request);
 	is_starting = false;
 	buf_free(&settings);
 	if (last_result != CLAV_OK || command->call == MODULE_START)
 		return last_result != CLAV_OK;
-	question.call = command->call;
+	request.call = command->call;
 	buf_init(&roles, NULL);
 	for (int i = 2; i < argc; i++)
 		role_names_add(&roles, bytes_from_cstr(argv[i]));
-	question.roles = buf_bytes(&roles);
+	request.roles = buf_bytes(&roles);
 	if (command->call != MODULE_LIMIT)
 		secret = read_secret();
 	if (command->call == MODULE_AUDIT)
-		question.event = secret;
+		request.event = secret;
 	else if (command->needs_user)
 	{
-		question.user = bytes_from_cstr(argv[1]);
-		question.password = secret;
+		request.user = bytes_from_cstr(argv[1]);
+		request.password = secret;
 	}
 	else
-		question.token = secret;
-	host_answer(module, &question);
+		request.token = secret;
+	host_response(module, &request);
 	return last_result != CLAV_OK;
 }
 
@@ -342,7 +342,7 @@ report_to_person(const ModuleReport *report)
 
 	switch (report->kind)
 	{
-		case MODULE_ANSWER:
+		case MODULE_RESPONSE:
 			last_result = (ClavResult) report->result;
 			if (is_starting && last_result == CLAV_OK)
 				break;
@@ -396,8 +396,8 @@ print_limits(Bytes limits)
 	Cursor		items;
 	Limit		limit;
 
-	(void) limits_open(limits, &items);
-	while (limits_next(&items, &limit))
+	(void) policy_open(limits, &items);
+	while (policy_next(&items, &limit))
 	{
 		Bytes		end = keyrange_wire_end(&limit.range);
 

@@ -101,7 +101,7 @@ recover_check_options(const Recovery *recovery)
 	if (recovery->output != NULL && access(recovery->output, F_OK) == 0)
 		return "the file of --output exists already";
 	/* no two recoveries give the same state: see void_tokens() in replay.c */
-	if (raft_names_other_members())
+	if (bootstrap_names_other_members())
 		return "for a cluster, recover once with --output FILE, and restore each member from FILE";
 	return NULL;
 }

@@ -296,7 +296,7 @@ take_directory(const char *path)
 	DIR		   *dir;
 	struct dirent *e;
 
-	if (raft_create_data_dir(path))
+	if (datadir_create(path))
 		return true;
 	if (foreign_to_root(path))
 		elog_fatal_hint("A server of that user could not read root's files.",
@@ -309,7 +309,7 @@ take_directory(const char *path)
 						strerror(errno));
 	while ((e = readdir(dir)) != NULL)
 	{
-		if (!raft_data_dir_ignores(e->d_name))
+		if (!datadir_ignores(e->d_name))
 			elog_fatal_hint(NULL, "Name a new or empty directory with "
 							"--data-dir.", "directory \"%s\" is not empty (it "
 							"holds \"%s\")", path, e->d_name);
@@ -366,8 +366,8 @@ restore(const Options *options, Bytes file, const SnapMeta *meta)
 	if (options->is_trial)
 		buf_put_u64(&origin, TRIAL_MARK_LEASE);
 	first.origin = buf_bytes(&origin);
-	raft_lock_data_dir(options->data_dir);
-	raft_restore_data_dir(options->data_dir, &first);
+	datadir_lock(options->data_dir);
+	bootstrap_restore(options->data_dir, &first);
 	buf_free(&origin);
 }
 
@@ -409,7 +409,7 @@ fill_trial(void *arg, const TableOps *ops, TableEnv *env)
 
 /*
  * Remove the files that the child has made in an empty directory, two levels
- * deep.  Files that belong to the volume stay (raft_data_dir_ignores()).
+ * deep.  Files that belong to the volume stay (datadir_ignores()).
  */
 static void
 remove_contents(int parent, const char *name)
@@ -426,7 +426,7 @@ remove_contents(int parent, const char *name)
 	}
 	while ((e = readdir(dir)) != NULL)
 	{
-		if (raft_data_dir_ignores(e->d_name))
+		if (datadir_ignores(e->d_name))
 			continue;
 		if (unlinkat(dirfd(dir), e->d_name, 0) == 0)
 			continue;

@@ -16,39 +16,39 @@
 #include "lib/buf.h"
 #include "utils/errcodes.h"
 
-typedef enum InquiryKind
+typedef enum AuthRequestKind
 {
-	INQUIRY_LOGIN = 1,			/* is this the user's password?  gives a token */
-	INQUIRY_HASH = 2,			/* hash this new password */
-	INQUIRY_TOKEN = 3,			/* whose token is this? */
-	INQUIRY_STORED_HASHES = 4,	/* decrypt the password hashes of users, for a snapshot */
-	INQUIRY_AUDIT = 5,			/* keep these events */
-	INQUIRY_USAGE = 6,			/* the user has read or written these keys (authz/keyusage.h) */
+	AUTHREQ_LOGIN = 1,			/* is this the user's password?  gives a token */
+	AUTHREQ_HASH = 2,			/* hash this new password */
+	AUTHREQ_TOKEN = 3,			/* whose token is this? */
+	AUTHREQ_STORED_HASHES = 4,	/* decrypt the password hashes of users, for a snapshot */
+	AUTHREQ_AUDIT = 5,			/* keep these events */
+	AUTHREQ_USAGE = 6,			/* the user has read or written these keys (authz/keyusage.h) */
 
 	/* to the steward (bgworker/adminworker.c); the process id is a decimal number */
-	INQUIRY_CANCEL = 7,			/* end the statement of this console session; user: process id, secret: its key */
-	INQUIRY_KILL = 8,			/* end this client's connection; user: process id */
-	INQUIRY_SET = 9,			/* user: name of a setting, secret: its value; place 1: take it back */
-	INQUIRY_RELOAD = 10,		/* read settings, rules and certificates again */
+	AUTHREQ_CANCEL = 7,			/* end the statement of this console session; user: process id, secret: its key */
+	AUTHREQ_KILL = 8,			/* end this client's connection; user: process id */
+	AUTHREQ_SET = 9,			/* user: name of a setting, secret: its value; place 1: take it back */
+	AUTHREQ_RELOAD = 10,		/* read settings, rules and certificates again */
 
-	INQUIRY_LIST_TOKENS = 11,	/* to the authenticator, for administrators: see authn/tokenlist.h;
+	AUTHREQ_LIST_TOKENS = 11,	/* to the authenticator, for administrators: see authn/tokenlist.h;
 								 * secret: only say whether there is a token with this hash */
-	INQUIRY_TOKEN_IF_KNOWN = 12,	/* as TOKEN, but ERR_NOT_CHECKED unless it is a valid one of the server */
-	INQUIRY_CONNECTION_USER = 13	/* as TOKEN, for a client without a token;
+	AUTHREQ_TOKEN_IF_KNOWN = 12,	/* as TOKEN, but ERR_NOT_CHECKED unless it is a valid one of the server */
+	AUTHREQ_CONNECTION_USER = 13	/* as TOKEN, for a client without a token;
 									 * secret: the connection's user */
-} InquiryKind;
+} AuthRequestKind;
 
 /* user and secret together: a token of 32 kB, and a name beside it */
-#define INQUIRY_MAX_BYTES (34 * 1024)
+#define AUTHREQ_MAX_BYTES (34 * 1024)
 /*
  * events in one inquiry; with the longest names, they fit into a packet for a
  * module
  */
 #define AUDIT_MAX_BATCH 8
 
-typedef struct Inquiry
+typedef struct AuthRequest
 {
-	InquiryKind kind;
+	AuthRequestKind kind;
 	Bytes		user;			/* LOGIN, HASH; AUDIT, USAGE: identity_encode() */
 	Bytes		secret;			/* a password or a token; STORED_HASHES: a list made with
 								 * hashcipher_list_add(); AUDIT: for each event
@@ -56,13 +56,13 @@ typedef struct Inquiry
 								 * USAGE:
 								 * a UsageItem */
 	uint32_t	place;			/* TOKEN: where authn/sessionauth.h records its user */
-} Inquiry;
+} AuthRequest;
 
 /*
  * If error is set, all other fields are empty, but for the text of
  * ERR_PASSWORD_REFUSED: the reason for the client.
  */
-typedef struct Verdict
+typedef struct AuthReply
 {
 	ErrCode		error;
 	Bytes		text;			/* LOGIN: the token; HASH: a PHC string; of the steward: a SQLSTATE and
@@ -75,19 +75,19 @@ typedef struct Verdict
 	bool		is_revocable;	/* TOKEN: running watches end with it; see authn/sessionauth.h */
 	/* this stays in the authenticator */
 	int64_t		expires_s;		/* TOKEN: end of the grant, since 1970; 0: none */
-} Verdict;
+} AuthReply;
 
-extern void inquiry_encode(const Inquiry *inquiry, Buf *out);
+extern void authmsg_encode_request(const AuthRequest *authreq, Buf *out);
 /* Returns false if the text is malformed.  The inquiry borrows from it. */
-extern bool inquiry_decode(Bytes text, Inquiry *inquiry);
+extern bool authmsg_decode_request(Bytes text, AuthRequest *authreq);
 
 /*
  * The name of a failed login as logs may show it.  is_stored: a user has this
  * name.  The result borrows from name, or is in mcx.
  */
-extern Bytes inquiry_loggable_name(MemContext *mcx, Bytes name, bool is_stored);
+extern Bytes authmsg_loggable_name(MemContext *mcx, Bytes name, bool is_stored);
 
-extern void verdict_encode(const Verdict *verdict, Buf *out);
-extern bool verdict_decode(Bytes text, Verdict *verdict);
+extern void authmsg_encode_reply(const AuthReply *reply, Buf *out);
+extern bool authmsg_decode_reply(Bytes text, AuthReply *reply);
 
 #endif							/* AUTHN_AUTHMSG_H */

@@ -57,7 +57,7 @@ extern bool identity_passes_rules(const Identity *identity);
  * Must the authenticator accept these credentials first?  That is so for a
  * token, and for the user of the connection if a module may limit users.
  */
-extern bool credentials_need_check(const Credentials *credentials);
+extern bool identity_needs_check(const Credentials *credentials);
 
 /* The part that decides: the token if there is one, else the name. */
 static inline Bytes

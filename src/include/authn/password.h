@@ -69,7 +69,7 @@ extern PasswordResult password_check(Bytes password, Bytes phc);
  * Is this a well-formed hash of one of the two methods, with a cost within the
  * limits?
  */
-extern bool password_phc_is_sound(Bytes phc);
+extern bool password_phc_is_valid(Bytes phc);
 /* the same for bcrypt alone, the only method that etcd knows */
 extern bool password_is_bcrypt(Bytes text);
 

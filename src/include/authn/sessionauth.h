@@ -27,100 +27,100 @@
 #include "storage/ipc/control.h"
 
 /* tokens that one connection can use at a time without asking again */
-#define PROOF_TOKENS 32
+#define SESSIONAUTH_TOKENS 32
 /* roles and limits of an identity together */
-#define PROOF_MAX_RIGHTS_BYTES 2048
+#define SESSIONAUTH_MAX_PRIVILEGE_BYTES 2048
 
 /* subsystemlist.h */
-extern size_t proof_shmem_size(const ControlSizes *sizes);
-extern void proof_shmem_init(void *memory, const ControlSizes *sizes);
-extern void proof_reap(int slot);
+extern size_t sessionauth_shmem_size(const ControlSizes *sizes);
+extern void sessionauth_shmem_init(void *memory, const ControlSizes *sizes);
+extern void sessionauth_reap(int slot);
 
 /*
  * Postmaster, before it gives the slot to a process: where the connection comes
  * from.
  */
-extern void proof_set_origin(int slot, const HbaOrigin *origin);
+extern void sessionauth_set_origin(int slot, const HbaOrigin *origin);
 /*
  * On a listener for both, it is neither TLS nor plain before
- * proof_set_handshake().
+ * sessionauth_set_handshake().
  */
-extern HbaOrigin proof_origin(int slot);
+extern HbaOrigin sessionauth_origin(int slot);
 
 /*
  * In the process of a slot whose client may have a certificate, or may use TLS
  * or not: keep the right to write that once, also after control_seal(), which
  * follows.  FATAL if the system refuses.
  */
-extern void proof_prepare(void);
+extern void sessionauth_prepare(void);
 
 /*
  * Does the connection use TLS, and the name in the client's verified
  * certificate; empty: none.  Gives the right away, so a second call changes
  * nothing.
  */
-extern void proof_set_handshake(bool is_tls, Bytes name);
+extern void sessionauth_set_handshake(bool is_tls, Bytes name);
 
 /*
  * Authenticator: the client of this slot and generation has shown a token that
- * proves this identity.  Replaces what stood at the place, 0 to PROOF_TOKENS -
+ * proves this identity.  Replaces what stood at the place, 0 to SESSIONAUTH_TOKENS -
  * 1.
  */
-extern void proof_set_token(int slot, uint64_t generation, uint32_t place,
+extern void sessionauth_set_token(int slot, uint64_t generation, uint32_t place,
 							const Identity *identity);
 
 /*
  * Authenticator: the login index of the simple token at this place, or 0.  The
  * index is in shared memory, so that a restarted authenticator still knows it.
  */
-extern void proof_set_login(int slot, uint32_t place, uint64_t login_index);
-extern uint64_t proof_login(int slot, uint32_t place);
+extern void sessionauth_set_login(int slot, uint32_t place, uint64_t login_index);
+extern uint64_t sessionauth_login(int slot, uint32_t place);
 
 /*
  * Authenticator: the token at this place proves nothing any more.  The caller
- * wakes the process of the slot, which learns of it from proof_take_revoked().
+ * wakes the process of the slot, which learns of it from sessionauth_take_revoked().
  */
-extern void proof_revoke_token(int slot, uint32_t place);
+extern void sessionauth_revoke_token(int slot, uint32_t place);
 
 /*
  * In a backend: bit i is set if the token at place i was revoked since the last
  * call.
  */
-extern uint32_t proof_take_revoked(void);
+extern uint32_t sessionauth_take_revoked(void);
 
 /* Authenticator: it has accepted a password or a token of this client. */
-extern void proof_note_accepted(int slot, uint64_t generation, Bytes user);
+extern void sessionauth_note_accepted(int slot, uint64_t generation, Bytes user);
 
 /* Has the slot's client ever shown a good password, token or certificate? */
-extern bool proof_has_any(int slot);
+extern bool sessionauth_has_any(int slot);
 
 /*
  * A hash of the name that the slot's client has proved last; 0: none.  It serves
  * to count connections, never to give a right.
  */
-extern uint64_t proof_user_key(int slot);
+extern uint64_t sessionauth_user_key(int slot);
 
 /*
  * Backend: it has found a token of this user in shared memory.  Until the
- * authenticator accepts a user, proof_user_key() gives this one, in this process
+ * authenticator accepts a user, sessionauth_user_key() gives this one, in this process
  * only.  So a limit on the connections of a user also holds for such a token.
  */
-extern void proof_note_hit(Bytes user);
+extern void sessionauth_note_hit(Bytes user);
 
 /* How many places, from 0 on, the client of the slot has used. */
-extern uint32_t proof_count(int slot);
+extern uint32_t sessionauth_count(int slot);
 
 /*
  * The identities that the client of the slot has proved: call with place 0 to
- * PROOF_TOKENS.  Returns false if there is none at the place.  The identity
+ * SESSIONAUTH_TOKENS.  Returns false if there is none at the place.  The identity
  * borrows from *copy.
  */
-typedef struct ProofCopy
+typedef struct SessionAuthCopy
 {
 	char		user[AUTH_MAX_NAME_BYTES];
-	uint8_t		rights[PROOF_MAX_RIGHTS_BYTES];
-} ProofCopy;
-extern bool proof_get(int slot, uint32_t place, ProofCopy *copy,
+	uint8_t		rights[SESSIONAUTH_MAX_PRIVILEGE_BYTES];
+} SessionAuthCopy;
+extern bool sessionauth_get(int slot, uint32_t place, SessionAuthCopy *copy,
 					  Identity *identity);
 
 /*
@@ -128,19 +128,19 @@ extern bool proof_get(int slot, uint32_t place, ProofCopy *copy,
  * all of this?  If not, an auxiliary process does nothing for its backend.
  * Without authentication, everybody may.
  */
-extern bool proof_permits(int slot, uint64_t generation, const AccessList *access);
+extern bool sessionauth_permits(int slot, uint64_t generation, const AccessList *access);
 
 /*
  * Has the client of this slot and generation proved this identity?  True for
  * nobody, because authorize() decides what nobody may do.  Thread: consensus.
  */
-extern bool proof_covers(int slot, uint64_t generation,
+extern bool sessionauth_covers(int slot, uint64_t generation,
 						 const Identity *identity);
 
 /*
  * The same, but a revoked token counts, too: its user may have sent something
  * before that.
  */
-extern bool proof_has_covered(int slot, uint64_t generation, const Identity *identity);
+extern bool sessionauth_has_covered(int slot, uint64_t generation, const Identity *identity);
 
 #endif							/* AUTHN_SESSIONAUTH_H */

@@ -8,7 +8,7 @@
  * again.  The caller checks an identity with token_is_valid() for each request.
  *
  * An entry is for a token, or for the user of the connection if modules must
- * add their policy to that user (credentials_need_check()).
+ * add their policy to that user (identity_needs_check()).
  *
  * Thread: the event loop.
  */
@@ -29,7 +29,7 @@
 typedef void (*SessionTokenEndFn) (const Credentials *credentials);
 
 /* Are both for the same entry?  Compares the texts in constant time. */
-extern bool credentials_equal(const Credentials *a, const Credentials *b);
+extern bool sessiontoken_same_credentials(const Credentials *a, const Credentials *b);
 
 /*
  * Returns NULL if the authenticator has not accepted the credentials, or too
@@ -43,7 +43,7 @@ extern const Identity *sessiontoken_find(const Credentials *credentials,
 										 bool *is_due);
 
 /*
- * The slot for a request to the authenticator, 0 to PROOF_TOKENS - 1.  New
+ * The slot for a request to the authenticator, 0 to SESSIONAUTH_TOKENS - 1.  New
  * credentials may evict the least recently used ones.
  */
 extern uint32_t sessiontoken_assign(const Credentials *credentials,
@@ -55,7 +55,7 @@ extern uint32_t sessiontoken_assign(const Credentials *credentials,
  * them: nobody would revoke these later, or their permissions have changed.
  */
 extern bool sessiontoken_keep(const Credentials *credentials,
-							  const Verdict *reply);
+							  const AuthReply *reply);
 
 /* The authenticator has revoked the session authorization in this slot. */
 extern void sessiontoken_revoke(uint32_t slot, SessionTokenEndFn end);

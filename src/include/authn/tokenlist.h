@@ -1,6 +1,6 @@
 /*
  * tokenlist.h
- *	  The authenticator's list of valid tokens, as it answers INQUIRY_LIST_TOKENS.
+ *	  The authenticator's list of valid tokens, as it answers AUTHREQ_LIST_TOKENS.
  *
  * The answer is the place to go on from (u64; 0: the list is complete), and then the tokens.  The inquiry's `user` is that
  * place, or empty.
@@ -23,8 +23,8 @@ typedef struct ListedToken
 	int64_t		left_ms;		/* it ends after this time without use */
 } ListedToken;
 
-extern void listed_token_put(const ListedToken *token, Buf *out);
+extern void tokenlist_put(const ListedToken *token, Buf *out);
 /* Take the first one off the list.  The user borrows from it.  False at the end, or if it makes no sense. */
-extern bool listed_token_get(Cursor *list, ListedToken *token);
+extern bool tokenlist_get(Cursor *list, ListedToken *token);
 
 #endif							/* AUTHN_TOKENLIST_H */

@@ -46,17 +46,17 @@ extern void tokenlookup_shmem_init(void *memory, const ControlSizes *sizes);
  * Returns false if the token claims to be newer than the version: this member
  * may lag, so the reply may be wrong either way.
  */
-extern bool token_lookup(const StoreVersion *v, Bytes token,
-						 const TokenLookupOps *ops, Verdict *reply);
+extern bool tokenlookup_find(const StoreVersion *v, Bytes token,
+						 const TokenLookupOps *ops, AuthReply *reply);
 
 /* The age of a simple token, as this member measures it. */
-extern int64_t token_age_ms(const StoreVersion *v, const SimpleToken *token);
+extern int64_t tokenlookup_age_ms(const StoreVersion *v, const SimpleToken *token);
 
 /*
  * The time until a simple token expires without use; 0 or less: it has expired.
  * unreported_use_ms: as in TokenLookupOps.
  */
-extern int64_t token_left_ms(const StoreVersion *v, const SimpleToken *token,
+extern int64_t tokenlookup_left_ms(const StoreVersion *v, const SimpleToken *token,
 							 int64_t unreported_use_ms);
 
 /*

@@ -67,8 +67,8 @@ typedef struct RoleEntry
 	CowItem		item;			/* the name */
 	uint32_t	size;
 	CowTree		perms;			/* PermEntry, by (key, range_end) */
-	PermTree	read;			/* intervals that may be read */
-	PermTree	write;
+	IntervalTree	read;			/* intervals that may be read */
+	IntervalTree	write;
 	CowTree		limits;			/* ByteLimit, by prefix */
 } RoleEntry;
 

@@ -18,11 +18,11 @@
 
 typedef struct PermNode PermNode;
 
-typedef struct PermTree
+typedef struct IntervalTree
 {
 	const PermNode *root;
 	uint64_t	nnodes;
-} PermTree;
+} IntervalTree;
 
 /* how far grants reach: nowhere, up to (not including) end, or without end */
 typedef struct PermReach
@@ -39,18 +39,18 @@ typedef struct PermReach
 
 /*
  * Thread: apply.  The tree copies the range's bytes.  A range is in the tree
- * at most once: inserting it again changes nothing. permtree_delete() returns
+ * at most once: inserting it again changes nothing. intervaltree_delete() returns
  * false if the range is not there.  Empty ranges must not be inserted.
  */
-extern void permtree_insert(PermTree *tree, const KeyRange *range);
-extern bool permtree_delete(PermTree *tree, const KeyRange *range);
-extern void permtree_drop(PermTree *tree);
+extern void intervaltree_insert(IntervalTree *tree, const KeyRange *range);
+extern bool intervaltree_delete(IntervalTree *tree, const KeyRange *range);
+extern void intervaltree_drop(IntervalTree *tree);
 
 /* Thread: apply.  A new tree of ranges sorted by (key, range_end), in O(n). */
-extern void permtree_build(PermTree *tree, const KeyRange *ranges, size_t n);
+extern void intervaltree_build(IntervalTree *tree, const KeyRange *ranges, size_t n);
 
 /* the greatest end among intervals that begin at or before key */
-extern PermReach permtree_reach(const PermTree *tree, Bytes key,
+extern PermReach intervaltree_reach(const IntervalTree *tree, Bytes key,
 								bool key_plus_zero);
 
 /*
@@ -59,10 +59,10 @@ extern PermReach permtree_reach(const PermTree *tree, Bytes key,
  * 0x00.  An empty range (begin not before end) is covered if its begin is, as in
  * etcd (doc/reference/etcd-auth.md 5).
  */
-extern bool permtree_union_covers(const PermTree *const *trees, uint32_t n,
+extern bool intervaltree_union_covers(const IntervalTree *const *trees, uint32_t n,
 								  const KeyRange *range);
 
 /* check order, balance and greatest ends; NULL if sound, else what is wrong */
-extern const char *permtree_check(const PermTree *tree);
+extern const char *intervaltree_check(const IntervalTree *tree);
 
 #endif							/* AUTHSTORE_INTERVALTREE_H */

@@ -46,16 +46,16 @@ typedef struct SimpleToken
 
 /* ---- looking; results are valid while the version is pinned ---- */
 
-extern const SimpleToken *login_find(const StoreVersion *v, uint64_t index);
+extern const SimpleToken *simpletoken_find(const StoreVersion *v, uint64_t index);
 /* The first login with a greater index, or NULL. */
-extern const SimpleToken *login_after(const StoreVersion *v, uint64_t index);
+extern const SimpleToken *simpletoken_after(const StoreVersion *v, uint64_t index);
 /* Reads all logins, so it is for administrators only. */
-extern const SimpleToken *login_find_hash(const StoreVersion *v,
+extern const SimpleToken *simpletoken_find_hash(const StoreVersion *v,
 										const uint8_t hash[TOKEN_HASH_BYTES]);
 /* How many logins were made or used after the last use of this one. */
-extern uint64_t login_count_fresher(const StoreVersion *v, const SimpleToken *login);
+extern uint64_t simpletoken_count_newer(const StoreVersion *v, const SimpleToken *login);
 /* Must requests that run with this login end?  False for index 0. */
-extern bool login_is_revoked(const StoreVersion *v, uint64_t index);
+extern bool simpletoken_is_revoked(const StoreVersion *v, uint64_t index);
 
 /* ---- changing (Thread: apply) ---- */
 
@@ -73,15 +73,15 @@ typedef struct LoginChange
  * Add the login of a LOGOP_LOGIN.  Where a limit in the entry is reached, the
  * least recently used logins give way.
  */
-extern void login_add(const LoginChange *change, const LogOp *op, bool is_inherited);
+extern void simpletoken_add(const LoginChange *change, const LogOp *op, bool is_inherited);
 /* LOGOP_LOGINS_USED: record each use that is later than the recorded one. */
-extern void login_note_uses(const LoginChange *change, Bytes uses);
+extern void simpletoken_note_uses(const LoginChange *change, Bytes uses);
 /* LOGOP_LOGINS_EXPIRED: remove each login, unless a later use is recorded. */
-extern void login_expire(const LoginChange *change, Bytes uses);
+extern void simpletoken_expire(const LoginChange *change, Bytes uses);
 /* Returns false if there is no such login. */
-extern bool login_revoke(const LoginChange *change, const uint8_t hash[TOKEN_HASH_BYTES]);
+extern bool simpletoken_revoke(const LoginChange *change, const uint8_t hash[TOKEN_HASH_BYTES]);
 /* Remove the logins of a stored user; with an empty name, all logins. */
-extern void login_void(const LoginChange *change, Bytes user);
+extern void simpletoken_invalidate_all(const LoginChange *change, Bytes user);
 
 /* ---- rows of the table "auth" ---- */
 
@@ -97,16 +97,16 @@ typedef struct LoginWalk
  * List the rows, for other members.  The record is appended to the buffer; the
  * key borrows from the walk.  False at the end.
  */
-extern bool login_walk_next(LoginWalk *walk, const StoreVersion *v, Bytes *key, Buf *record);
+extern bool simpletoken_walk_next(LoginWalk *walk, const StoreVersion *v, Bytes *key, Buf *record);
 
 /* Does this key of the table belong to this module? */
-extern bool login_owns_row(Bytes key);
+extern bool simpletoken_owns_row(Bytes key);
 /* Thread: loader.  Returns NULL, or why the record is not sound. */
-extern const char *login_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms);
+extern const char *simpletoken_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms);
 /*
  * The same answer without a store, for a state at applied_index.  Any thread.
  */
-extern const char *login_check_row(Bytes key, Bytes record, uint64_t applied_index);
+extern const char *simpletoken_check_row(Bytes key, Bytes record, uint64_t applied_index);
 
 /* the name of a token's user, and the roles that a module has given */
 #define TOKEN_MAX_OWNER_BYTES 1024	/* AUTH_MAX_NAME_BYTES */

@@ -55,20 +55,20 @@ typedef struct AccessList
 	MemContext *mcx;
 } AccessList;
 
-extern void access_init(AccessList *list, MemContext *mcx);
-extern void access_add(AccessList *list, AccessNeed need);
-extern void access_add_range(AccessList *list, AccessNeed need,
+extern void required_init(AccessList *list, MemContext *mcx);
+extern void required_add(AccessList *list, AccessNeed need);
+extern void required_add_range(AccessList *list, AccessNeed need,
 							 const KeyRange *range);
-extern void access_add_name(AccessList *list, AccessNeed need, Bytes name);
-extern void access_add_lease(AccessList *list, AccessNeed need, int64_t lease);
+extern void required_add_name(AccessList *list, AccessNeed need, Bytes name);
+extern void required_add_lease(AccessList *list, AccessNeed need, int64_t lease);
 
 /*
  * The rights that a key-value operation needs, nested transactions included.  Never
  * leaves the list empty; an unknown kind becomes NEED_REFUSED.
  */
-extern void access_add_kvop(AccessList *list, const KvOp *op);
+extern void required_add_kvop(AccessList *list, const KvOp *op);
 /* what a log operation needs; apply uses this, and so does the backend */
-extern void access_add_logop(AccessList *list, const LogOp *op);
+extern void required_add_logop(AccessList *list, const LogOp *op);
 
 /*
  * Is the identity permitted to do everything in the list, on this
@@ -116,7 +116,7 @@ typedef struct AccessReport
  * list->mcx.  It walks over all permissions of the user, so it is too slow for
  * every request.
  */
-extern ErrCode authorize_report(const StoreVersion *v, const Identity *identity,
+extern ErrCode explain_decision(const StoreVersion *v, const Identity *identity,
 								const AccessList *list, AccessReport *report);
 
 #endif							/* AUTHZ_AUTHORIZE_H */

@@ -3,7 +3,7 @@
  *	  Which keys users have really read and written: for SUGGEST ROLE
  *	  (console/reports.c).
  *
- *	backend: usage_note() --something new--> authenticator: usage_add() --> table in shared memory
+ *	backend: usage_note() --something new--> authenticator: keyusage_add() --> table in shared memory
  *
  * The summary of a user is a short list of keys and prefixes.  When a directory
  * (up to a "/") has more than a few keys in it, the directory takes their
@@ -45,14 +45,14 @@ typedef struct UsageSet
  * The keys of a request as an item: a range that is no prefix becomes the
  * prefix that has it.
  */
-extern UsageItem usage_item(uint8_t access, const KeyRange *range);
+extern UsageItem keyusage_item(uint8_t access, const KeyRange *range);
 /*
  * Add an item.  False if the set has it already.  Merges items if there are too
  * many.
  */
-extern bool usage_add(UsageSet *set, const UsageItem *item);
+extern bool keyusage_add(UsageSet *set, const UsageItem *item);
 
-extern KeyRange usage_range(const UsageItem *item);
+extern KeyRange keyusage_range(const UsageItem *item);
 
 /* longer names are not noted */
 #define USAGE_USER_BYTES 256
@@ -61,12 +61,12 @@ extern KeyRange usage_range(const UsageItem *item);
  * Authenticator: the user has done this.  Users beyond the first 256 are not
  * noted.
  */
-extern void usage_keep(Bytes user, const UsageItem *item);
+extern void keyusage_keep(Bytes user, const UsageItem *item);
 /* Copy the items of a user; returns how many.  Any process. */
-extern uint32_t usage_get(Bytes user, UsageItem items[USAGE_MAX_ITEMS]);
+extern uint32_t keyusage_get(Bytes user, UsageItem items[USAGE_MAX_ITEMS]);
 
 /* subsystemlist.h */
-extern size_t usage_shmem_size(const ControlSizes *sizes);
-extern void usage_shmem_init(void *memory, const ControlSizes *sizes);
+extern size_t keyusage_shmem_size(const ControlSizes *sizes);
+extern void keyusage_shmem_init(void *memory, const ControlSizes *sizes);
 
 #endif							/* AUTHZ_KEYUSAGE_H */

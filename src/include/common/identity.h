@@ -53,6 +53,6 @@ extern Identity identity_copy(MemContext *mcx, const Identity *identity);
  * 1024 bytes.
  */
 extern void role_names_add(Buf *roles, Bytes name);
-extern bool role_names_are_sound(Bytes roles);
+extern bool role_names_are_valid(Bytes roles);
 
 #endif							/* COMMON_IDENTITY_H */

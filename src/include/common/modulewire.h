@@ -2,12 +2,12 @@
  * modulewire.h
  *	  The messages between the server and the processes of its modules.
  *
- *	authenticator --- ModuleQuestion ---> clav_module, with the module loaded
+ *	authenticator --- ModuleRequest ---> clav_module, with the module loaded
  *	              <-- ModuleReport ------
  *
  * Each message is one packet of a socket of type SOCK_SEQPACKET.  The first
  * question to a process is MODULE_START.  The process may send log lines and
- * counts at any time; it ends each question with one MODULE_ANSWER.
+ * counts at any time; it ends each question with one MODULE_RESPONSE.
  */
 #ifndef COMMON_MODULEWIRE_H
 #define COMMON_MODULEWIRE_H
@@ -33,7 +33,7 @@ typedef enum ModuleCall
 	MODULE_CALLS
 } ModuleCall;
 
-typedef struct ModuleQuestion
+typedef struct ModuleRequest
 {
 	ModuleCall	call;
 	uint8_t		result;			/* OUTCOME: ClavResult */
@@ -45,11 +45,11 @@ typedef struct ModuleQuestion
 	Bytes		roles;			/* LIMIT: of the user, role_names_add() */
 	Bytes		event;			/* AUDIT: JSON objects, one on each line */
 	Bytes		canonical_user; /* OUTCOME: as the method has named it; empty: as `user` */
-} ModuleQuestion;
+} ModuleRequest;
 
 typedef enum ModuleReportKind
 {
-	MODULE_ANSWER = 1,
+	MODULE_RESPONSE = 1,
 	MODULE_LOG,
 	MODULE_COUNT,
 	MODULE_RECHECK_ALL,
@@ -88,9 +88,9 @@ typedef enum ModuleProof
 /* bit of ModuleReport.n: the module has the function for this call */
 #define MODULE_HAS(call) (UINT64_C(1) << (call))
 
-extern void module_question_encode(const ModuleQuestion *question, Buf *out);
+extern void module_request_encode(const ModuleRequest *request, Buf *out);
 /* These return false if the text is malformed.  The results borrow from it. */
-extern bool module_question_decode(Bytes text, ModuleQuestion *question);
+extern bool module_request_decode(Bytes text, ModuleRequest *request);
 extern void module_report_encode(const ModuleReport *report, Buf *out);
 extern bool module_report_decode(Bytes text, ModuleReport *report);
 

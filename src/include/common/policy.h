@@ -21,7 +21,7 @@
 #include "lib/buf.h"
 
 /* flags of the whole: roles do not count for keys, only what is allowed here */
-#define LIMITS_REPLACE_ROLES 1
+#define POLICY_REPLACE_ROLES 1
 
 /* flags of an item */
 #define LIMIT_READ 1
@@ -35,23 +35,23 @@ typedef struct Limit
 } Limit;
 
 /* Begin a text, unless it has been begun; add these flags of the whole. */
-extern void limits_begin(Buf *limits, uint8_t flags);
+extern void policy_begin(Buf *limits, uint8_t flags);
 /* range_end: see keyrange.h */
-extern void limits_add(Buf *limits, uint8_t flags, Bytes key, Bytes range_end);
+extern void policy_add(Buf *limits, uint8_t flags, Bytes key, Bytes range_end);
 /* Add the items and flags of another text. */
-extern void limits_join(Buf *limits, Bytes other);
-extern bool limits_are_sound(Bytes limits);
+extern void policy_join(Buf *limits, Bytes other);
+extern bool policy_is_valid(Bytes limits);
 
-/* The flags of the whole; *items is ready for limits_next(). */
-extern uint8_t limits_open(Bytes limits, Cursor *items);
+/* The flags of the whole; *items is ready for policy_next(). */
+extern uint8_t policy_open(Bytes limits, Cursor *items);
 /* False at the end.  The limit borrows from the text, which is sound. */
-extern bool limits_next(Cursor *items, Limit *limit);
+extern bool policy_next(Cursor *items, Limit *limit);
 
 /* access: LIMIT_READ or LIMIT_WRITE.  Is it denied for any key of the range? */
-extern bool limits_deny(Bytes limits, uint8_t access, const KeyRange *range);
+extern bool policy_deny(Bytes limits, uint8_t access, const KeyRange *range);
 /* Does one item deny all keys, for reading or for writing? */
-extern bool limits_deny_everything(Bytes limits);
+extern bool policy_deny_everything(Bytes limits);
 /* Is it allowed for all keys of the range, by the items together? */
-extern bool limits_allow(Bytes limits, uint8_t access, const KeyRange *range);
+extern bool policy_allow(Bytes limits, uint8_t access, const KeyRange *range);
 
 #endif							/* COMMON_POLICY_H */

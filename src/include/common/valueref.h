@@ -14,10 +14,10 @@
 
 #include "lib/bytes.h"
 
-typedef struct Loan
+typedef struct ValueRef
 {
 	size_t		offset;			/* in the fields; ascending */
 	Bytes		bytes;			/* store memory, to be inserted there */
-} Loan;
+} ValueRef;
 
 #endif							/* COMMON_VALUEREF_H */

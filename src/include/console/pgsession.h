@@ -17,7 +17,7 @@
 typedef struct PgSession PgSession;
 
 /* In a process that will have such a session, before it restricts its system calls. */
-extern void pg_session_prepare_process(void);
+extern void execute_prepare_process(void);
 
 typedef struct PgConn
 {
@@ -36,32 +36,32 @@ typedef struct PgConn
 	void		(*cancel) (int32_t pid, uint32_t key);
 } PgConn;
 
-extern PgSession *pg_session_create(MemContext *mcx, const PgConn *conn);
-extern void pg_session_destroy(PgSession *session);
+extern PgSession *pgsession_create(MemContext *mcx, const PgConn *conn);
+extern void pgsession_destroy(PgSession *session);
 
 /* Copies what it needs.  False: it takes no more, and the connection ends when all is sent. */
-extern bool pg_session_receive(PgSession *session, Bytes data);
+extern bool pgsession_receive(PgSession *session, Bytes data);
 /* False while output waits, or a statement runs whose answer must come first. */
-extern bool pg_session_wants_input(const PgSession *session);
+extern bool pgsession_wants_input(const PgSession *session);
 /*
  * The next bytes to send; empty: none now.  They are good until the next pull, which means that they are all sent.
  */
-extern Bytes pg_session_pull(PgSession *session);
-extern bool pg_session_is_over(const PgSession *session);
+extern Bytes pgsession_pull(PgSession *session);
+extern bool pgsession_is_over(const PgSession *session);
 
 /* The server stops: end the session with 57P01 as soon as no statement runs. */
-extern void pg_session_shutdown(PgSession *session);
+extern void pgsession_shutdown(PgSession *session);
 /* This session's statement shall end (CancelRequest, KILL). */
-extern void pg_session_cancel(PgSession *session);
+extern void pgsession_cancel(PgSession *session);
 
 /* CLOCK_MONOTONIC ms; -1: none.  Ends the session if the login takes too long, and long statements. */
-extern int64_t pg_session_next_timer_ms(const PgSession *session);
-extern void pg_session_on_timer(PgSession *session, int64_t now_ms);
+extern int64_t pgsession_next_timer_ms(const PgSession *session);
+extern void pgsession_on_timer(PgSession *session, int64_t now_ms);
 
 /* 1 while a statement runs, else 0. */
-extern uint32_t pg_session_streams(const PgSession *session);
+extern uint32_t pgsession_streams(const PgSession *session);
 
 /* Has the client logged in? */
-extern bool pg_session_has_succeeded(const PgSession *session);
+extern bool pgsession_has_succeeded(const PgSession *session);
 
 #endif							/* CONSOLE_PGSESSION_H */

@@ -18,20 +18,20 @@ typedef struct Engine Engine;
 typedef struct EngineQuery EngineQuery;
 
 /* Before the process restricts its system calls: SQLite must not open a file later. */
-extern void engine_prepare_process(void);
+extern void sqlexec_prepare_process(void);
 /* The memory that a connection may allocate in all: 128 MiB, or more if max_request_bytes is above 8 MiB. */
-extern int64_t engine_memory_bytes(void);
+extern int64_t sqlexec_memory_bytes(void);
 
 /* NULL with the error set. */
-extern Engine *engine_open(ConsoleError *error);
-extern void engine_close(Engine *engine);
+extern Engine *sqlexec_open(ConsoleError *error);
+extern void sqlexec_close(Engine *engine);
 
 /*
  * Prepare a statement without running it.  The columns are complete afterwards
  * (statement->columns is filled in, allocated in mcx).  NULL with the error set, with
  * PostgreSQL's SQLSTATE and words: 42P01 for a table that does not exist.
  */
-extern EngineQuery *engine_prepare(Engine *engine, Statement *statement, MemContext *mcx,
+extern EngineQuery *sqlexec_prepare(Engine *engine, Statement *statement, MemContext *mcx,
 								   ConsoleError *error);
 
 /*
@@ -42,27 +42,27 @@ typedef struct EngineReader
 {
 	const char *user;
 	const Identity *identity;
-	Bytes		tokens;			/* authn/tokenlist.h, if engine_reads_tokens(); else empty */
+	Bytes		tokens;			/* authn/tokenlist.h, if sqlexec_reads_tokens(); else empty */
 
 	/*
 	 * Called before a table with stored keys is read in a range, which is valid
-	 * during the call.  True: engine_next() returns ENGINE_PAUSE first.  May be NULL.
+	 * during the call.  True: sqlexec_next() returns ENGINE_PAUSE first.  May be NULL.
 	 */
 	bool		(*on_scan) (void *arg, const KeyRange *range);
 	void	   *arg;
 } EngineReader;
 
 /* Does the query read the table `tokens`, whose rows come from the authenticator? */
-extern bool engine_reads_tokens(const EngineQuery *query);
+extern bool sqlexec_reads_tokens(const EngineQuery *query);
 
 /* Does it read a table with stored keys? */
-extern bool engine_reads_keys(const EngineQuery *query);
+extern bool sqlexec_reads_keys(const EngineQuery *query);
 
 /*
- * Begin to run it: holds the current version of the store until engine_end().  Several
+ * Begin to run it: holds the current version of the store until sqlexec_end().  Several
  * queries may be running, but each of them only once at a time.
  */
-extern bool engine_begin(EngineQuery *query, const EngineReader *reader,
+extern bool sqlexec_begin(EngineQuery *query, const EngineReader *reader,
 						 const ConsoleValue *parameters, uint32_t n, ConsoleError *error);
 
 typedef enum EngineStep
@@ -74,22 +74,22 @@ typedef enum EngineStep
 } EngineStep;
 
 /*
- * The next row; *values is good until the next call, or until engine_expire() takes its version.  After ENGINE_PAUSE, only this query
- * may run, and no other may be prepared, until it goes on or engine_end() is called.
+ * The next row; *values is good until the next call, or until sqlexec_expire() takes its version.  After ENGINE_PAUSE, only this query
+ * may run, and no other may be prepared, until it goes on or sqlexec_end() is called.
  */
-extern EngineStep engine_next(EngineQuery *query, const ConsoleValue **values,
+extern EngineStep sqlexec_next(EngineQuery *query, const ConsoleValue **values,
 							  ConsoleError *error);
-extern void engine_end(EngineQuery *query);
+extern void sqlexec_end(EngineQuery *query);
 
 /*
- * No query holds a version of the store for longer than snapshot_max_age, also if nobody asks for its next row:
+ * No query holds a version of the store for longer than read_snapshot_max_age, also if nobody asks for its next row:
  * meanwhile the store grows with each change.  Let go the versions whose time is over.
  */
-extern void engine_expire(Engine *engine, int64_t now_ms);
-/* When engine_expire() should be called, as clock_coarse_ms(); -1: no query runs. */
-extern int64_t engine_next_expiry_ms(const Engine *engine);
-/* engine_next() will fail with 72000. */
-extern bool engine_is_expired(const EngineQuery *query);
-extern void engine_forget(EngineQuery *query);
+extern void sqlexec_expire(Engine *engine, int64_t now_ms);
+/* When sqlexec_expire() should be called, as clock_coarse_ms(); -1: no query runs. */
+extern int64_t sqlexec_next_expiry_ms(const Engine *engine);
+/* sqlexec_next() will fail with 72000. */
+extern bool sqlexec_is_expired(const EngineQuery *query);
+extern void sqlexec_forget(EngineQuery *query);
 
 #endif							/* CONSOLE_SQLEXEC_H */

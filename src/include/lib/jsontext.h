@@ -9,6 +9,6 @@
 #include "lib/bytes.h"
 
 /* Writes text in quotes; malformed UTF-8 becomes U+FFFD. */
-extern void json_put_string(Buf *out, Bytes text);
+extern void jsontext_put_string(Buf *out, Bytes text);
 
 #endif							/* LIB_JSONTEXT_H */

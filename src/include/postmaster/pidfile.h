@@ -6,7 +6,7 @@
  * "starting", "waiting" for other members, "ready", "stopping"),
  * the addresses that the server listens on, and the last
  * reload: when it began, "ok" or "failed", and a text.  The file is information
- * only; what keeps two servers apart is the lock (raft_lock_data_dir()).
+ * only; what keeps two servers apart is the lock (datadir_lock()).
  *
  * clav_ctl knows the answer to its own signal by the time: a reload that began
  * after the signal was sent has read the settings of that moment or newer ones.

@@ -21,7 +21,7 @@ typedef enum ChildKind
 	CHILD_METRICS,				/* a backend behind listen_metrics_urls */
 	CHILD_CONSOLE,				/* one behind listen_console */
 	CHILD_LOCAL_CONSOLE,		/* the same, by a Unix socket */
-	CHILD_REFUSER
+	CHILD_DEAD_END
 } ChildKind;
 
 typedef struct Child
@@ -29,53 +29,53 @@ typedef struct Child
 	ChildKind	kind;
 	pid_t		pid;
 	int			slot;
-	bool		is_killed;		/* by children_kill_once() */
+	bool		is_killed;		/* by pmchild_kill_once() */
 } Child;
 
 /*
  * close_in_child runs first in each child and closes the descriptors that only
  * the postmaster uses.  This also raises the caller's priority, if that is allowed.
  */
-extern void children_init(uint32_t nslots, void (*close_in_child) (void));
-extern void children_fini(void);
+extern void pmchild_init(uint32_t nslots, void (*close_in_child) (void));
+extern void pmchild_fini(void);
 
 /*
  * fork() for a child that runs until the server stops or its work is done.  In
  * the child, SIGTERM, SIGINT, SIGHUP and CONTROL_STOP_SIGNAL are blocked and may
  * be pending; its main function reads or ignores them.
  */
-extern pid_t children_fork(void);
+extern pid_t pmchild_fork(void);
 
 /* a descriptor that reaches its end of file when the postmaster is gone */
-extern int	children_death_fd(void);
+extern int	pmchild_death_fd(void);
 
 /* end of file for all children now; they end even if a signal misses them */
-extern void children_close_death_pipe(void);
+extern void pmchild_close_death_pipe(void);
 
-extern void children_add(ChildKind kind, pid_t pid, int slot);
+extern void pmchild_add(ChildKind kind, pid_t pid, int slot);
 
 /* take the entry of a dead process out; kind CHILD_NONE if it is not ours */
-extern Child children_remove(pid_t pid);
+extern Child pmchild_remove(pid_t pid);
 
-extern uint32_t children_count(ChildKind kind);
+extern uint32_t pmchild_count(ChildKind kind);
 /* of the process in a slot; CHILD_NONE: there is none */
-extern ChildKind children_kind(int slot);
+extern ChildKind pmchild_kind(int slot);
 /* backends, for metrics and the console too, and refusers */
-extern uint32_t children_count_clients(void);
-extern void children_signal_clients(int signo);
-extern void children_signal_worker(int signo);
+extern uint32_t pmchild_count_clients(void);
+extern void pmchild_signal_clients(int signo);
+extern void pmchild_signal_worker(int signo);
 /*
  * All of these wake a stopped process with SIGCONT, except for a reload: it would
  * not take a signal to end before it goes on, and the server would wait for it.
  * Others get no SIGCONT: it disturbs a debugger, and the search for leaks that a
  * backend of the asan build makes at its end would hang.
  */
-extern void children_signal_process(pid_t pid, int signo);
+extern void pmchild_signal_process(pid_t pid, int signo);
 
 /* SIGKILL to the child of a slot.  Returns its pid; 0: none, or done before. */
-extern pid_t children_kill_once(int slot);
+extern pid_t pmchild_kill_once(int slot);
 
 /* Has a signal or a debugger stopped this child? */
-extern bool children_is_stopped(pid_t pid);
+extern bool pmchild_is_stopped(pid_t pid);
 
 #endif							/* POSTMASTER_PMCHILD_H */

@@ -12,9 +12,9 @@ extern int	PostmasterMain(void);
  * Look whether PostmasterMain() would come to serve, and change nothing.  Logs
  * what is wrong; returns the exit status.
  */
-extern int	PostmasterCheck(void);
+extern int	startcheck_run(void);
 
 /* only fill an empty data directory; returns the exit status */
-extern int	PostmasterInitialise(void);
+extern int	postmaster_initialise(void);
 
 #endif							/* POSTMASTER_POSTMASTER_H */

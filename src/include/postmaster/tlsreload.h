@@ -16,49 +16,49 @@
  * By the settings and files as they are now, without the private key.  NULL and a
  * line in error.
  */
-extern TlsContext *certwatch_load(char *error, size_t error_size);
+extern TlsContext *tlsreload_load(char *error, size_t error_size);
 
 /*
  * Does key_file hold the key of its certificate?  For a process that neither serves
  * clients nor forks those that do.
  */
-extern bool certwatch_check_key(const TlsContext *tls, char *error,
+extern bool tlsreload_check_key(const TlsContext *tls, char *error,
 								size_t error_size);
 
 /* The first load.  Without it there is no TLS, and the rest does nothing. */
-extern bool certwatch_start(char *error, size_t error_size);
-extern void certwatch_stop(void);
+extern bool tlsreload_start(char *error, size_t error_size);
+extern void tlsreload_stop(void);
 
 /* The private keys in force, for the signer (keystore.h); -1 without TLS. */
-extern int	certwatch_vault_fd(void);
+extern int	tlsreload_vault_fd(void);
 /* in each child */
-extern void certwatch_close_vault(void);
+extern void tlsreload_close_vault(void);
 
 /* what the next connection gets; NULL without TLS */
-extern TlsContext *certwatch_context(void);
+extern TlsContext *tlsreload_context(void);
 
 /* to shared memory: the dates of what is in force, and whom it trusts */
-extern void certwatch_publish(void);
+extern void tlsreload_publish(void);
 
 /*
  * Load the files again if one of them is not what it was.  True if there is a
  * new context: connections that are there are then to be asked again.
  */
-extern bool certwatch_look(void);
+extern bool tlsreload_look(void);
 
 /*
  * Load the files whatever they are: the settings may have changed.  Returns false
  * with the reason; the old context then stays in force.
  */
-extern bool certwatch_reload(char *reason, size_t size);
+extern bool tlsreload_reload(char *reason, size_t size);
 
 /*
- * certwatch_look(), and warnings of certificates that end, if it is time for
- * them; see certwatch_next_ms().
+ * tlsreload_look(), and warnings of certificates that end, if it is time for
+ * them; see tlsreload_next_ms().
  */
-extern bool certwatch_on_timer(void);
+extern bool tlsreload_on_timer(void);
 
-/* ms until certwatch_on_timer() has something to do; -1: never */
-extern int	certwatch_next_ms(void);
+/* ms until tlsreload_on_timer() has something to do; -1: never */
+extern int	tlsreload_next_ms(void);
 
 #endif							/* POSTMASTER_TLSRELOAD_H */

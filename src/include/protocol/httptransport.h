@@ -71,34 +71,34 @@ typedef struct HttpConn
 	ErrCode		refuse_with;
 } HttpConn;
 
-typedef struct HttpCarrier HttpCarrier;
+typedef struct HttpTransport HttpTransport;
 
-typedef struct HttpCarrierOps
+typedef struct HttpTransportOps
 {
 	/*
 	 * Status and fields, once; they are copied.  body_bytes -1: not known.
 	 * To a request that would be a WebSocket status may be 101, without fields.
 	 * The carrier adds the fields that describe the length of the body.
 	 */
-	void		(*respond) (HttpCarrier *carrier, int status,
+	void		(*respond) (HttpTransport *transport, int status,
 							const HttpField *fields, uint32_t nfields,
 							int64_t body_bytes);
 	/* some of the body; copied, never refused */
-	void		(*write) (HttpCarrier *carrier, Bytes data);
-	void		(*end) (HttpCarrier *carrier);
+	void		(*write) (HttpTransport *transport, Bytes data);
+	void		(*end) (HttpTransport *transport);
 	/*
 	 * end an incomplete answer, so that the client sees that it is incomplete
 	 */
-	void		(*abort) (HttpCarrier *carrier);
+	void		(*abort) (HttpTransport *transport);
 	/* unsent bytes; SIZE_MAX if the connection has no room for more */
-	size_t		(*backlog) (const HttpCarrier *carrier);
+	size_t		(*backlog) (const HttpTransport *transport);
 	/* ask for a call of turn(); it comes later, not from within */
-	void		(*wake) (HttpCarrier *carrier);
-} HttpCarrierOps;
+	void		(*wake) (HttpTransport *transport);
+} HttpTransportOps;
 
-struct HttpCarrier
+struct HttpTransport
 {
-	const HttpCarrierOps *ops;
+	const HttpTransportOps *ops;
 	const HttpConn *conn;
 	MemContext *mcx;			/* for exchanges; outlives the carrier */
 };
@@ -112,7 +112,7 @@ typedef struct HttpHandlerOps
 	 * start() follows, because the carrier must know the exchange before it is
 	 * answered.
 	 */
-	HttpExchange *(*create) (HttpCarrier *carrier, const HttpHead *head);
+	HttpExchange *(*create) (HttpTransport *transport, const HttpHead *head);
 	void		(*start) (HttpExchange *exchange);
 	/* may body() be called?  If not, the carrier keeps the bytes */
 	bool		(*wants_body) (const HttpExchange *exchange);

@@ -357,7 +357,7 @@ extern bool engine_read_is_done(const RaftEngine *engine,
  * majority, so that no round is needed.  Otherwise 0.
  */
 extern uint64_t engine_read_without_round(const RaftEngine *engine,
-										  const EngineMessage *question);
+										  const EngineMessage *request);
 
 /*
  * Messages as bytes.  The entries of a MESSAGE_APPEND must be loaded.  A

@@ -163,12 +163,12 @@ typedef enum NodeOutcome
 /*
  * Each waiter comes back once: with its committed entry, or in such an answer.
  */
-typedef struct NodeAnswer
+typedef struct NodeResponse
 {
 	RaftWaiter	waiter;
 	NodeOutcome outcome;
 	uint64_t	count;			/* of OUTCOME_APPLIED: ForwardResult.count */
-} NodeAnswer;
+} NodeResponse;
 
 /* The surroundings carry an update out from top to bottom. */
 typedef struct NodeUpdate
@@ -210,7 +210,7 @@ typedef struct NodeUpdate
 	RaftEntry  *committed;
 	RaftEntry  *last_committed;
 
-	const NodeAnswer *answers;
+	const NodeResponse *answers;
 	uint32_t	nanswers;
 
 	/* Not 0: neither peers nor a restart need entries below this index. */

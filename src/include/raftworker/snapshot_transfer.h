@@ -18,21 +18,21 @@
 /* ---- snapshot_send.c ---- */
 
 /* PeerOps.on_call: the list of members, or the state */
-extern void transfer_serve(PeerCall *call, uint64_t from);
+extern void snapshot_send_serve(PeerCall *call, uint64_t from);
 
 /*
  * The lowest index of a state that is being sent, or that its receiver may still
  * be loading; 0: none.  The log has to be kept from there.  Any thread.
  */
-extern uint64_t transfer_oldest_index(void);
+extern uint64_t snapshot_send_oldest_index(void);
 
 /* Thread: consensus.  At the start, and after each reload. */
-extern void transfer_take_settings(void);
+extern void snapshot_send_take_settings(void);
 
 /* Thread: apply.  May versions from before this revision be removed? */
-extern bool transfer_allows_removal(int64_t revision);
+extern bool snapshot_send_allows_removal(int64_t revision);
 /* Thread: apply, once a second at least.  Drop states that took too long. */
-extern void transfer_sweep(void);
+extern void snapshot_send_sweep(void);
 
 /* ---- snapshot_receive.c ---- */
 
@@ -40,33 +40,33 @@ extern void transfer_sweep(void);
  * Thread: consensus.  Start a thread that fetches a state of at least min_index
  * from that member, unless one has been started.
  */
-extern void transfer_fetch(uint64_t from, uint64_t min_index);
+extern void snapshot_receive_start(uint64_t from, uint64_t min_index);
 
 /*
  * The fetch has ended, well or for good, and has called consensus_wake().  The
  * worker has to start over.
  */
-extern bool transfer_is_over(void);
+extern bool snapshot_receive_is_over(void);
 
 /* End the fetch, if there is one, and wait for its thread. */
-extern void transfer_stop(void);
+extern void snapshot_receive_stop(void);
 
 /*
  * Fetch in the calling thread, after the tables were loaded.  False, after lines
  * in the log, if that has failed or the worker is asked to stop.
  */
-extern bool transfer_fetch_now(uint64_t from, uint64_t min_index);
+extern bool snapshot_receive_now(uint64_t from, uint64_t min_index);
 
-typedef struct TransferSource
+typedef struct SnapshotSource
 {
 	Bytes		urls;			/* of the sender */
 	uint64_t	cluster_id;
 	uint64_t	own_id;
 	uint64_t	min_index;
-} TransferSource;
+} SnapshotSource;
 
 /* The same without a store, for a member that joins. */
-extern bool transfer_fetch_from(const char *data_dir,
-								const TransferSource *source);
+extern bool snapshot_receive_from(const char *data_dir,
+								const SnapshotSource *source);
 
 #endif							/* RAFTWORKER_SNAPSHOT_TRANSFER_H */

@@ -19,14 +19,14 @@
  * postmaster is gone.  (The postmaster passes it, because raft/ may not call
  * it.)
  */
-extern void raft_worker_set_death_fd(int fd);
+extern void raftworker_set_death_fd(int fd);
 
 /*
  * In the child, before RaftWorkerMain(): the client URLs for the list of
  * members.  The string is not copied.  (The postmaster's listeners know the
  * ports.)
  */
-extern void raft_worker_set_client_urls(const char *urls);
+extern void raftworker_set_client_urls(const char *urls);
 
 /* exit status of a worker that asks for a successor; it is no failure */
 #define RAFT_EXIT_START_OVER 75
@@ -38,20 +38,20 @@ extern void RaftWorkerMain(int slot) __attribute__((noreturn));
  * Make the directory, and those above it, with mode 0700; false if it was there
  * already.  FATAL with an explanation.
  */
-extern bool raft_create_data_dir(const char *data_dir);
+extern bool datadir_create(const char *data_dir);
 
 /*
  * Warn if other users can open the directory; FATAL with an explanation if its
  * data belongs to another user than the server.  Changes nothing.
  */
-extern void raft_check_data_dir_owner(const char *data_dir);
+extern void datadir_check_owner(const char *data_dir);
 
 /*
  * Check the owner, close the subdirectories with data to other users, and take
  * the lock that keeps a second server out; it is held until the last process
  * that inherited it ends.  FATAL with an explanation.
  */
-extern void raft_lock_data_dir(const char *data_dir);
+extern void datadir_lock(const char *data_dir);
 
 /*
  * In a data directory that is empty: write cluster and member ids (from
@@ -60,7 +60,7 @@ extern void raft_lock_data_dir(const char *data_dir);
  * as empty, because a marker file is written last.  A member that joins gets ids
  * and tables from the others.  Not in the postmaster: this reads private keys.
  */
-extern void raft_initialise_data_dir(const char *data_dir);
+extern void bootstrap_initialise(const char *data_dir);
 
 /*
  * The same with the state of a snapshot (clav_restore): revisions, and records
@@ -81,11 +81,11 @@ typedef struct RaftFirstState
 	void	   *arg;
 } RaftFirstState;
 
-extern void raft_restore_data_dir(const char *data_dir,
+extern void bootstrap_restore(const char *data_dir,
 								  const RaftFirstState *first);
 
 /* The next worker removes all other members.  FATAL with an explanation. */
-extern void raft_force_new_cluster(const char *data_dir);
+extern void bootstrap_force_new_cluster(const char *data_dir);
 
 /*
  * True: the directory has data in this version's format.  False: it may be
@@ -93,18 +93,18 @@ extern void raft_force_new_cluster(const char *data_dir);
  * rest of an interrupted initialisation.  Otherwise FATAL with an explanation.
  * Changes nothing.
  */
-extern bool raft_data_dir_is_initialised(const char *data_dir);
+extern bool datadir_is_initialised(const char *data_dir);
 
 /* entries that a new volume may have: lost+found, and names with a dot first */
-extern bool raft_data_dir_ignores(const char *name);
+extern bool datadir_ignores(const char *name);
 
 /*
  * The id that etcd computes from the same settings.  urls: separated by
  * commas, in any order.
  */
-extern uint64_t raft_member_id(const char *peer_urls, const char *token);
+extern uint64_t bootstrap_member_id(const char *peer_urls, const char *token);
 
 /* Does initial_cluster name a member beside this one? */
-extern bool raft_names_other_members(void);
+extern bool bootstrap_names_other_members(void);
 
 #endif							/* RAFTWORKER_WORKER_H */

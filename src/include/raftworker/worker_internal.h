@@ -118,13 +118,13 @@ extern RaftLoad submission_unapplied_load(void);
 
 /* ---- submission_reply.c.  Thread: consensus. ---- */
 
-extern void submission_answer(const RaftWaiter *who, ErrCode error);
-extern void submission_answer_count(const RaftWaiter *who, int64_t count);
+extern void submission_response(const RaftWaiter *who, ErrCode error);
+extern void submission_response_count(const RaftWaiter *who, int64_t count);
 
 /* ---- renewals.c ---- */
 
 extern void renewals_note_applied(const RaftEntry *entry, const ApplyResult *result);
-extern void renewals_turn(void);
+extern void renewals_work(void);
 
 /* ---- leases.c.  Thread: consensus. ---- */
 
@@ -159,16 +159,16 @@ extern uint32_t replicate_entries_to_keep(uint64_t index);
 /* ---- confchange.c.  Thread: consensus. ---- */
 
 /* FATAL if the cluster has other members and this one cannot listen. */
-extern void roster_init(Bytes configuration);
+extern void confchange_init(Bytes configuration);
 /* a configuration has been applied */
-extern void roster_note_configuration(Bytes configuration);
-extern void roster_turn(void);
+extern void confchange_note_configuration(Bytes configuration);
+extern void confchange_work(void);
 /* False if the frame is malformed. */
-extern bool roster_take_progress(uint64_t from, Bytes frame);
+extern bool confchange_take_progress(uint64_t from, Bytes frame);
 /* Is the cluster new, and one of its members part of another cluster? */
-extern bool roster_is_disputed(void);
+extern bool confchange_is_disputed(void);
 /* Begin to hand leadership over.  False: not leader, or no other voter is up. */
-extern bool roster_hand_over(void);
+extern bool confchange_hand_over(void);
 
 /* ---- authfence.c.  Thread: consensus. ---- */
 
@@ -183,7 +183,7 @@ extern bool rollback_take_match(uint64_t from, Bytes frame);
 
 /* ---- overload.c.  Thread: consensus. ---- */
 
-extern void overload_turn(void);
+extern void overload_work(void);
 /* Is so much unapplied that a leader must take no forwarded proposal? */
 extern bool overload_is_full(void);
 
@@ -254,7 +254,7 @@ extern void memory_stop_waiting(void);
 extern void memory_init(void);
 extern void memory_fini(void);
 extern void memory_look(void);
-extern void memory_check_answer(uint32_t slot, ApplyResult *result);
+extern void memory_check_response(uint32_t slot, ApplyResult *result);
 extern bool memory_allows_removal(int64_t revision);
 extern bool memory_is_short(void);
 
@@ -266,13 +266,13 @@ extern EngineStart worker_engine_start(const char *vote_dir,
 
 /* ---- raftworker/bootstrap/force_new_cluster.c ---- */
 
-/* Carry raft_force_new_cluster() out, after the tables were loaded. */
+/* Carry bootstrap_force_new_cluster() out, after the tables were loaded. */
 extern void force_if_asked(const LogOptions *options, const PersistMeta *meta);
 
 /* ---- rusage.c ---- */
 
 /* Starts the thread that publishes what the process uses of the machine. */
-extern void usage_start(void);
+extern void rusage_start(void);
 
 /* ---- publish.c ---- */
 

@@ -140,10 +140,10 @@ extern void request_resume(Request *req, ReqResult result);
 /*
  * Ask the authenticator to check or to hash a password.  The request must be
  * PERMITTED, because a hash costs much processor time.  The inquiry is copied.
- * With more than INQUIRY_MAX_BYTES the request fails with ERR_REQUEST_TOO_LARGE.
+ * With more than AUTHREQ_MAX_BYTES the request fails with ERR_REQUEST_TOO_LARGE.
  */
-extern ReqResult request_consult(Request *req, const Inquiry *inquiry,
-								 ReqVerdictFn on_verdict);
+extern ReqResult request_call_service(Request *req, const AuthRequest *authreq,
+								 ReqReplyFn on_reply);
 
 /*
  * Ask the raft worker for something that is no log operation (SubmitKind in

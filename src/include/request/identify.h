@@ -29,13 +29,13 @@ extern ReqResult request_run(Request *req, ReqEventFn handler);
  * For a request that neither the log nor a barrier of its own will judge: pass
  * a barrier first, unless this member is cut off.
  */
-extern ReqResult request_run_confirmed(Request *req, ReqEventFn handler);
+extern ReqResult request_run_after_auth_barrier(Request *req, ReqEventFn handler);
 
 /*
  * Use the token without a request, so that it lives on.  Does nothing for a
  * client without a token.
  */
-extern void credentials_renew(const Credentials *credentials);
+extern void request_renew_credentials(const Credentials *credentials);
 
 /*
  * How often a token of this connection was revoked or got other rights.  An

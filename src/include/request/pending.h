@@ -40,7 +40,7 @@ extern void pending_send_unsent(void);
 extern size_t pending_unsent_bytes(void);
 
 /* Add a request that waits for a verdict of the authenticator (servicecall.h). */
-extern void pending_consultation(PendingCaller *caller, int64_t timeout_ms);
+extern void pending_add_service_call(PendingCaller *caller, int64_t timeout_ms);
 
 /* Change the time when a request in the table expires. */
 extern void pending_set_expiry(Request *req, int64_t at_ms);

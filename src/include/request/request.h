@@ -57,18 +57,18 @@ typedef enum ReqState
 	REQ_BARRIER,
 	REQ_PERMITTED,
 	REQ_WAITING,
-	REQ_ANSWERED
+	REQ_FINISHED
 } ReqState;
 
 /* on a member that may lag; request/authbarrier.c has the diagram */
-typedef enum Confirmation
+typedef enum AuthBarrierState
 {
-	CONFIRM_SETTLED,			/* decisions are final */
-	CONFIRM_TENTATIVE,
-	CONFIRM_WANTED,
-	CONFIRM_WAITING,
-	CONFIRM_CUT_OFF
-} Confirmation;
+	AUTHBARRIER_SETTLED,			/* decisions are final */
+	AUTHBARRIER_TENTATIVE,
+	AUTHBARRIER_WANTED,
+	AUTHBARRIER_WAITING,
+	AUTHBARRIER_CUT_OFF
+} AuthBarrierState;
 
 typedef enum ReqResult
 {
@@ -81,7 +81,7 @@ typedef ReqResult (*ReqHandler) (Request *req);
 /* continuations: called when the wait of a PENDING request is over */
 typedef ReqResult (*ReqCompletionFn) (Request *req, const Completion *done);
 typedef ReqResult (*ReqReadFn) (Request *req);
-typedef ReqResult (*ReqVerdictFn) (Request *req, const Verdict *verdict);
+typedef ReqResult (*ReqReplyFn) (Request *req, const AuthReply *reply);
 /* for streams: the decoded message is in request_scratch() */
 typedef ReqResult (*ReqMessageFn) (Request *req, const void *message);
 typedef ReqResult (*ReqEventFn) (Request *req);
@@ -200,7 +200,7 @@ typedef struct ReqAuth
 /* Owner: request/authbarrier.c, with authbarrier_check.c. */
 typedef struct ReqAuthBarrier
 {
-	Confirmation state;
+	AuthBarrierState state;
 	ReqEventFn	handler;		/* runs again after the barrier */
 	int64_t		until_ms;		/* CLOCK_MONOTONIC; the wait ends then */
 } ReqAuthBarrier;
@@ -234,7 +234,7 @@ typedef struct ReqWait
 	/* the raft worker has responded; a stream also gets ERR_TIMEOUT here */
 	ReqCompletionFn on_completion;
 	ReqReadFn	on_read;		/* the published version is recent enough */
-	ReqVerdictFn on_reply;		/* a service call has its reply */
+	ReqReplyFn on_reply;		/* a service call has its reply */
 	struct AuthChange *auth_change; /* kept for another proposal */
 } ReqWait;
 

@@ -12,7 +12,7 @@
 /* ends a backend that exceeds it */
 #define CONSOLELIMIT_BUSY_SIGNAL SIGPROF
 
-/* Set the limits.  Call after pg_session_prepare_process() and before sandbox_enter(). */
+/* Set the limits.  Call after execute_prepare_process() and before sandbox_enter(). */
 extern void consolelimit_begin(void);
 
 /* The event loop begins an iteration.  Does nothing without consolelimit_begin(). */

@@ -9,13 +9,13 @@
 #include <stddef.h>
 
 /* False with a line in error. */
-typedef bool (*ErrandFn) (const void *arg, char *error, size_t error_size);
+typedef bool (*ChildFn) (const void *arg, char *error, size_t error_size);
 
 /*
  * Call work in a child that ends afterwards, and wait for it.  Returns its result,
  * with its error.
  */
-extern bool errand_run(ErrandFn work, const void *arg, char *error,
+extern bool run_in_child(ChildFn work, const void *arg, char *error,
 					   size_t error_size);
 
 #endif							/* UTILS_RUNCHILD_H */

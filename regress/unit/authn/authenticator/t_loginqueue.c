@@ -20,7 +20,7 @@
 
 typedef struct Login
 {
-	LoginTicket ticket;
+	LoginQueueEntry ticket;
 	HbaOrigin	origin;
 	char		name[16];
 } Login;
@@ -30,7 +30,7 @@ static int	nlogins;
 static LoginQueue *queue;
 
 /* A login on a new connection.  Each has another address in its IPv6 network. */
-static LoginTicket *
+static LoginQueueEntry *
 make(int network, const char *name)
 {
 	Login	   *login = &logins[nlogins++];
@@ -38,7 +38,7 @@ make(int network, const char *name)
 	memcpy(login->origin.address, &network, sizeof(network));
 	memcpy(login->origin.address + 12, &nlogins, sizeof(nlogins));
 	snprintf(login->name, sizeof(login->name), "u%d", nlogins);
-	login->ticket = (LoginTicket) {
+	login->ticket = (LoginQueueEntry) {
 		.origin = &login->origin,
 		.user = bytes_from_cstr(name != ANY_NAME ? name : login->name),
 		.slot = nlogins,
@@ -56,7 +56,7 @@ flood(int network, int nnetworks, const char *name)
 
 /* Add the ticket, empty the queue, and return the ticket's turn, from 1. */
 static int
-turn_of(LoginTicket *ticket)
+turn_of(LoginQueueEntry *ticket)
 {
 	int			turn = 0;
 
@@ -88,7 +88,7 @@ test_equal_logins(void **state)
 static void
 test_latest_turn(void **state)
 {
-	LoginTicket *last = make(6, "eve");
+	LoginQueueEntry *last = make(6, "eve");
 	int			turns = 1;
 
 	flood(6, 1, "eve");

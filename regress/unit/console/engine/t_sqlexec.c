@@ -135,8 +135,8 @@ test_reads_keys_in_any_spelling(void **state)
 		Statement	statement;
 		EngineQuery *query = prepare(texts[i], &statement);
 
-		assert_true(engine_reads_keys(query));
-		engine_forget(query);
+		assert_true(sqlexec_reads_keys(query));
+		sqlexec_forget(query);
 	}
 }
 
@@ -509,10 +509,10 @@ test_pause(void **state)
 	query = prepare("SELECT count(*), sum(length(value)), max(key) FROM keys WHERE value NOT IN ('a', 'b')",
 					&statement);
 	assert_non_null(query);
-	assert_true(engine_begin(query, &who, NULL, 0, &error));
+	assert_true(sqlexec_begin(query, &who, NULL, 0, &error));
 	for (;;)
 	{
-		step = engine_next(query, &values, &error);
+		step = sqlexec_next(query, &values, &error);
 		if (step != ENGINE_PAUSE)
 			break;
 		npauses++;
@@ -525,7 +525,7 @@ test_pause(void **state)
 	assert_string_equal(bytes_text(values[0].text), "100000");
 	assert_string_equal(bytes_text(values[1].text), "100000");
 	assert_string_equal(bytes_text(values[2].text), "/k/099999");
-	engine_forget(query);
+	sqlexec_forget(query);
 	assert_rows("SELECT count(*) FROM keys", "100000");
 }
 
@@ -536,7 +536,7 @@ next_row(EngineQuery *query, const ConsoleValue **values)
 	EngineStep	step;
 
 	do
-		step = engine_next(query, values, &error);
+		step = sqlexec_next(query, values, &error);
 	while (step == ENGINE_PAUSE);
 	return step;
 }
@@ -555,16 +555,16 @@ test_end_early(void **state)
 	query = prepare("SELECT count(*) FROM keys a, keys b WHERE a.value < b.value", &statement);
 	for (int i = 0; i < 2; i++)
 	{
-		assert_true(engine_begin(query, &who, NULL, 0, &error));
-		assert_int_equal(engine_next(query, &values, &error), ENGINE_PAUSE);
-		assert_int_equal(engine_next(query, &values, &error), ENGINE_PAUSE);
-		engine_end(query);
+		assert_true(sqlexec_begin(query, &who, NULL, 0, &error));
+		assert_int_equal(sqlexec_next(query, &values, &error), ENGINE_PAUSE);
+		assert_int_equal(sqlexec_next(query, &values, &error), ENGINE_PAUSE);
+		sqlexec_end(query);
 		assert_int_equal(atomic_load(&words[1].epoch), 0);
 	}
 	long_query = query;
 
 	query = prepare("SELECT key FROM keys ORDER BY key", &statement);
-	assert_true(engine_begin(query, &who, NULL, 0, &error));
+	assert_true(sqlexec_begin(query, &who, NULL, 0, &error));
 	for (int i = 0; i < 11; i++)
 		assert_int_equal(next_row(query, &values), ENGINE_ROW);
 	assert_int_not_equal(atomic_load(&words[1].epoch), 0);
@@ -573,11 +573,11 @@ test_end_early(void **state)
 	assert_int_equal(next_row(query, &values), ENGINE_ROW);
 	assert_string_equal(bytes_text(values[0].text), "/k/000011");
 	/* it ends while another one pauses, which goes on */
-	assert_true(engine_begin(long_query, &who, NULL, 0, &error));
-	assert_int_equal(engine_next(long_query, &values, &error), ENGINE_PAUSE);
-	engine_forget(query);
-	assert_int_equal(engine_next(long_query, &values, &error), ENGINE_PAUSE);
-	engine_forget(long_query);
+	assert_true(sqlexec_begin(long_query, &who, NULL, 0, &error));
+	assert_int_equal(sqlexec_next(long_query, &values, &error), ENGINE_PAUSE);
+	sqlexec_forget(query);
+	assert_int_equal(sqlexec_next(long_query, &values, &error), ENGINE_PAUSE);
+	sqlexec_forget(long_query);
 	assert_int_equal(atomic_load(&words[1].epoch), 0);
 }
 
@@ -599,20 +599,20 @@ test_expiry(void **state)
 		EngineQuery *query = prepare(texts[i], &statement);
 		int64_t		end_ms;
 
-		assert_true(engine_begin(query, &who, NULL, 0, &error));
-		assert_int_equal(i == 0 ? engine_next(query, &values, &error) : next_row(query, &values),
+		assert_true(sqlexec_begin(query, &who, NULL, 0, &error));
+		assert_int_equal(i == 0 ? sqlexec_next(query, &values, &error) : next_row(query, &values),
 						 i == 0 ? ENGINE_PAUSE : ENGINE_ROW);
-		end_ms = engine_next_expiry_ms(engine);
+		end_ms = sqlexec_next_expiry_ms(engine);
 		assert_true(end_ms > 0);
-		engine_expire(engine, end_ms - 1);
-		assert_false(engine_is_expired(query));
-		engine_expire(engine, end_ms);
-		assert_true(engine_is_expired(query));
-		assert_int_equal(engine_next_expiry_ms(engine), -1);
+		sqlexec_expire(engine, end_ms - 1);
+		assert_false(sqlexec_is_expired(query));
+		sqlexec_expire(engine, end_ms);
+		assert_true(sqlexec_is_expired(query));
+		assert_int_equal(sqlexec_next_expiry_ms(engine), -1);
 		assert_rows("SELECT 1", "1");
-		assert_int_equal(engine_next(query, &values, &error), ENGINE_FAILED);
+		assert_int_equal(sqlexec_next(query, &values, &error), ENGINE_FAILED);
 		assert_string_equal(error.sqlstate, "72000");
-		engine_forget(query);
+		sqlexec_forget(query);
 	}
 }
 

@@ -94,8 +94,8 @@ tear_down(void **state)
 static bool
 has_ended(void)
 {
-	return pg_session_is_over(client.session) &&
-		!pg_session_receive(client.session, BYTES_LITERAL("x"));
+	return pgsession_is_over(client.session) &&
+		!pgsession_receive(client.session, BYTES_LITERAL("x"));
 }
 
 /* ---- connecting ---- */
@@ -104,13 +104,13 @@ static void
 test_greeting(void **state)
 {
 	open_as(&local, BYTES_LITERAL("user\0guest\0database\0x\0application_name\0psql\0nonsense\0\xff\0"));
-	assert_false(pg_session_has_succeeded(client.session));
+	assert_false(pgsession_has_succeeded(client.session));
 	assert_string_equal(ask(),
 						"R(0) S(server_version=15.0 (Claviger)) S(server_encoding=UTF8) S(client_encoding=UTF8) "
 						"S(DateStyle=ISO, MDY) S(IntervalStyle=postgres) S(TimeZone=UTC) S(integer_datetimes=on) "
 						"S(standard_conforming_strings=on) S(default_transaction_read_only=off) S(in_hot_standby=off) "
 						"S(is_superuser=off) S(session_authorization=guest) K(42,7) S(application_name=psql) Z(I)");
-	assert_true(pg_session_has_succeeded(client.session));
+	assert_true(pgsession_has_succeeded(client.session));
 	assert_string_equal(query("set application_name other"), "C(SET) S(application_name=other) Z(I)");
 	PUT('X', "");
 	assert_string_equal(ask(), "");
@@ -253,12 +253,12 @@ test_login_timeout(void **state)
 
 	open_as(&local, BYTES_LITERAL("user\0alice\0"));
 	assert_string_equal(ask(), "R(3)");
-	end = pg_session_next_timer_ms(client.session);
+	end = pgsession_next_timer_ms(client.session);
 	assert_in_range(end, clock_coarse_ms() + guc_handshake_timeout - 1000, clock_coarse_ms() + guc_handshake_timeout);
-	pg_session_on_timer(client.session, end - 1);
+	pgsession_on_timer(client.session, end - 1);
 	client_pump(&client);
 	assert_string_equal(client_read(&client), "");
-	pg_session_on_timer(client.session, end);
+	pgsession_on_timer(client.session, end);
 	client_pump(&client);
 	assert_string_equal(client_read(&client), "E(FATAL 57014 canceling authentication due to timeout)");
 }
@@ -534,19 +534,19 @@ static void
 test_cancel(void **state)
 {
 	/* a cancel that comes too late does nothing */
-	pg_session_cancel(client.session);
+	pgsession_cancel(client.session);
 	assert_string_equal(query("count 1; hang; count 1"), "T(n:20) D(1) C(SELECT 1)");
-	pg_session_cancel(client.session);
+	pgsession_cancel(client.session);
 	client_pump(&client);
 	assert_string_equal(client_read(&client), "E(ERROR 57014 canceling statement due to user request) Z(I)");
 
 	/* between two statements of a text: the rows of the first just fill the output */
 	PUT('Q', "count 17077; count 1\0");
-	assert_true(pg_session_receive(client.session, buf_bytes(&message)));
+	assert_true(pgsession_receive(client.session, buf_bytes(&message)));
 	message.len = 0;
-	assert_in_range(pg_session_pull(client.session).len, 256 * 1024, 256 * 1024 + 50);
+	assert_in_range(pgsession_pull(client.session).len, 256 * 1024, 256 * 1024 + 50);
 	assert_int_equal(doubled.nportals, 0);
-	pg_session_cancel(client.session);
+	pgsession_cancel(client.session);
 	client_pump(&client);
 	assert_string_equal(client_read(&client), "E(ERROR 57014 canceling statement due to user request) Z(I)");
 }
@@ -575,25 +575,25 @@ test_statement_timeout(void **state)
 {
 	int64_t		end;
 
-	assert_int_equal(pg_session_next_timer_ms(client.session), -1);
+	assert_int_equal(pgsession_next_timer_ms(client.session), -1);
 	(void) query("set statement_timeout 2min");
 	assert_string_equal(query("hang"), "");
-	end = pg_session_next_timer_ms(client.session);
+	end = pgsession_next_timer_ms(client.session);
 	assert_in_range(end, clock_coarse_ms() + 119000, clock_coarse_ms() + 120000);
-	pg_session_on_timer(client.session, end);
+	pgsession_on_timer(client.session, end);
 	client_pump(&client);
 	assert_string_equal(client_read(&client), "E(ERROR 57014 canceling statement due to statement timeout) Z(I)");
-	assert_int_equal(pg_session_next_timer_ms(client.session), -1);
+	assert_int_equal(pgsession_next_timer_ms(client.session), -1);
 }
 
 static void
 test_shutdown(void **state)
 {
 	assert_string_equal(query("hang"), "");
-	pg_session_shutdown(client.session);
+	pgsession_shutdown(client.session);
 	client_pump(&client);
 	assert_string_equal(client_read(&client), "");
-	pg_session_cancel(client.session);
+	pgsession_cancel(client.session);
 	client_pump(&client);
 	assert_string_equal(client_read(&client),
 						"E(ERROR 57014 canceling statement due to user request) Z(I) "

@@ -31,7 +31,7 @@ warned(Validity *validity, int64_t now_s)
 
 	assert_int_equal(pipe(fds), 0);
 	elog_set_fd(fds[1]);
-	validity_warn(validity, now_s);
+	expiry_warn(validity, now_s);
 	elog_set_fd(STDERR_FILENO);
 	close(fds[1]);
 	n = read(fds[0], text, sizeof(text) - 1);
@@ -74,7 +74,7 @@ test_each_limit_is_told_once(void **state)
 	static Validity validity;
 	ValidityDate date = date_until(NOW);
 
-	validity_add(&validity, &date);
+	expiry_add(&validity, &date);
 	for (size_t i = 0; i < lengthof(rows); i++)
 	{
 		const char *said = warned(&validity, NOW - rows[i].left_s);
@@ -93,14 +93,14 @@ test_lists_and_the_future(void **state)
 	ValidityDate early = date_until(NOW + 99 * DAY);
 
 	list.is_list = true;
-	validity_add(&validity, &list);
+	expiry_add(&validity, &list);
 	assert_string_equal(warned(&validity, NOW - 100), "");
 	assert_non_null(strstr(warned(&validity, NOW + 1), "it stays in force"));
 	assert_string_equal(warned(&validity, NOW + DAY), "");
 
 	strcpy(early.serial, "0B");
 	early.from_s = NOW + 10 * DAY;
-	validity_add(&validity, &early);
+	expiry_add(&validity, &early);
 	assert_non_null(strstr(warned(&validity, NOW + DAY), "is not valid before 2024-10-14"));
 	assert_string_equal(warned(&validity, NOW + DAY), "");
 }
@@ -113,15 +113,15 @@ test_one_date_for_the_same_labels(void **state)
 	ValidityDate late = date_until(NOW + DAY);
 	ValidityDate soon = date_until(NOW);
 
-	validity_add(&validity, &late);
-	validity_add(&validity, &soon);
-	validity_add(&validity, &late);
+	expiry_add(&validity, &late);
+	expiry_add(&validity, &soon);
+	expiry_add(&validity, &late);
 	assert_int_equal(validity.n, 1);
 	assert_int_equal(validity.dates[0].until_s, NOW);
 	for (int i = 0; i < VALIDITY_MAX + 10; i++)
 	{
 		snprintf(late.serial, sizeof(late.serial), "%d", i);
-		validity_add(&validity, &late);
+		expiry_add(&validity, &late);
 	}
 	assert_int_equal(validity.n, VALIDITY_MAX);
 }
@@ -133,18 +133,18 @@ test_publishing(void **state)
 	static Validity copy;
 	ValidityDate date = date_until(NOW);
 	ControlSizes sizes = {.nslots = 1};
-	uint64_t   *memory = calloc(1, validity_shmem_size(&sizes));
+	uint64_t   *memory = calloc(1, expiry_shmem_size(&sizes));
 
-	validity_shmem_init(memory, &sizes);
-	validity_read(&copy);
+	expiry_shmem_init(memory, &sizes);
+	expiry_read(&copy);
 	assert_int_equal(copy.n, 0);
-	validity_add(&validity, &date);
-	validity_publish(&validity);
-	validity_read(&copy);
+	expiry_add(&validity, &date);
+	expiry_publish(&validity);
+	expiry_read(&copy);
 	assert_memory_equal(&copy, &validity, sizeof(copy));
 	/* the postmaster has died while it wrote */
 	memory[0]++;
-	validity_read(&copy);
+	expiry_read(&copy);
 	assert_int_equal(copy.n, 0);
 	free(memory);
 }

@@ -246,14 +246,14 @@ write_crl(const char *name, X509_CRL *crl, bool is_der)
 
 /* Stands for the signer: the question goes through its bytes, as between processes. */
 static size_t
-sign(const SigningQuestion *question, uint8_t *signature, size_t size)
+sign(const SigningRequest *request, uint8_t *signature, size_t size)
 {
-	SigningQuestion received;
+	SigningRequest received;
 	Buf			bytes;
 	size_t		len = 0;
 
 	buf_init(&bytes, NULL);
-	signing_encode(question, &bytes);
+	signing_encode(request, &bytes);
 	assert_true(signing_decode(buf_bytes(&bytes), &received));
 	for (size_t i = 0; i < lengthof(keys) && len == 0; i++)
 	{
@@ -271,7 +271,7 @@ group_setup(void **state)
 	FILE	   *file;
 
 	elog_set_level(LOG_LEVEL_ERROR);
-	remotekey_set_signer(sign);
+	provider_set_signer(sign);
 	strcpy(dir, "/tmp/t_tls.XXXXXX");
 	if (mkdtemp(dir) == NULL)
 		return -1;

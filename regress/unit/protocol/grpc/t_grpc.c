@@ -363,7 +363,7 @@ assert_trailers_only(const Call *call, int http_status, int grpc_status,
 }
 
 static void
-assert_answer(const Call *call, const char *message)
+assert_response(const Call *call, const char *message)
 {
 	assert_status(call, 200, 0, "");
 	assert_int_equal(call->header_frames, 2);
@@ -431,11 +431,11 @@ reopen(ErrCode refuse_with, uint32_t window)
 static void
 test_unary(void **state)
 {
-	assert_answer(call_simple("Ehello", NULL, 0), "Ehello");
-	assert_answer(call_simple("E", NULL, 0), "E");
+	assert_response(call_simple("Ehello", NULL, 0), "Ehello");
+	assert_response(call_simple("E", NULL, 0), "E");
 	/* an empty answer is a message too */
-	assert_answer(call_simple("x", NULL, 0), "");
-	assert_answer(call_simple("", NULL, 0), "");
+	assert_response(call_simple("x", NULL, 0), "");
+	assert_response(call_simple("", NULL, 0), "");
 	assert_int_equal(doubled.dispatched, 4);
 	assert_int_equal(grpc_session_streams(server), 0);
 	assert_false(grpc_session_is_over(server));
@@ -445,8 +445,8 @@ static void
 test_byte_by_byte(void **state)
 {
 	feed_bytes = 1;
-	assert_answer(call_simple("Ebyte by byte", NULL, 0), "Ebyte by byte");
-	assert_answer(call_simple("Eagain", NULL, 0), "Eagain");
+	assert_response(call_simple("Ebyte by byte", NULL, 0), "Ebyte by byte");
+	assert_response(call_simple("Eagain", NULL, 0), "Eagain");
 }
 
 static void
@@ -461,7 +461,7 @@ test_one_write(void **state)
 	out = grpc_session_pull(server);
 	assert_true(nghttp2_session_mem_recv(client, out.data, out.len) > 0);
 	/* headers, message and trailers came in one piece */
-	assert_answer(call, "Ehello");
+	assert_response(call, "Ehello");
 	assert_false(grpc_session_wants_output(server));
 }
 
@@ -475,7 +475,7 @@ test_metadata(void **state)
 	};
 	int64_t		now_ms = clock_coarse_ms();
 
-	assert_answer(call_simple("Ex", fields, lengthof(fields)), "Ex");
+	assert_response(call_simple("Ex", fields, lengthof(fields)), "Ex");
 	assert_true(doubled.has_token);
 	assert_string_equal(doubled.token, "Bearer abc");
 	assert_string_equal(doubled.common_name, "alice");
@@ -525,7 +525,7 @@ test_invalid_token(void **state)
 	assert_int_equal(doubled.dispatched, 0);
 	assert_true(call->is_closed);
 	assert_int_equal(call->close_code, NGHTTP2_PROTOCOL_ERROR);
-	assert_answer(call_simple("Eok", NULL, 0), "Eok");
+	assert_response(call_simple("Eok", NULL, 0), "Eok");
 }
 
 /* what RFC 9113 forbids ends the stream, and that stream only */
@@ -555,7 +555,7 @@ test_malformed_head(void **state)
 		assert_int_equal(doubled.dispatched, 0);
 		assert_true(call->is_closed);
 		assert_int_equal(call->close_code, NGHTTP2_PROTOCOL_ERROR);
-		assert_answer(call_simple("Eok", NULL, 0), "Eok");
+		assert_response(call_simple("Eok", NULL, 0), "Eok");
 		doubled.dispatched = 0;
 	}
 }
@@ -597,7 +597,7 @@ test_authority_is_url(void **state)
 {
 	const Field url[] = {{":authority", "http://127.0.0.1:2379", 0}};
 
-	assert_answer(call_simple("Eok", url, 1), "Eok");
+	assert_response(call_simple("Eok", url, 1), "Eok");
 }
 
 static void
@@ -669,7 +669,7 @@ test_accepted_heads(void **state)
 	};
 
 	for (size_t i = 0; i < lengthof(rows); i++)
-		assert_answer(call_simple("Ex", &rows[i], 1), "Ex");
+		assert_response(call_simple("Ex", &rows[i], 1), "Ex");
 }
 
 static void
@@ -713,7 +713,7 @@ test_body_errors(void **state)
 			 1572864 + 512 * 1024);
 	assert_trailers_only(call_raw("\0\xff\xff\xff\xff", 5), 200, 8, text);
 	assert_int_equal(doubled.dispatched, 0);
-	assert_answer(call_simple("Eok", NULL, 0), "Eok");
+	assert_response(call_simple("Eok", NULL, 0), "Eok");
 }
 
 /* announcing much takes no memory */
@@ -768,7 +768,7 @@ test_large_headers(void **state)
 	assert_status(call, 431, 8,
 				  "claviger: the headers of the request are too large");
 	/* two of them fit */
-	assert_answer(call_simple("Ey", fields, 2), "Ey");
+	assert_response(call_simple("Ey", fields, 2), "Ey");
 	free(value);
 }
 
@@ -834,7 +834,7 @@ test_deadline(void **state)
 	assert_int_equal(doubled.npending, 1);
 	double_finish(doubled.pending[0]);
 	pump();
-	assert_answer(other, "Pother");
+	assert_response(other, "Pother");
 	/* what is left is keepalive */
 	assert_true(grpc_session_next_timer_ms(server) > due_ms);
 }
@@ -867,7 +867,7 @@ test_cancel(void **state)
 	assert_int_equal(doubled.cancelled, 1);
 	assert_int_equal(doubled.npending, 0);
 	assert_int_equal(grpc_session_streams(server), 0);
-	assert_answer(call_simple("Ex", NULL, 0), "Ex");
+	assert_response(call_simple("Ex", NULL, 0), "Ex");
 }
 
 static void
@@ -923,7 +923,7 @@ test_shutdown(void **state)
 	assert_false(grpc_session_is_over(server));
 	double_finish(doubled.pending[0]);
 	pump();
-	assert_answer(running, "Prun");
+	assert_response(running, "Prun");
 	assert_true(grpc_session_is_over(server));
 }
 
@@ -986,13 +986,13 @@ test_ping_strikes(void **state)
 
 /* a client that gets answers may ping for each of them (gRPC measures so) */
 static void
-test_ping_with_answers(void **state)
+test_ping_with_responses(void **state)
 {
 	for (int i = 0; i < 2000; i++)
 	{
 		ncalls = 0;
 		nghttp2_submit_ping(client, 0, NULL);
-		assert_answer(call_simple("Ex", NULL, 0), "Ex");
+		assert_response(call_simple("Ex", NULL, 0), "Ex");
 	}
 	assert_false(is_over);
 	assert_int_equal(pings_answered, 2000);
@@ -1157,7 +1157,7 @@ test_many_streams(void **state)
 		char		text[16];
 
 		snprintf(text, sizeof(text), "P%d", i);
-		assert_answer(&calls[i], text);
+		assert_response(&calls[i], text);
 	}
 	assert_int_equal(grpc_session_streams(server), 0);
 	assert_true(server->nunused <= 64);
@@ -1174,7 +1174,7 @@ assert_pattern(const Call *call, size_t n)
 }
 
 static void
-test_large_answer(void **state)
+test_large_response(void **state)
 {
 	const char	ask[] = "B\x00\xa0\x00\x00";	/* 10 MB */
 	Call	   *call;
@@ -1254,7 +1254,7 @@ test_reservation_is_passed_on(void **state)
 
 /* a client that does not read his answers gets no more work done */
 static void
-test_unread_answers(void **state)
+test_unread_responses(void **state)
 {
 	const char	ask[] = "B\x01\x00\x00\x00";	/* 16 MB */
 	Call	   *call;
@@ -1317,7 +1317,7 @@ test_closed_window(void **state)
 
 /* answers of requests that were running already */
 static void
-test_unread_answers_of_running(void **state)
+test_unread_responses_of_running(void **state)
 {
 	const size_t size = 100 * 1024 * 1024;
 
@@ -1389,11 +1389,11 @@ window_told(void)
 static void
 test_crowded_window(void **state)
 {
-	assert_int_equal(stream_crowded_window(1), 65535);
-	assert_int_equal(stream_crowded_window(250), 65535);
-	assert_int_equal(stream_crowded_window(1000), 16777);
-	assert_int_equal(stream_crowded_window(16 * 1024), 1024);
-	assert_int_equal(stream_crowded_window(UINT32_MAX), 1024);
+	assert_int_equal(grpcstream_crowded_window(1), 65535);
+	assert_int_equal(grpcstream_crowded_window(250), 65535);
+	assert_int_equal(grpcstream_crowded_window(1000), 16777);
+	assert_int_equal(grpcstream_crowded_window(16 * 1024), 1024);
+	assert_int_equal(grpcstream_crowded_window(UINT32_MAX), 1024);
 
 	open_halves(100, 100, NULL, 0);
 	assert_int_equal(window_told(), 65535);
@@ -1469,7 +1469,7 @@ test_unfinished_bodies(void **state)
 			nghttp2_submit_rst_stream(client, 0, calls[i].id, NGHTTP2_CANCEL);
 	pump();
 	assert_int_equal(server->held_bytes, 0);
-	assert_answer(call_simple("Ex", NULL, 0), "Ex");
+	assert_response(call_simple("Ex", NULL, 0), "Ex");
 }
 
 static void
@@ -1531,18 +1531,18 @@ test_guard_refills(void **state)
 	Guard		guard;
 	int			n = 0;
 
-	guard_init(&guard, 1000);
-	while (guard_count(&guard, GUARD_SETTINGS, 1000))
+	floodlimit_init(&guard, 1000);
+	while (floodlimit_count(&guard, GUARD_SETTINGS, 1000))
 		n++;
 	assert_int_equal(n, 100);
-	assert_false(guard_count(&guard, GUARD_SETTINGS, 1999));
+	assert_false(floodlimit_count(&guard, GUARD_SETTINGS, 1999));
 	n = 0;
-	while (guard_count(&guard, GUARD_SETTINGS, 3000))
+	while (floodlimit_count(&guard, GUARD_SETTINGS, 3000))
 		n++;
 	assert_int_equal(n, 10);
 	/* never beyond the burst */
 	n = 0;
-	while (guard_count(&guard, GUARD_SETTINGS, 1000000000))
+	while (floodlimit_count(&guard, GUARD_SETTINGS, 1000000000))
 		n++;
 	assert_int_equal(n, 100);
 }
@@ -1553,14 +1553,14 @@ test_guard_pings(void **state)
 	Guard		guard;
 
 	/* a client with a stream that keeps to the interval is never struck */
-	guard_init(&guard, 0);
+	floodlimit_init(&guard, 0);
 	for (int64_t t = 0; t < 1000000; t += 5000)
-		assert_true(guard_ping(&guard, t, true, 5000));
+		assert_true(floodlimit_ping(&guard, t, true, 5000));
 	/* without streams the same is too much */
-	guard_init(&guard, 0);
+	floodlimit_init(&guard, 0);
 	for (int i = 0; i < 3; i++)
-		assert_true(guard_ping(&guard, i * 5000, false, 5000));
-	assert_false(guard_ping(&guard, 15000, false, 5000));
+		assert_true(floodlimit_ping(&guard, i * 5000, false, 5000));
+	assert_false(floodlimit_ping(&guard, 15000, false, 5000));
 }
 
 /* ---- streams ---- */
@@ -1671,7 +1671,7 @@ test_stream_echo(void **state)
 	assert_status(call, 200, 0, "");
 	assert_int_equal(call->header_frames, 2);
 	/* the connection serves on */
-	assert_answer(call_simple("Eok", NULL, 0), "Eok");
+	assert_response(call_simple("Eok", NULL, 0), "Eok");
 }
 
 static void
@@ -1878,7 +1878,7 @@ test_stream_shutdown(void **state)
 	/* what will end is waited for */
 	double_finish(doubled.pending[0]);
 	pump();
-	assert_answer(unary, "Pwait");
+	assert_response(unary, "Pwait");
 	assert_true(grpc_session_is_over(server));
 }
 
@@ -2031,7 +2031,7 @@ test_web_large(void **state)
 }
 
 static void
-test_web_early_answer(void **state)
+test_web_early_response(void **state)
 {
 	uint8_t    *body = mcx_alloc0(mcx, 20 * 1024 * 1024);
 	Call	   *call = web_call("/early", body, 3 * 1024 * 1024, false);
@@ -2052,13 +2052,13 @@ test_web_stream(void **state)
 
 	assert_int_equal(call->http_status, 200);
 	assert_int_equal(x->body.len, 3);
-	x->carrier->ops->write(x->carrier, BYTES_LITERAL("abc"));
-	assert_int_equal(x->carrier->ops->backlog(x->carrier), 3);
+	x->transport->ops->write(x->transport, BYTES_LITERAL("abc"));
+	assert_int_equal(x->transport->ops->backlog(x->transport), 3);
 	pump();
 	assert_int_equal(call->in.len, 3);
-	assert_int_equal(x->carrier->ops->backlog(x->carrier), 0);
+	assert_int_equal(x->transport->ops->backlog(x->transport), 0);
 	assert_true(handled.turns > 0);
-	x->carrier->ops->end(x->carrier);
+	x->transport->ops->end(x->transport);
 	pump();
 	assert_int_equal(call->in.len, 3);
 }
@@ -2072,7 +2072,7 @@ test_web_body_waits(void **state)
 	call = web_call("/x", "hello", 5, false);
 	assert_int_equal(handled.last->body.len, 0);
 	handled.wants_no_body = false;
-	handled.last->carrier->ops->wake(handled.last->carrier);
+	handled.last->transport->ops->wake(handled.last->transport);
 	pump();
 	assert_web(call, 200, "hello", 5);
 }
@@ -2087,7 +2087,7 @@ test_web_reset_and_abort(void **state)
 	pump();
 	assert_int_equal(handled.alive, 0);
 	call = web_call("/stream", "", 0, false);
-	handled.last->carrier->ops->abort(handled.last->carrier);
+	handled.last->transport->ops->abort(handled.last->transport);
 	pump();
 	assert_true(call->is_closed);
 	assert_int_equal(call->close_code, NGHTTP2_INTERNAL_ERROR);
@@ -2143,7 +2143,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		WEB_TEST(test_web_echo),
 		WEB_TEST(test_web_large),
-		WEB_TEST(test_web_early_answer),
+		WEB_TEST(test_web_early_response),
 		WEB_TEST(test_web_stream),
 		WEB_TEST(test_web_body_waits),
 		WEB_TEST(test_web_reset_and_abort),
@@ -2179,7 +2179,7 @@ main(void)
 		TEST(test_shutdown_without_ack),
 		TEST(test_shutdown_races_request),
 		TEST(test_ping_strikes),
-		TEST(test_ping_with_answers),
+		TEST(test_ping_with_responses),
 		TEST(test_ping_interval_with_stream),
 		TEST(test_rapid_reset),
 		TEST(test_settings_flood),
@@ -2191,12 +2191,12 @@ main(void)
 		TEST(test_not_http2),
 		TEST(test_unread_refusals),
 		TEST(test_many_streams),
-		TEST(test_large_answer),
+		TEST(test_large_response),
 		TEST(test_large_messages),
 		TEST(test_reservation_is_passed_on),
-		TEST(test_unread_answers),
+		TEST(test_unread_responses),
 		TEST(test_closed_window),
-		TEST(test_unread_answers_of_running),
+		TEST(test_unread_responses_of_running),
 		TEST(test_side_by_side),
 		TEST(test_crowded_window),
 		TEST(test_crowd_comes),

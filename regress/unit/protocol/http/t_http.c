@@ -153,7 +153,7 @@ test_pipelining_is_bounded(void **state UNUSED)
 
 /* no request begins while 64 MB of the answers before it wait for the client */
 static void
-test_unread_answers_hold_requests(void **state UNUSED)
+test_unread_responses_hold_requests(void **state UNUSED)
 {
 	size_t		size = OUTBOX_MAX_BYTES / 2;
 	char	   *body = xcalloc(1, size);
@@ -197,8 +197,8 @@ test_http10(void **state UNUSED)
 {
 	assert_string_equal(ask("GET /stream HTTP/1.0\r\n\r\n"),
 						"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n");
-	handled.last->carrier->ops->write(handled.last->carrier, BYTES_LITERAL("abc"));
-	handled.last->carrier->ops->end(handled.last->carrier);
+	handled.last->transport->ops->write(handled.last->transport, BYTES_LITERAL("abc"));
+	handled.last->transport->ops->end(handled.last->transport);
 	assert_string_equal(pull(), "abc");
 	assert_true(http_session_is_over(session));
 }
@@ -207,12 +207,12 @@ static void
 test_stream(void **state UNUSED)
 {
 	assert_string_equal(ask(GET("/stream")), "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n");
-	handled.last->carrier->ops->write(handled.last->carrier, BYTES_LITERAL("0123456789abcdef"));
-	assert_int_equal(handled.last->carrier->ops->backlog(handled.last->carrier), 22);
+	handled.last->transport->ops->write(handled.last->transport, BYTES_LITERAL("0123456789abcdef"));
+	assert_int_equal(handled.last->transport->ops->backlog(handled.last->transport), 22);
 	assert_string_equal(pull(), "10\r\n0123456789abcdef\r\n");
-	assert_int_equal(handled.last->carrier->ops->backlog(handled.last->carrier), 0);
+	assert_int_equal(handled.last->transport->ops->backlog(handled.last->transport), 0);
 	assert_true(handled.turns > 0);
-	handled.last->carrier->ops->end(handled.last->carrier);
+	handled.last->transport->ops->end(handled.last->transport);
 	assert_string_equal(pull(), "0\r\n\r\n");
 	assert_string_equal(ask(GET("/")), OK("0", ""));
 }
@@ -222,8 +222,8 @@ static void
 test_abort(void **state UNUSED)
 {
 	ask(GET("/stream"));
-	handled.last->carrier->ops->write(handled.last->carrier, BYTES_LITERAL("a"));
-	handled.last->carrier->ops->abort(handled.last->carrier);
+	handled.last->transport->ops->write(handled.last->transport, BYTES_LITERAL("a"));
+	handled.last->transport->ops->abort(handled.last->transport);
 	assert_string_equal(pull(), "1\r\na\r\n");
 	assert_true(http_session_is_over(session));
 }
@@ -244,7 +244,7 @@ test_continue(void **state UNUSED)
 
 /* answered early: a small rest of the body is read, a large one is not */
 static void
-test_early_answer(void **state UNUSED)
+test_early_response(void **state UNUSED)
 {
 	static char zeros[100000];
 
@@ -539,13 +539,13 @@ main(void)
 		SESSION_TEST(test_one_byte_at_a_time),
 		SESSION_TEST(test_pipelining),
 		SESSION_TEST(test_pipelining_is_bounded),
-		SESSION_TEST(test_unread_answers_hold_requests),
+		SESSION_TEST(test_unread_responses_hold_requests),
 		SESSION_TEST(test_close),
 		SESSION_TEST(test_http10),
 		SESSION_TEST(test_stream),
 		SESSION_TEST(test_abort),
 		SESSION_TEST(test_continue),
-		SESSION_TEST(test_early_answer),
+		SESSION_TEST(test_early_response),
 		SESSION_TEST(test_handler_takes_no_body),
 		SESSION_TEST(test_shutdown),
 		SESSION_TEST(test_shutdown_ends_streams),

@@ -91,14 +91,14 @@ convert(const ProtobufCMessageDescriptor *type, Bytes text, Buf *out)
 			buf_printf(out, "error: %s", split.why);
 			break;
 		case JSONSPLIT_VALUE:
-			if (!json_to_wire(type, buf_bytes(&split.value), &wire, error,
+			if (!jsonin_to_wire(type, buf_bytes(&split.value), &wire, error,
 							  sizeof(error)))
 				buf_printf(out, "error: %s", error);
 			else if (decode_message(type, buf_bytes(&wire), mcx, &message,
 									&why) != ERR_NONE)
 				buf_printf(out, "undecodable: %s", why);
 			else
-				assert_true(json_from_wire(type, buf_bytes(&wire), out));
+				assert_true(jsonout_from_wire(type, buf_bytes(&wire), out));
 			break;
 	}
 	jsonsplit_free(&split);
@@ -289,10 +289,10 @@ test_depth(void **state UNUSED)
 	jsonsplit_init(&split, MAX_BYTES, MAX_VALUES);
 	input = cursor_make(buf_bytes(&text));
 	assert_int_equal(jsonsplit_feed(&split, &input), JSONSPLIT_VALUE);
-	assert_true(json_to_wire(&etcdserverpb__txn_request__descriptor,
+	assert_true(jsonin_to_wire(&etcdserverpb__txn_request__descriptor,
 							 buf_bytes(&split.value), &wire, error,
 							 sizeof(error)));
-	assert_true(json_from_wire(&etcdserverpb__txn_request__descriptor,
+	assert_true(jsonout_from_wire(&etcdserverpb__txn_request__descriptor,
 							   buf_bytes(&wire), &back));
 	assert_true(bytes_equal(buf_bytes(&text), buf_bytes(&back)));
 	jsonsplit_free(&split);
@@ -321,9 +321,9 @@ test_base64(void **state UNUSED)
 		buf_init(&again, NULL);
 		buf_put_u8(&wire, 0x0a);
 		buf_put_bytes(&wire, bytes_make(key, len));
-		assert_true(json_from_wire(&etcdserverpb__put_request__descriptor,
+		assert_true(jsonout_from_wire(&etcdserverpb__put_request__descriptor,
 								   buf_bytes(&wire), &json));
-		assert_true(json_to_wire(&etcdserverpb__put_request__descriptor,
+		assert_true(jsonin_to_wire(&etcdserverpb__put_request__descriptor,
 								 buf_bytes(&json), &again, error,
 								 sizeof(error)));
 		assert_true(bytes_equal(buf_bytes(&wire), buf_bytes(&again)));
@@ -352,7 +352,7 @@ test_bad_wire(void **state UNUSED)
 
 	buf_init(&out, NULL);
 	for (size_t i = 0; i < lengthof(bad); i++)
-		assert_false(json_from_wire(&etcdserverpb__put_request__descriptor,
+		assert_false(jsonout_from_wire(&etcdserverpb__put_request__descriptor,
 									bytes_make(bad[i].wire, bad[i].len), &out));
 	buf_free(&out);
 }
@@ -366,16 +366,16 @@ test_wire_oddities(void **state UNUSED)
 	Buf			out;
 
 	buf_init(&out, NULL);
-	assert_true(json_from_wire(&etcdserverpb__put_request__descriptor,
+	assert_true(jsonout_from_wire(&etcdserverpb__put_request__descriptor,
 							   BYTES_LITERAL(put), &out));
 	assert_true(bytes_equal_cstr(buf_bytes(&out), "{\"lease\":\"6\"}"));
 	out.len = 0;
-	assert_true(json_from_wire(&etcdserverpb__watch_request__descriptor,
+	assert_true(jsonout_from_wire(&etcdserverpb__watch_request__descriptor,
 							   bytes_make(watch, 6), &out));
 	assert_true(bytes_equal_cstr(buf_bytes(&out),
 								 "{\"create_request\":{\"filters\":[\"NOPUT\",\"NODELETE\"]}}"));
 	out.len = 0;
-	json_put_string(&out, BYTES_LITERAL("a\xff\"\xe2\x82\xac\xc0"));
+	jsontext_put_string(&out, BYTES_LITERAL("a\xff\"\xe2\x82\xac\xc0"));
 	assert_true(bytes_equal_cstr(buf_bytes(&out),
 								 "\"a\xef\xbf\xbd\\\"\xe2\x82\xac\xef\xbf\xbd\""));
 	buf_free(&out);
@@ -395,7 +395,7 @@ main(int argc, char **argv)
 		cmocka_unit_test(test_wire_oddities),
 	};
 
-	json_init();
+	jsonin_init();
 	if (argc > 1)
 	{
 		FILE	   *file = fopen(argv[1], "w");

@@ -355,7 +355,7 @@ expect_failure(unsigned code)
 static void
 write_message(const char *text)
 {
-	handled.last->carrier->ops->write(handled.last->carrier, bytes_from_cstr(text));
+	handled.last->transport->ops->write(handled.last->transport, bytes_from_cstr(text));
 }
 
 static void
@@ -377,7 +377,7 @@ test_messages(void **state UNUSED)
 
 /* answered before the client closes, as every unary call is */
 static void
-test_answer_closes(void **state UNUSED)
+test_response_closes(void **state UNUSED)
 {
 	open_one();
 	SEND(FIN | TEXT, "hello");
@@ -397,7 +397,7 @@ test_answer_closes(void **state UNUSED)
 }
 
 static void
-test_answer_and_no_close_from_client(void **state UNUSED)
+test_response_and_no_close_from_client(void **state UNUSED)
 {
 	int64_t		limit_ms;
 
@@ -437,7 +437,7 @@ test_client_closes_without_code(void **state UNUSED)
 
 /* an answer that does not end is not waited for for ever */
 static void
-test_client_closes_and_answer_lasts(void **state UNUSED)
+test_client_closes_and_response_lasts(void **state UNUSED)
 {
 	int64_t		limit_ms;
 
@@ -461,7 +461,7 @@ static void
 test_abort(void **state UNUSED)
 {
 	open_one();
-	handled.last->carrier->ops->abort(handled.last->carrier);
+	handled.last->transport->ops->abort(handled.last->transport);
 	EXPECT(FIN | CLOSE, "\x03\xf3");
 }
 
@@ -515,7 +515,7 @@ test_one_byte_at_a_time(void **state UNUSED)
 }
 
 static void
-test_sizes_of_answers(void **state UNUSED)
+test_sizes_of_responses(void **state UNUSED)
 {
 	static const size_t sizes[] = {0, 125, 126, 65535, 65536, 300000};
 	static char text[300000];
@@ -526,13 +526,13 @@ test_sizes_of_answers(void **state UNUSED)
 	buf_init(&got, NULL);
 	for (size_t i = 0; i < lengthof(sizes); i++)
 	{
-		HttpCarrier *carrier = handled.last->carrier;
+		HttpTransport *transport = handled.last->transport;
 
-		carrier->ops->write(carrier, bytes_make(text, sizes[i]));
-		assert_true(carrier->ops->backlog(carrier) >= sizes[i]);
+		transport->ops->write(transport, bytes_make(text, sizes[i]));
+		assert_true(transport->ops->backlog(transport) >= sizes[i]);
 		assert_int_equal(next_frame(&got), FIN | TEXT);
 		assert_int_equal(got.len, sizes[i]);
-		assert_int_equal(carrier->ops->backlog(carrier), 0);
+		assert_int_equal(transport->ops->backlog(transport), 0);
 	}
 	buf_free(&got);
 }
@@ -619,7 +619,7 @@ test_protocol_errors(void **state UNUSED)
 }
 
 static void
-test_sound_text(void **state UNUSED)
+test_valid_text(void **state UNUSED)
 {
 	/* the first and the last of each length, and those beside the surrogates */
 	static const char text[] = "\x01\x7f\xc2\x80\xdf\xbf\xe0\xa0\x80\xed\x9f\xbf\xee\x80\x80\xef\xbf\xbf"
@@ -707,7 +707,7 @@ test_ping_flood(void **state UNUSED)
 		assert_true(++sent < 10000);
 		send_frame(FIN | PING, bytes_make(payload, sizeof(payload)));
 	}
-	assert_true(handled.last->carrier->ops->backlog(handled.last->carrier) < 70 * 1024);
+	assert_true(handled.last->transport->ops->backlog(handled.last->transport) < 70 * 1024);
 	while ((out = http_session_pull(session)).len > 0)
 	{
 		assert_true(out.len < 70 * 1024);
@@ -820,17 +820,17 @@ main(void)
 		SESSION_TEST(test_refused_by_handler),
 		cmocka_unit_test(test_bad_handshakes),
 		SESSION_TEST(test_messages),
-		SESSION_TEST(test_answer_closes),
-		SESSION_TEST(test_answer_and_no_close_from_client),
+		SESSION_TEST(test_response_closes),
+		SESSION_TEST(test_response_and_no_close_from_client),
 		SESSION_TEST(test_client_closes),
 		SESSION_TEST(test_client_closes_without_code),
-		SESSION_TEST(test_client_closes_and_answer_lasts),
+		SESSION_TEST(test_client_closes_and_response_lasts),
 		SESSION_TEST(test_abort),
 		SESSION_TEST(test_fragments),
 		SESSION_TEST(test_one_byte_at_a_time),
-		SESSION_TEST(test_sizes_of_answers),
+		SESSION_TEST(test_sizes_of_responses),
 		cmocka_unit_test(test_protocol_errors),
-		SESSION_TEST(test_sound_text),
+		SESSION_TEST(test_valid_text),
 		SESSION_TEST(test_size_of_message),
 		SESSION_TEST(test_handler_takes_no_body),
 		SESSION_TEST(test_ping_flood),

@@ -25,7 +25,7 @@
 
 static MemContext *scratch;
 static Digest last;
-static int	questions_left;
+static int	requests_left;
 
 static bool
 always(void)
@@ -123,7 +123,7 @@ change_rights(void)
 
 	store_draft()->auth_enabled = true;
 	assert_int_equal(changed(), T(AUTH));
-	login_add(&(LoginChange) {.draft = store_draft(),.index = 5,.on_row = ignore_row}, &login, false);
+	simpletoken_add(&(LoginChange) {.draft = store_draft(),.index = 5,.on_row = ignore_row}, &login, false);
 	assert_int_equal(changed(), T(LOGINS));
 }
 
@@ -178,7 +178,7 @@ test_removal_does_not_count(void **state)
 static bool
 for_a_while(void)
 {
-	return --questions_left > 0;
+	return --requests_left > 0;
 }
 
 static void
@@ -186,9 +186,9 @@ test_giving_up(void **state)
 {
 	for (int i = 0; i < 10000; i++)
 		set(B("k"), B("v"));
-	questions_left = 2;
+	requests_left = 2;
 	assert_false(digest_compute(store_draft(), for_a_while, &last));
-	assert_int_equal(questions_left, 0);
+	assert_int_equal(requests_left, 0);
 }
 
 int

@@ -69,7 +69,7 @@ test_verdicts(void **state)
 	static const struct
 	{
 		const char *cluster;
-		Verdict		verdict;
+		CheckResult		verdict;
 		const char *standings;
 	}			cases[] = {
 		{"a-", VERDICT_OPEN, "?-"},

@@ -51,7 +51,7 @@ static Buf	received;
 static uint8_t pattern[5 * MB];
 
 RaftStatus *
-store_raft_status(void)
+raftstatus_get(void)
 {
 	return &status;
 }
@@ -81,10 +81,10 @@ on_call(PeerCall *call, uint64_t from)
 	Buf			frame;
 
 	buf_init(&frame, NULL);
-	while (peer_call_receive(call, &frame))
+	while (peercall_receive(call, &frame))
 	{
 		buf_put_u8(&frame, (uint8_t) from);
-		peer_call_send(call, buf_bytes(&frame));
+		peercall_send(call, buf_bytes(&frame));
 	}
 	buf_free(&frame);
 }
@@ -340,24 +340,24 @@ calls_are_answered_until_the_stop(void **state)
 	PeerCall   *call;
 
 	start(1, "unixs", "30000");
-	assert_null(peer_call_open(bytes_from_cstr(urls[1]), 0xc2, 2, LIMIT_MS, error, sizeof(error)));
+	assert_null(peercall_open(bytes_from_cstr(urls[1]), 0xc2, 2, LIMIT_MS, error, sizeof(error)));
 	assert_non_null(strstr(error, "cluster ID mismatch"));
-	call = peer_call_open(bytes_from_cstr(urls[1]), CLUSTER, 2, LIMIT_MS, error, sizeof(error));
+	call = peercall_open(bytes_from_cstr(urls[1]), CLUSTER, 2, LIMIT_MS, error, sizeof(error));
 	assert_non_null(call);
-	assert_true(peer_call_send(call, bytes_make(pattern, MB)));
-	assert_true(peer_call_receive(call, &received));
+	assert_true(peercall_send(call, bytes_make(pattern, MB)));
+	assert_true(peercall_receive(call, &received));
 	assert_int_equal(received.len, MB + 1);
 	assert_int_equal(received.data[MB], 2);
 	peer_stop();
-	assert_false(peer_call_receive(call, &received));
-	peer_call_close(call);
+	assert_false(peercall_receive(call, &received));
+	peercall_close(call);
 }
 
 static void
 other_hosts_must_be_authenticated(void **state)
 {
 	init(1, "unix", "30000");
-	assert_null(peer_call_open(BYTES_LITERAL("https://192.0.2.1:1"), 0, 0, 1, error, sizeof(error)));
+	assert_null(peercall_open(BYTES_LITERAL("https://192.0.2.1:1"), 0, 0, 1, error, sizeof(error)));
 	assert_non_null(strstr(error, "peer_allow_unauthenticated"));
 	set("listen_peer_urls", "http://localhost:0,https://0.0.0.0:0");
 	assert_false(peer_start(true, error, sizeof(error)));

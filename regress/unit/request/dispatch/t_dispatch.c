@@ -353,9 +353,9 @@ answers_without_asking(Request *req)
 static ReqResult
 hashes_without_asking(Request *req)
 {
-	Inquiry		inquiry = {.kind = INQUIRY_HASH,.secret = BYTES_LITERAL("x")};
+	AuthRequest		authreq = {.kind = AUTHREQ_HASH,.secret = BYTES_LITERAL("x")};
 
-	return request_consult(req, &inquiry, NULL);
+	return request_call_service(req, &authreq, NULL);
 }
 
 static ReqResult
@@ -418,7 +418,7 @@ asks_for_nothing(Request *req)
 	AccessList	access;
 	ErrCode		error;
 
-	access_init(&access, req->mcx);
+	required_init(&access, req->mcx);
 	error = request_authorize(req, &world.version, &access);
 	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);
 }
@@ -772,7 +772,7 @@ failed_proposal_fails_the_write(void **state)
 }
 
 static void
-failed_range_leaves_no_half_answer(void **state)
+failed_range_leaves_no_half_response(void **state)
 {
 	world.range_error = ERR_COMPACTED;
 	send_range(NULL, "k", false);
@@ -1177,8 +1177,8 @@ stream_message(Request *req, const void *message)
 		case 4:
 			return request_fail(req, ERR_PERMISSION_DENIED);
 		case 5:
-			access_init(&access, request_scratch(req));
-			access_add(&access, NEED_IDENTITY);
+			required_init(&access, request_scratch(req));
+			required_add(&access, NEED_IDENTITY);
 			seen.authorized = request_authorize(req, &world.version, &access);
 			return REQ_PENDING;
 		case 6:
@@ -1379,8 +1379,8 @@ stream_asks_again_who_it_is(void **state)
 
 /* ---- who sends the request ---- */
 
-static const Verdict alice = {.identity = {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("alice"),.cred_rev = 1}};
-static const Verdict bad_token = {.error = ERR_INVALID_AUTH_TOKEN};
+static const AuthReply alice = {.identity = {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("alice"),.cred_rev = 1}};
+static const AuthReply bad_token = {.error = ERR_INVALID_AUTH_TOKEN};
 
 static void
 handler_waits_for_the_identity(void **state)
@@ -1388,8 +1388,8 @@ handler_waits_for_the_identity(void **state)
 	world.version.auth_enabled = true;
 	send_put("opaque", "alice/a");
 	assert_int_equal(world.ninquiries, 1);
-	assert_int_equal(world.inquiry.kind, INQUIRY_TOKEN);
-	assert_true(bytes_equal_cstr(world.inquiry.secret, "opaque"));
+	assert_int_equal(world.authreq.kind, AUTHREQ_TOKEN);
+	assert_true(bytes_equal_cstr(world.authreq.secret, "opaque"));
 	assert_int_equal(world.req->state, REQ_IDENTIFYING);
 	assert_int_equal(world.nauthorized, 0);
 	assert_int_equal(requests_outstanding(), 1);
@@ -1613,7 +1613,7 @@ main(void)
 		TEST(right_is_judged_after_the_point),
 		TEST(failed_barrier_fails_the_read),
 		TEST(failed_proposal_fails_the_write),
-		TEST(failed_range_leaves_no_half_answer),
+		TEST(failed_range_leaves_no_half_response),
 		TEST(full_ring_is_waited_for),
 		TEST(gone_while_waiting_for_room),
 		TEST(congestion_stops_the_input),

@@ -398,7 +398,7 @@ assert_refused(const LogOp *op, ErrCode want)
 /* ---- tests: answers ---- */
 
 static void
-test_put_answers(void **state)
+test_put_responses(void **state)
 {
 	LogOp		op = put_by(admin(), "k", "one");
 	Etcdserverpb__PutResponse *r;
@@ -433,7 +433,7 @@ test_put_answers(void **state)
 }
 
 static void
-test_delete_and_txn_answers(void **state)
+test_delete_and_txn_responses(void **state)
 {
 	LogOp		op = {.kind = LOGOP_DELETE};
 	CompareOp	compare = {.range = keyrange_make(B("a"), BYTES_EMPTY),
@@ -769,7 +769,7 @@ test_authenticate(void **state)
 
 	make_login(&login, "alice", identity_of("alice").cred_rev);
 	assert_int_equal(run(&login.op), ERR_NONE);
-	assert_true(bytes_equal(login_find(store_draft(), last_index)->owner.user, B("alice")));
+	assert_true(bytes_equal(simpletoken_find(store_draft(), last_index)->owner.user, B("alice")));
 
 	/* password checked, then changed, then the login committed */
 	make_login(&login, "alice", identity_of("alice").cred_rev);
@@ -799,10 +799,10 @@ test_replayed_logins_are_inherited(void **state)
 	assert_int_equal(last_index, 7);
 	make_login(&login, "alice", identity_of("alice").cred_rev);
 	assert_int_equal(run(&login.op), ERR_NONE);
-	assert_true(login_find(store_draft(), last_index)->is_inherited);
+	assert_true(simpletoken_find(store_draft(), last_index)->is_inherited);
 	make_login(&login, "alice", identity_of("alice").cred_rev);
 	assert_int_equal(run(&login.op), ERR_NONE);
-	assert_false(login_find(store_draft(), last_index)->is_inherited);
+	assert_false(simpletoken_find(store_draft(), last_index)->is_inherited);
 	world_close();
 }
 
@@ -1226,8 +1226,8 @@ main(void)
 {
 #define WITH_WORLD(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		WITH_WORLD(test_put_answers),
-		WITH_WORLD(test_delete_and_txn_answers),
+		WITH_WORLD(test_put_responses),
+		WITH_WORLD(test_delete_and_txn_responses),
 		WITH_WORLD(test_rows),
 		WITH_WORLD(test_barrier),
 		WITH_WORLD(test_skips_what_is_applied),

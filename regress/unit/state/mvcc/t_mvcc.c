@@ -792,7 +792,7 @@ step_write(void)
 {
 	KvOp		op = {.kind = (KvOpKind) (2 + rnd(3))};
 	StoreVersion before = *store_draft();
-	bool		wants_answer = rnd(5) > 0;
+	bool		wants_response = rnd(5) > 0;
 	bool		succeeded = false;
 	uint32_t	sub = 0;
 	ErrCode		want = ERR_NONE;
@@ -801,7 +801,7 @@ step_write(void)
 	Buf			out;
 	Buf			got_text;
 	Buf			want_text;
-	Buf		   *answer = wants_answer ? &out : NULL;
+	Buf		   *answer = wants_response ? &out : NULL;
 
 	buf_init(&out, scratch);
 	buf_init(&got_text, scratch);
@@ -847,7 +847,7 @@ step_write(void)
 	assert_int_equal(w.counts.puts, model.counts.puts);
 	assert_int_equal(w.counts.deletes, model.counts.deletes);
 	assert_int_equal(w.counts.ranges, model.counts.ranges);
-	if (!wants_answer)
+	if (!wants_response)
 		return;
 	if (op.kind == KVOP_PUT)
 		decode_put(&out, &got_text);
@@ -1087,7 +1087,7 @@ check_live_keys(const StoreVersion *v)
 	for (const CowItem *item = cowtree_seek(&v->keys, &cursor, BYTES_EMPTY);
 		 item != NULL; item = cowtree_next(&cursor))
 		n += !kvversion_is_tombstone((const KvVersion *) item);
-	assert_int_equal(cowtree_living(&v->keys), n);
+	assert_int_equal(cowtree_live(&v->keys), n);
 }
 
 /* the last version that a reader holds, for a while */
@@ -1946,7 +1946,7 @@ test_serializable(void **state)
 
 /* many nested levels and answers of more than 127 and 16383 bytes */
 static void
-test_long_answers(void **state)
+test_long_responses(void **state)
 {
 	enum
 	{
@@ -2218,7 +2218,7 @@ main(void)
 		cmocka_unit_test_setup_teardown(test_limit_after_sort, setup,
 										teardown),
 		cmocka_unit_test_setup_teardown(test_serializable, setup, teardown),
-		cmocka_unit_test_setup_teardown(test_long_answers, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_long_responses, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_log_grows_and_is_trimmed, setup,
 										teardown),
 		cmocka_unit_test_setup_teardown(test_gate_holds_history, setup,

@@ -256,7 +256,7 @@ world_close(void)
 	for (int i = 0; i < MAX_WATCHES; i++)
 		watch_stop(&watches[i].watch);
 	confirm_all();
-	assert_int_equal(store_raft_status()->watch_ranges, 0);
+	assert_int_equal(raftstatus_get()->watch_ranges, 0);
 	assert_null(registry_check());
 	registry_fini();
 	watch_forget_all();
@@ -671,12 +671,12 @@ test_too_many_ranges_become_all(void **state)
 	}
 	confirm_all();
 	/* a few records carry them all */
-	assert_int_equal(store_raft_status()->watch_ranges, 20000);
+	assert_int_equal(raftstatus_get()->watch_ranges, 20000);
 	assert_true(nsubmissions < 200);
 	for (int i = 0; i < 20000; i++)
 		watch_stop(&many[i]);
 	confirm_all();
-	assert_int_equal(store_raft_status()->watch_ranges, 0);
+	assert_int_equal(raftstatus_get()->watch_ranges, 0);
 
 	/* the worker does not keep more than so many for one backend */
 	buf_init(&ops, NULL);
@@ -690,20 +690,20 @@ test_too_many_ranges_become_all(void **state)
 		registry_put_op(&ops, REGISTRY_ADD, &range);
 	}
 	assert_true(registry_take(2, 9, buf_bytes(&ops)));
-	assert_int_equal(store_raft_status()->watch_ranges, 1);
+	assert_int_equal(raftstatus_get()->watch_ranges, 1);
 	ops.len = 0;
 	registry_put_op(&ops, REGISTRY_REMOVE, &all);
 	assert_true(registry_take(2, 9, buf_bytes(&ops)));
-	assert_int_equal(store_raft_status()->watch_ranges, 1);
+	assert_int_equal(raftstatus_get()->watch_ranges, 1);
 	/* its successor begins with nothing */
 	assert_true(registry_take(2, 11, BYTES_EMPTY));
-	assert_int_equal(store_raft_status()->watch_ranges, 0);
+	assert_int_equal(raftstatus_get()->watch_ranges, 0);
 	/* nonsense */
 	assert_false(registry_take(2, 11, B("\x09")));
 	assert_false(registry_take(2, 11, B("\x01\x07")));
 	assert_false(registry_take(2, 11, B("\x01\x00\x05" "ab")));
 	assert_false(registry_take(2, 11, B("\x01\x01\x01" "b\x01" "a")));
-	assert_int_equal(store_raft_status()->watch_ranges, 0);
+	assert_int_equal(raftstatus_get()->watch_ranges, 0);
 	buf_free(&ops);
 	world_close();
 }
@@ -721,14 +721,14 @@ test_sweep(void **state)
 	generations[3] = 3;
 	assert_true(registry_take(3, 3, buf_bytes(&ops)));
 	registry_sweep();
-	assert_int_equal(store_raft_status()->watch_ranges, 1);
+	assert_int_equal(raftstatus_get()->watch_ranges, 1);
 	generations[3] = 4;
-	for (int i = 0; i < 150 && store_raft_status()->watch_ranges > 0; i++)
+	for (int i = 0; i < 150 && raftstatus_get()->watch_ranges > 0; i++)
 	{
 		registry_sweep();
 		nanosleep(&(struct timespec) {.tv_nsec = 10000000}, NULL);
 	}
-	assert_int_equal(store_raft_status()->watch_ranges, 0);
+	assert_int_equal(raftstatus_get()->watch_ranges, 0);
 	buf_free(&ops);
 	world_close();
 }
@@ -800,7 +800,7 @@ test_overlapping_ranges_become_all(void **state)
 		slots[2].watch_from = slots[3].watch_from = 0;
 		write_many(0, 1);
 		registry_notify(store_draft());
-		assert_int_equal(store_raft_status()->watch_ranges, i == 0 ? 1001 : 2);
+		assert_int_equal(raftstatus_get()->watch_ranges, i == 0 ? 1001 : 2);
 		assert_int_equal(slots[2].watch_from, position + 1);
 		assert_int_equal(slots[3].watch_from, position + 1);
 	}

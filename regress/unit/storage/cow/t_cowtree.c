@@ -186,7 +186,7 @@ model_at(const Model *m, int64_t at)
 
 /* the first living item from a place on */
 static int64_t
-model_living_from(const Model *m, int64_t at)
+model_live_from(const Model *m, int64_t at)
 {
 	while (at < m->n && m->items[at]->item.is_tombstone)
 		at++;
@@ -195,7 +195,7 @@ model_living_from(const Model *m, int64_t at)
 
 /* how many live before a place */
 static uint64_t
-model_count_living(const Model *m, int64_t end)
+model_count_live(const Model *m, int64_t end)
 {
 	uint64_t	n = 0;
 
@@ -275,23 +275,23 @@ step_look(const CowTree *t, const Model *m, Bytes key)
 
 /* the same over living items: some steps, and their number */
 static void
-step_look_living(const CowTree *t, const Model *m, Bytes key)
+step_look_live(const CowTree *t, const Model *m, Bytes key)
 {
 	bool		is_equal;
 	int64_t		first = model_find(m, key, &is_equal);
-	int64_t		at = model_living_from(m, first);
+	int64_t		at = model_live_from(m, first);
 	CowCursor	cursor;
 
-	assert_int_equal(cowtree_living_below(t, key),
-					 model_count_living(m, first));
-	assert_ptr_equal(cowtree_seek_living(t, &cursor, key), model_at(m, at));
+	assert_int_equal(cowtree_live_below(t, key),
+					 model_count_live(m, first));
+	assert_ptr_equal(cowtree_seek_live(t, &cursor, key), model_at(m, at));
 	for (uint32_t i = next_random(100); i > 0 && at < m->n; i--)
 	{
-		at = model_living_from(m, at + 1);
-		assert_ptr_equal(cowtree_next_living(&cursor), model_at(m, at));
+		at = model_live_from(m, at + 1);
+		assert_ptr_equal(cowtree_next_live(&cursor), model_at(m, at));
 	}
 	if (at >= m->n)
-		assert_null(cowtree_next_living(&cursor));
+		assert_null(cowtree_next_live(&cursor));
 }
 
 static void
@@ -305,7 +305,7 @@ check_whole(const CowTree *t, const Model *m)
 	if (fault != NULL)
 		fail_msg("%s", fault);
 	assert_int_equal(t->nitems, m->n);
-	assert_int_equal(cowtree_living(t), model_count_living(m, m->n));
+	assert_int_equal(cowtree_live(t), model_count_live(m, m->n));
 	for (item = cowtree_seek(t, &cursor, BYTES_EMPTY); item != NULL;
 		 item = cowtree_next(&cursor))
 		assert_ptr_equal(item, model_at(m, n++));
@@ -381,7 +381,7 @@ run_batches(Model *m, Snapshot *snapshots, uint32_t nbatches,
 			if (n % 16 == 0)
 			{
 				step_look(tree(), m, random_key(buf, 3000));
-				step_look_living(tree(), m, random_key(buf, 3000));
+				step_look_live(tree(), m, random_key(buf, 3000));
 			}
 		}
 		check_whole(tree(), m);

@@ -398,7 +398,7 @@ attach_writer(uint32_t arg)
 	store_attach_writer();
 	child_expect(!store_descriptor_is_open(NULL),
 				 "the writer keeps its descriptor");
-	atomic_store(&store_raft_status()->term, 42);
+	atomic_store(&raftstatus_get()->term, 42);
 	store_draft()->kv_revision = 7;
 	store_publish();
 }
@@ -417,10 +417,10 @@ the_writer_shows_to_others(void **state)
 	assert_int_equal(v->keys.nitems, 0);
 	assert_false(v->auth_enabled);
 	store_unpin();
-	assert_false(atomic_load(&store_raft_status()->is_ready));
+	assert_false(atomic_load(&raftstatus_get()->is_ready));
 
 	assert_exit(child_start(attach_writer, 0), CHILD_OK);
-	assert_int_equal(atomic_load(&store_raft_status()->term), 42);
+	assert_int_equal(atomic_load(&raftstatus_get()->term), 42);
 	v = store_pin();
 	assert_int_equal(v->kv_revision, 7);
 	assert_int_equal(v->number, 2);
@@ -429,11 +429,11 @@ the_writer_shows_to_others(void **state)
 	/* the restart after a crash: a new store, nothing of the old one */
 	store_destroy();
 	assert_true(store_create(64 * MB));
-	assert_int_equal(atomic_load(&store_raft_status()->term), 0);
+	assert_int_equal(atomic_load(&raftstatus_get()->term), 0);
 	assert_int_equal(store_pin()->kv_revision, 1);
 	store_unpin();
 	assert_exit(child_start(attach_writer, 0), CHILD_OK);
-	assert_int_equal(atomic_load(&store_raft_status()->term), 42);
+	assert_int_equal(atomic_load(&raftstatus_get()->term), 42);
 }
 
 static void

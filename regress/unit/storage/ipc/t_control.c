@@ -274,7 +274,7 @@ test_reload_generation(void **state)
 static void
 test_subsystems_have_zeroed_memory_of_their_own(void **state)
 {
-	const uint8_t *tokens = control_subsystem(SUBSYSTEM_FRESHNESS);
+	const uint8_t *tokens = control_subsystem(SUBSYSTEM_STALENESS);
 	const uint8_t *dates = control_subsystem(SUBSYSTEM_VALIDITY);
 
 	assert_ptr_equal(tokens, double_memory[0]);

@@ -110,11 +110,11 @@ doze(void)
 }
 
 static MailboxState
-await(MailboxLane lane, Bytes *answer)
+await(MailboxChannel channel, Bytes *answer)
 {
 	MailboxState state;
 
-	while ((state = mailbox_look(lane, answer)) == MAILBOX_WAITING)
+	while ((state = mailbox_poll(channel, answer)) == MAILBOX_WAITING)
 		doze();
 	return state;
 }
@@ -125,20 +125,20 @@ await(MailboxLane lane, Bytes *answer)
 static void
 run_service(void)
 {
-	MailboxQuestion question;
+	MailboxRequest request;
 
 	mailbox_serve(LANE);
 	for (;;)
 	{
-		while (mailbox_next(LANE, &question))
+		while (mailbox_next(LANE, &request))
 		{
 			uint8_t		answer[MAILBOX_MAX_BYTES];
 
-			for (size_t i = 0; i < question.text.len; i++)
-				answer[i] = question.text.data[question.text.len - 1 - i];
-			mailbox_answer(LANE, question.slot, question.id,
-						   bytes_make(answer, question.text.len));
-			if (question.text.len == 3)
+			for (size_t i = 0; i < request.text.len; i++)
+				answer[i] = request.text.data[request.text.len - 1 - i];
+			mailbox_reply(LANE, request.slot, request.id,
+						   bytes_make(answer, request.text.len));
+			if (request.text.len == 3)
 				return;
 		}
 		doze();
@@ -149,10 +149,10 @@ run_service(void)
 static void
 run_silent_service(void)
 {
-	MailboxQuestion question;
+	MailboxRequest request;
 
 	mailbox_serve(LANE);
-	while (!mailbox_next(LANE, &question))
+	while (!mailbox_next(LANE, &request))
 		doze();
 	atomic_store(&control_self()->nstreams, 1);
 	for (;;)
@@ -173,13 +173,13 @@ run_ask_often(void)
 
 		memset(text, (int) getpid() & 0x7f, len);
 		text[0] = (uint8_t) i;
-		mailbox_ask(LANE, bytes_make(text, len));
-		CHECK(await(LANE, &answer) == MAILBOX_ANSWERED);
+		mailbox_send(LANE, bytes_make(text, len));
+		CHECK(await(LANE, &answer) == MAILBOX_REPLIED);
 		CHECK(answer.len == len && answer.data[len - 1] == (uint8_t) i);
 		CHECK(memcmp(answer.data, text + 1, len - 1) == 0);
 		mailbox_wipe(LANE);
 		CHECK(answer.data[0] == 0 && answer.data[len - 1] == 0);
-		CHECK(mailbox_look(LANE, &answer) == MAILBOX_WAITING);
+		CHECK(mailbox_poll(LANE, &answer) == MAILBOX_WAITING);
 	}
 }
 
@@ -188,11 +188,11 @@ run_ask_and_lose(void)
 {
 	Bytes		answer;
 
-	mailbox_ask(LANE, bytes_from_cstr("question"));
+	mailbox_send(LANE, bytes_from_cstr("question"));
 	CHECK(await(LANE, &answer) == MAILBOX_LOST);
 	/* the next service answers */
-	mailbox_ask(LANE, bytes_from_cstr("again"));
-	CHECK(await(LANE, &answer) == MAILBOX_ANSWERED);
+	mailbox_send(LANE, bytes_from_cstr("again"));
+	CHECK(await(LANE, &answer) == MAILBOX_REPLIED);
 	CHECK(bytes_equal(answer, bytes_from_cstr("niaga")));
 }
 
@@ -201,14 +201,14 @@ run_ask_end(void)
 {
 	Bytes		answer;
 
-	mailbox_ask(LANE, bytes_from_cstr("end"));
-	CHECK(await(LANE, &answer) == MAILBOX_ANSWERED);
+	mailbox_send(LANE, bytes_from_cstr("end"));
+	CHECK(await(LANE, &answer) == MAILBOX_REPLIED);
 }
 
 static void
 run_ask_and_sleep(void)
 {
-	mailbox_ask(LANE, bytes_from_cstr("nobody hears this"));
+	mailbox_send(LANE, bytes_from_cstr("nobody hears this"));
 	for (;;)
 		pause();
 }
@@ -216,7 +216,7 @@ run_ask_and_sleep(void)
 /* ---- tests ---- */
 
 static void
-test_questions_of_many(void **state)
+test_requests_of_many(void **state)
 {
 	int			service_slot;
 	int			slots[6];
@@ -238,30 +238,30 @@ test_death_of_the_service(void **state)
 	int			slot;
 	int			service_slot;
 	pid_t		service = start(&service_slot, run_silent_service);
-	pid_t		asker = start(&slot, run_ask_and_lose);
+	pid_t		requester = start(&slot, run_ask_and_lose);
 	int64_t		deadline = clock_monotonic_ms() + DEADLINE_MS;
 
 	while (atomic_load(&control_slot(service_slot)->nstreams) == 0)
 		assert_true(clock_monotonic_ms() < deadline);
 	end_now(service, service_slot);
 	service = start(&service_slot, run_service);
-	assert_ends_well(asker, slot);
-	asker = start(&slot, run_ask_end);
-	assert_ends_well(asker, slot);
+	assert_ends_well(requester, slot);
+	requester = start(&slot, run_ask_end);
+	assert_ends_well(requester, slot);
 	assert_ends_well(service, service_slot);
 }
 
 static void
-test_question_waits_for_a_service(void **state)
+test_request_waits_for_a_service(void **state)
 {
 	int			slot;
 	int			service_slot;
-	pid_t		asker = start(&slot, run_ask_end);
+	pid_t		requester = start(&slot, run_ask_end);
 	pid_t		service;
 
 	usleep(20000);
 	service = start(&service_slot, run_service);
-	assert_ends_well(asker, slot);
+	assert_ends_well(requester, slot);
 	assert_ends_well(service, service_slot);
 }
 
@@ -272,25 +272,25 @@ test_death_of_an_asker(void **state)
 	int			slot;
 	int			service_slot;
 	pid_t		service;
-	pid_t		asker = start(&slot, run_ask_and_sleep);
+	pid_t		requester = start(&slot, run_ask_and_sleep);
 
 	usleep(20000);
-	end_now(asker, slot);
+	end_now(requester, slot);
 	service = start(&service_slot, run_service);
 	for (uint32_t i = 0; i < sizes.nslots; i++)
 	{
-		asker = start(&slot, run_ask_often);
-		assert_ends_well(asker, slot);
+		requester = start(&slot, run_ask_often);
+		assert_ends_well(requester, slot);
 	}
-	asker = start(&slot, run_ask_end);
-	assert_ends_well(asker, slot);
+	requester = start(&slot, run_ask_end);
+	assert_ends_well(requester, slot);
 	assert_ends_well(service, service_slot);
 }
 
 static void
 run_ask_and_end(void)
 {
-	mailbox_ask(LANE, BYTES_LITERAL("whose password is this?"));
+	mailbox_send(LANE, BYTES_LITERAL("whose password is this?"));
 }
 
 /* In a child: the test is the service, and the owner of each slot in turn. */
@@ -298,7 +298,7 @@ static void
 run_steal(void)
 {
 	const Bytes secret = BYTES_LITERAL("the token of the victim");
-	MailboxQuestion question;
+	MailboxRequest request;
 	Mailbox    *box;
 	uint64_t	id;
 	int			slot;
@@ -306,16 +306,16 @@ run_steal(void)
 
 	mailbox_serve(LANE);
 	CHECK(waitpid(victim, NULL, 0) == victim);
-	CHECK(mailbox_next(LANE, &question) && question.slot == slot);
+	CHECK(mailbox_next(LANE, &request) && request.slot == slot);
 	control_reap_slot(slot);
 	while (control_claim_slot() != slot)
 		continue;
 
 	/* the successor writes the id of the victim's question */
 	box = &slot_page(slot)->mailboxes[LANE];
-	atomic_store(&box->asked, question.id);
-	mailbox_answer(LANE, slot, question.id, secret);
-	CHECK(atomic_load(&box->answered) != question.id);
+	atomic_store(&box->asked, request.id);
+	mailbox_reply(LANE, slot, request.id, secret);
+	CHECK(atomic_load(&box->answered) != request.id);
 	CHECK(memmem(control_subsystem(SUBSYSTEM_MAILBOXES), mailbox_shmem_size(&sizes),
 				 secret.data, secret.len) == NULL);
 
@@ -324,11 +324,11 @@ run_steal(void)
 	atomic_store(&box->asked, id);
 	/* its bit is set: the answer above found another question */
 	CHECK(mailbox_has_more(LANE));
-	CHECK(!mailbox_next(LANE, &question));
+	CHECK(!mailbox_next(LANE, &request));
 }
 
 static void
-test_answers_are_for_who_asked(void **state)
+test_responses_are_for_who_asked(void **state)
 {
 	int			slot;
 	pid_t		all = start(&slot, run_steal);
@@ -339,20 +339,20 @@ test_answers_are_for_who_asked(void **state)
 static void
 run_ask_too_much(void)
 {
-	static const uint8_t question[MAILBOX_MAX_BYTES + 1];
+	static const uint8_t request[MAILBOX_MAX_BYTES + 1];
 
-	mailbox_ask(LANE, bytes_make(question, sizeof(question)));
+	mailbox_send(LANE, bytes_make(request, sizeof(request)));
 }
 
 /* An exit, and not a failed assertion: the release build has none. */
 static void
-test_question_that_does_not_fit(void **state)
+test_request_that_does_not_fit(void **state)
 {
 	int			slot;
-	pid_t		asker = start(&slot, run_ask_too_much);
+	pid_t		requester = start(&slot, run_ask_too_much);
 	int			status;
 
-	assert_int_equal(waitpid(asker, &status, 0), asker);
+	assert_int_equal(waitpid(requester, &status, 0), requester);
 	assert_true(WIFEXITED(status) && WEXITSTATUS(status) != 0);
 	control_reap_slot(slot);
 }
@@ -362,12 +362,12 @@ main(void)
 {
 #define WITH_AREA(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		WITH_AREA(test_questions_of_many),
+		WITH_AREA(test_requests_of_many),
 		WITH_AREA(test_death_of_the_service),
-		WITH_AREA(test_question_waits_for_a_service),
+		WITH_AREA(test_request_waits_for_a_service),
 		WITH_AREA(test_death_of_an_asker),
-		WITH_AREA(test_answers_are_for_who_asked),
-		WITH_AREA(test_question_that_does_not_fit),
+		WITH_AREA(test_responses_are_for_who_asked),
+		WITH_AREA(test_request_that_does_not_fit),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

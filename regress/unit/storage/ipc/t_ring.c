@@ -539,18 +539,18 @@ test_no_submission_is_overlooked(void **state)
 
 /* ---- records that stay in their ring ---- */
 
-static uint32_t ngate_questions;
+static uint32_t ngate_requests;
 static uint32_t nseen_before;
 static uint64_t put_off_from;
 
 /* Puts off what has this number or a greater one; takes the others singly. */
-static RingGateAnswer
+static RingFilterResult
 gate_by_number(uint32_t slot, const Submission *sub)
 {
-	ngate_questions++;
+	ngate_requests++;
 	nseen_before += sub->was_put_off;
-	return sub->request_id >= put_off_from ? RING_GATE_PUT_OFF :
-		RING_GATE_TAKE_ONE;
+	return sub->request_id >= put_off_from ? RING_FILTER_THROTTLE :
+		RING_FILTER_TAKE_ONE;
 }
 
 static void
@@ -595,14 +595,14 @@ test_gate_puts_off(void **state)
 
 	wait_paused(&a);
 	wait_paused(&b);
-	ring_set_submission_gate(gate_by_number);
+	ring_set_submission_filter(gate_by_number);
 	put_off_from = 2;
-	ngate_questions = 0;
+	ngate_requests = 0;
 	assert_next_submission(&a, 1);
 	assert_next_submission(&b, 1);
 	assert_no_submission();
 	assert_no_submission();
-	assert_int_equal(ngate_questions, 4);
+	assert_int_equal(ngate_requests, 4);
 	assert_int_equal(nseen_before, 0);
 	assert_false(ring_submission_resume(b.slot, &generation, &sub));
 	assert_int_equal(nseen_before, 1);
@@ -614,7 +614,7 @@ test_gate_puts_off(void **state)
 	assert_true(ring_submission_resume(a.slot, &generation, &sub));
 	assert_next_submission(&a, 3);
 	assert_no_submission();
-	ring_set_submission_gate(NULL);
+	ring_set_submission_filter(NULL);
 	let_on(&a);
 	let_on(&b);
 	assert_ended_well(&a);
@@ -646,13 +646,13 @@ test_withdrawn_before_it_was_taken(void **state)
 	Submission	sub;
 
 	wait_paused(&backend);
-	ring_set_submission_gate(gate_by_number);
+	ring_set_submission_filter(gate_by_number);
 	put_off_from = 2;
 	assert_next_submission(&backend, 1);
 	assert_no_submission();
 	let_on(&backend);
 	wait_paused(&backend);
-	ring_set_submission_gate(NULL);
+	ring_set_submission_filter(NULL);
 	assert_true(ring_submission_next(&slot, &generation, &sub));
 	assert_int_equal(sub.request_id, 2);
 	assert_int_equal(sub.kind, SUBMIT_WITHDRAWN);
@@ -805,7 +805,7 @@ test_quiet_backend_stays_at_the_front(void **state)
 	uint8_t    *memory = ring_submission_memory((uint32_t) backend.slot);
 	size_t		npages = 0;
 
-	assert_true(ring_places.submission_bytes / page_size() <= sizeof(resident));
+	assert_true(ring_layout.submission_bytes / page_size() <= sizeof(resident));
 	for (int i = 0; i < 2000; i++)
 	{
 		uint32_t	slot;
@@ -820,9 +820,9 @@ test_quiet_backend_stays_at_the_front(void **state)
 	}
 	wait_paused(&backend);
 	/* 2 MB went through, in the first 64 KB and the record that crosses */
-	assert_int_equal(mincore(memory, ring_places.submission_bytes, resident),
+	assert_int_equal(mincore(memory, ring_layout.submission_bytes, resident),
 					 0);
-	for (size_t i = 0; i < ring_places.submission_bytes / page_size(); i++)
+	for (size_t i = 0; i < ring_layout.submission_bytes / page_size(); i++)
 		npages += resident[i] & 1;
 	assert_in_range(npages, 1, RING_RESTART_BYTES / page_size() + 1);
 	let_on(&backend);
@@ -901,7 +901,7 @@ static void
 run_head_too_far(void)
 {
 	CHECK(ring_submit(SUBMIT_READ, 1, BYTES_EMPTY));
-	atomic_store(&own_control()->head, ring_places.submission_bytes + 16);
+	atomic_store(&own_control()->head, ring_layout.submission_bytes + 16);
 	await_rejection();
 }
 
@@ -1038,7 +1038,7 @@ run_consumed_too_far(void)
 }
 
 static void
-test_broken_position_in_answers(void **state)
+test_broken_position_in_responses(void **state)
 {
 	Backend		broken = start_backend(run_consumed_too_far);
 	size_t		used_before = store_bytes_used();
@@ -1061,7 +1061,7 @@ test_broken_position_in_answers(void **state)
 
 /* more answers than anybody can have asked for */
 static void
-test_unread_answers_are_bounded(void **state)
+test_unread_responses_are_bounded(void **state)
 {
 	Backend		lazy = start_backend(run_single_backend);
 	Completion	answer = answer_to(0);
@@ -1173,7 +1173,7 @@ static void
 run_submit_after_the_worker_looked(void)
 {
 	/* set the bit with nothing to submit: the worker looks, and finds us */
-	atomic_fetch_or(&ring_places.shared->pending[0],
+	atomic_fetch_or(&ring_layout.shared->pending[0],
 					UINT64_C(1) << control_own_slot());
 	pause_here();
 	CHECK(ring_submit(SUBMIT_READ, 5, BYTES_EMPTY));
@@ -1303,7 +1303,7 @@ test_killed_waker_does_not_leave_the_worker_asleep(void **state)
 	assert_int_equal(waitpid(dead.pid, &status, 0), dead.pid);
 	assert_true(WIFSIGNALED(status));
 	/* the flag is gone, and nothing would wake us */
-	assert_int_equal(atomic_load(&ring_places.shared->worker_asleep), 0);
+	assert_int_equal(atomic_load(&ring_layout.shared->worker_asleep), 0);
 	assert_int_equal(poll(&fd, 1, 0), 0);
 	close(dead.go);
 	close(dead.report);
@@ -1505,7 +1505,7 @@ test_kill_nine_at_any_moment(void **state)
 static void
 test_bits_of_no_slot_keep_nobody_awake(void **state)
 {
-	atomic_fetch_or(&ring_places.shared->pending[0], UINT64_C(1) << 63);
+	atomic_fetch_or(&ring_layout.shared->pending[0], UINT64_C(1) << 63);
 	assert_no_submission();
 	assert_all_slots_serve();
 }
@@ -1525,8 +1525,8 @@ main(void)
 		WITH_RINGS(test_quiet_backend_stays_at_the_front),
 		WITH_RINGS(test_busy_backend_does_not_shut_out_others),
 		WITH_RINGS(test_broken_submissions_are_dropped),
-		WITH_RINGS(test_broken_position_in_answers),
-		WITH_RINGS(test_unread_answers_are_bounded),
+		WITH_RINGS(test_broken_position_in_responses),
+		WITH_RINGS(test_unread_responses_are_bounded),
 		WITH_RINGS(test_successor_hears_nothing_of_the_dead),
 		WITH_RINGS(test_entry_for_the_dead_is_passed_over),
 		WITH_RINGS(test_successor_begins_with_an_empty_ring),

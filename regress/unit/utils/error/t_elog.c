@@ -362,7 +362,7 @@ test_fatal_and_panic_end_the_process(void **state UNUSED)
 }
 
 static void
-test_error_table_is_sound(void **state UNUSED)
+test_error_table_is_valid(void **state UNUSED)
 {
 	for (int code = 1; code < ERR_COUNT; code++)
 	{
@@ -394,7 +394,7 @@ main(void)
 		cmocka_unit_test(test_files_are_opened_again),
 		cmocka_unit_test(test_lines_through_the_pipe),
 		cmocka_unit_test(test_fatal_and_panic_end_the_process),
-		cmocka_unit_test(test_error_table_is_sound),
+		cmocka_unit_test(test_error_table_is_valid),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

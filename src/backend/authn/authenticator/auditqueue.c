@@ -38,7 +38,7 @@
 
 typedef struct AuditWork
 {
-	Asker		asker;
+	AuthRequester		requester;
 	bool		is_own;			/* an event of the authenticator: there is no asker */
 	Buf			events;			/* one on each line */
 	uint32_t	next_hook;
@@ -50,17 +50,17 @@ static uint64_t lost_before;	/* events at the last count */
 static bool has_events;			/* since the last report_losses() */
 
 static int64_t report_losses(void);
-static bool complete_all(const Asker *asker, const Inquiry *inquiry, Buf *events);
+static bool complete_all(const AuthRequester *requester, const AuthRequest *authreq, Buf *events);
 static void begin_event(Buf *event);
-static void complete(const Asker *asker, Bytes who, Bytes members, Buf *event);
-static bool are_sound(Bytes members);
-static void put_user(const Asker *asker, Bytes who, Buf *event);
+static void complete(const AuthRequester *requester, Bytes who, Bytes members, Buf *event);
+static bool are_valid(Bytes members);
+static void put_user(const AuthRequester *requester, Bytes who, Buf *event);
 static void ask_next_sink(AuditWork *work);
 static void on_sink(void *arg, const ModuleReport *report);
 static void finish(AuditWork *work, ErrCode error);
 
 void
-audits_begin(void)
+auditqueue_begin(void)
 {
 	lost_before = counter_get(COUNTER_AUDIT_LOST);
 	mailbox_serve(MAILBOX_AUDIT);
@@ -68,30 +68,30 @@ audits_begin(void)
 
 /* Take the events and summaries of used keys that backends have sent. */
 int64_t
-audits_work(void)
+auditqueue_work(void)
 {
-	MailboxQuestion question;
+	MailboxRequest request;
 
-	while (mailbox_next(MAILBOX_AUDIT, &question))
+	while (mailbox_next(MAILBOX_AUDIT, &request))
 	{
 		AuditWork  *work = xcalloc(1, sizeof(*work));
-		Inquiry		inquiry = {.kind = 0};
+		AuthRequest		authreq = {.kind = 0};
 
-		work->asker = (Asker) {
-			.lane = MAILBOX_AUDIT,
-			.slot = question.slot,
-			.generation = question.generation,
-			.id = question.id,
+		work->requester = (AuthRequester) {
+			.channel = MAILBOX_AUDIT,
+			.slot = request.slot,
+			.generation = request.generation,
+			.id = request.id,
 		};
 		buf_init(&work->events, NULL);
-		if (inquiry_decode(question.text, &inquiry) && inquiry.kind == INQUIRY_USAGE)
+		if (authmsg_decode_request(request.text, &authreq) && authreq.kind == AUTHREQ_USAGE)
 		{
-			finish(work, audits_keep_usage(&work->asker, &inquiry));
+			finish(work, auditqueue_keep_usage(&work->requester, &authreq));
 			continue;
 		}
-		if (inquiry.kind != INQUIRY_AUDIT || !complete_all(&work->asker, &inquiry, &work->events))
+		if (authreq.kind != AUTHREQ_AUDIT || !complete_all(&work->requester, &authreq, &work->events))
 		{
-			elog_error("the event of slot %d for the audit makes no sense", work->asker.slot);
+			elog_error("the event of slot %d for the audit makes no sense", work->requester.slot);
 			finish(work, ERR_INTERNAL);
 			continue;
 		}
@@ -102,24 +102,24 @@ audits_work(void)
 
 /* For SUGGEST ROLE; only of users whom the client has proved to be. */
 ErrCode
-audits_keep_usage(const Asker *asker, const Inquiry *inquiry)
+auditqueue_keep_usage(const AuthRequester *requester, const AuthRequest *authreq)
 {
-	Bytes		who = inquiry->user;
+	Bytes		who = authreq->user;
 	Identity	identity;
 	UsageItem	item;
 
-	if (inquiry->secret.len != sizeof(item) || !identity_decode(&who, &identity) ||
-		!proof_covers(asker->slot, asker->generation, &identity))
+	if (authreq->secret.len != sizeof(item) || !identity_decode(&who, &identity) ||
+		!sessionauth_covers(requester->slot, requester->generation, &identity))
 		return ERR_INTERNAL;
-	memcpy(&item, inquiry->secret.data, sizeof(item));
+	memcpy(&item, authreq->secret.data, sizeof(item));
 	if (item.len > USAGE_TEXT_BYTES)
 		return ERR_INTERNAL;
-	usage_keep(identity.user, &item);
+	keyusage_keep(identity.user, &item);
 	return ERR_NONE;
 }
 
 void
-audits_note_rescue(const char *asker)
+auditqueue_note_rescue(const char *requester)
 {
 	AuditWork  *work = xcalloc(1, sizeof(*work));
 
@@ -128,13 +128,13 @@ audits_note_rescue(const char *asker)
 	begin_event(&work->events);
 	buf_printf(&work->events, ",\"address\":\"local\",\"class\":\"auth\",\"rpc\":\"Control/Rescue\","
 			   "\"decision\":\"permitted\",\"target_user\":\"" AUTH_ROOT_USER "\",\"name\":");
-	json_put_string(&work->events, bytes_from_cstr(asker));
+	jsontext_put_string(&work->events, bytes_from_cstr(requester));
 	buf_put_u8(&work->events, '}');
 	ask_next_sink(work);
 }
 
 void
-audits_note_login(const HbaOrigin *origin, Bytes name, ErrCode error, AuditDoneFn done, void *arg)
+auditqueue_note_login(const HbaOrigin *origin, Bytes name, ErrCode error, AuditDoneFn done, void *arg)
 {
 	AuditWork  *work = xcalloc(1, sizeof(*work));
 	char		address[ADDRESS_TEXT_BYTES];
@@ -143,14 +143,14 @@ audits_note_login(const HbaOrigin *origin, Bytes name, ErrCode error, AuditDoneF
 	buf_init(&work->events, NULL);
 	begin_event(&work->events);
 	buf_printf(&work->events, ",\"address\":");
-	json_put_string(&work->events, address_text(origin, address));
+	jsontext_put_string(&work->events, moduleuser_address_text(origin, address));
 	buf_printf(&work->events, ",\"class\":\"logins\",\"rpc\":\"Auth/Authenticate\","
 			   "\"decision\":\"%s\",\"name\":", error == ERR_NONE ? "permitted" : "denied");
-	json_put_string(&work->events, name);
+	jsontext_put_string(&work->events, name);
 	if (error != ERR_NONE && error != ERR_AUTH_FAILED)
 	{
 		buf_printf(&work->events, ",\"error\":");
-		json_put_string(&work->events, bytes_from_cstr(err_info(error)->text));
+		jsontext_put_string(&work->events, bytes_from_cstr(err_info(error)->text));
 	}
 	buf_put_u8(&work->events, '}');
 	ask_next_sink(work);
@@ -181,20 +181,20 @@ report_losses(void)
 
 /* Returns false if no backend in order sends this. */
 static bool
-complete_all(const Asker *asker, const Inquiry *inquiry, Buf *events)
+complete_all(const AuthRequester *requester, const AuthRequest *authreq, Buf *events)
 {
-	Bytes		rest = inquiry->secret;
+	Bytes		rest = authreq->secret;
 
 	for (int n = 0; n < AUDIT_MAX_BATCH; n++)
 	{
 		const uint8_t *end = memchr(rest.data, '\n', rest.len);
 		Bytes		members = bytes_make(rest.data, end == NULL ? rest.len : (size_t) (end - rest.data));
 
-		if (!are_sound(members))
+		if (!are_valid(members))
 			return false;
 		if (n > 0)
 			buf_put_u8(events, '\n');
-		complete(asker, inquiry->user, members, events);
+		complete(requester, authreq->user, members, events);
 		if (end == NULL)
 			return true;
 		rest = bytes_make(end + 1, rest.len - members.len - 1);
@@ -220,15 +220,15 @@ begin_event(Buf *event)
  * that a backend cannot forge them.
  */
 static void
-complete(const Asker *asker, Bytes who, Bytes members, Buf *event)
+complete(const AuthRequester *requester, Bytes who, Bytes members, Buf *event)
 {
-	const HbaOrigin origin = proof_origin(asker->slot);
+	const HbaOrigin origin = sessionauth_origin(requester->slot);
 	char		text[ADDRESS_TEXT_BYTES];
 
 	begin_event(event);
-	put_user(asker, who, event);
+	put_user(requester, who, event);
 	buf_printf(event, ",\"address\":");
-	json_put_string(event, address_text(&origin, text));
+	jsontext_put_string(event, moduleuser_address_text(&origin, text));
 	buf_put_u8(event, ',');
 	buf_append(event, members.data, members.len);
 	buf_put_u8(event, '}');
@@ -236,7 +236,7 @@ complete(const Asker *asker, Bytes who, Bytes members, Buf *event)
 
 /* A backend that was taken over could end the object, or name another user. */
 static bool
-are_sound(Bytes members)
+are_valid(Bytes members)
 {
 	static const char *const own[] = {"time", "user", "by", "unproved", "address"};
 	Buf			text;
@@ -262,7 +262,7 @@ are_sound(Bytes members)
  * written as "unproved".
  */
 static void
-put_user(const Asker *asker, Bytes who, Buf *event)
+put_user(const AuthRequester *requester, Bytes who, Buf *event)
 {
 	static const char *const ways[] = {
 		[IDENTITY_TOKEN] = "token",
@@ -273,14 +273,14 @@ put_user(const Asker *asker, Bytes who, Buf *event)
 
 	if (!identity_decode(&who, &identity) || identity.kind == IDENTITY_NONE)
 		return;
-	if (!proof_has_covered(asker->slot, asker->generation, &identity))
+	if (!sessionauth_has_covered(requester->slot, requester->generation, &identity))
 	{
 		buf_printf(event, ",\"user\":null,\"unproved\":");
-		json_put_string(event, identity.user);
+		jsontext_put_string(event, identity.user);
 		return;
 	}
 	buf_printf(event, ",\"user\":");
-	json_put_string(event, identity.user);
+	jsontext_put_string(event, identity.user);
 	buf_printf(event, ",\"by\":\"%s\"", ways[identity.kind]);
 }
 
@@ -294,12 +294,12 @@ ask_next_sink(AuditWork *work)
 	ModuleUse  *use;
 
 	has_events = true;
-	while ((use = hook_module(work->next_hook)) != NULL)
+	while ((use = authconfig_hook_module(work->next_hook)) != NULL)
 	{
 		work->next_hook++;
-		if (!modules_have(use, MODULE_AUDIT))
+		if (!module_have(use, MODULE_AUDIT))
 			continue;
-		modules_ask(use, &(ModuleQuestion) {
+		module_ask(use, &(ModuleRequest) {
 			.call = MODULE_AUDIT,
 			.event = buf_bytes(&work->events),
 		}, on_sink, work);
@@ -321,7 +321,7 @@ static void
 finish(AuditWork *work, ErrCode error)
 {
 	if (!work->is_own)
-		answer_error(&work->asker, error);
+		authreply_send_error(&work->requester, error);
 	else if (error != ERR_NONE)
 		counter_add(COUNTER_AUDIT_LOST, 1);
 	if (work->done != NULL)

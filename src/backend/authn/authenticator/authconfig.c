@@ -41,7 +41,7 @@ authconfig_open_jwt(uint64_t reload_generation)
 }
 
 JwtProvider *
-own_jwt(void)
+authconfig_jwt(void)
 {
 	return jwt;
 }
@@ -67,15 +67,15 @@ authconfig_choose_modules(void)
 
 	/* the postmaster has set all bits */
 	noted_hooks = UINT64_MAX;
-	modules_begin_choice();
-	for (uint32_t i = 0; hook_module(i) != NULL; i++)
+	module_begin_choice();
+	for (uint32_t i = 0; authconfig_hook_module(i) != NULL; i++)
 		continue;
-	while (rules_current() != NULL &&
-		   (rule = hba_next_module(rules_current(), rule)) != NULL)
-		(void) modules_use(rule->module, rule->settings);
-	modules_end_choice();
-	if (modules_fd() >= 0)
-		auxiliary_watch(modules_fd());
+	while (hba_current() != NULL &&
+		   (rule = hba_next_module(hba_current(), rule)) != NULL)
+		(void) module_use(rule->module, rule->settings);
+	module_end_choice();
+	if (module_fd() >= 0)
+		auxprocess_watch(module_fd());
 }
 
 /* Tell the backends what to ask for; see control_note_hooks(). */
@@ -85,10 +85,10 @@ authconfig_note_hooks(void)
 	uint64_t	functions = guc_rbac ? 0 : MODULE_HAS(MODULE_LIMIT);
 	const ModuleUse *use;
 
-	for (uint32_t i = 0; (use = hook_module(i)) != NULL; i++)
+	for (uint32_t i = 0; (use = authconfig_hook_module(i)) != NULL; i++)
 	{
 		for (uint32_t call = MODULE_START; call < MODULE_CALLS; call++)
-			functions |= modules_have(use, call) ? MODULE_HAS(call) : 0;
+			functions |= module_have(use, call) ? MODULE_HAS(call) : 0;
 	}
 	if (functions != noted_hooks)
 		control_note_hooks(functions);
@@ -96,15 +96,15 @@ authconfig_note_hooks(void)
 }
 
 ModuleUse *
-hook_module(uint32_t i)
+authconfig_hook_module(uint32_t i)
 {
-	const HbaModule *hook = rules_hook(i);
+	const HbaModule *hook = hba_hook_module(i);
 
-	return hook == NULL ? NULL : modules_use(hook->module, hook->settings);
+	return hook == NULL ? NULL : module_use(hook->module, hook->settings);
 }
 
 uint64_t
-rules_serial(void)
+authconfig_hba_serial(void)
 {
 	return serial;
 }
@@ -118,9 +118,9 @@ take_rules(void)
 
 	buf_init(&text, NULL);
 	/* the postmaster has parsed the same text */
-	if (!published_get(PUBLISHED_RULES, &text))
+	if (!published_get(PUBLISHED_HBA, &text))
 		elog_error("the host rules could not be read again");
-	else if (!rules_take(buf_bytes(&text), error, sizeof(error)))
+	else if (!hba_install(buf_bytes(&text), error, sizeof(error)))
 		elog_error("the host rules stay as they were: %s", error);
 	else
 		serial++;

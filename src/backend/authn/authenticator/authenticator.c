@@ -14,7 +14,7 @@
  *
  * If this process dies, the logins that it was working on fail, and clients may repeat them.
  * Tokens are in the store and survive.  Backends go on with the tokens that
- * they know, unless modules have a say about tokens (livegrants_begin()).
+ * they know, unless modules have a say about tokens (revalidate_begin()).
  */
 #include "server.h"
 
@@ -40,20 +40,20 @@ static void reload_if_asked(void);
 void
 AuthenticatorMain(const AuxiliaryStart *start)
 {
-	auxiliary_begin(start, "authenticator");
+	auxprocess_begin(start, "authenticator");
 	had_rbac = guc_rbac;
 	reload_generation = control_reload_generation();
 	authconfig_open_jwt(reload_generation);
 	tokenlookup_begin(guc_auth_token[0] != '\0');
 	rescue_begin();
-	livegrants_begin(tokens_recheck);
+	revalidate_begin(validate_recheck);
 	authconfig_choose_modules();
-	logins_begin();
-	tokens_begin();
-	audits_begin();
-	while (auxiliary_wait(work()))
+	login_begin();
+	validate_begin();
+	auditqueue_begin();
+	while (auxprocess_wait(work()))
 		continue;
-	auxiliary_end();
+	auxprocess_end();
 }
 
 /*
@@ -66,20 +66,20 @@ work(void)
 	int64_t		next_ms;
 
 	reload_if_asked();
-	modules_work();
+	module_work();
 	authconfig_note_hooks();
-	next_ms = pulse_work();
-	tokens_work();
+	next_ms = staleness_probe_work();
+	validate_work();
 	if (!tokenqueue_is_empty())
 		next_ms = 0;
-	next_ms = clock_earlier(next_ms, idletime_work());
+	next_ms = clock_earlier(next_ms, token_ttl_work());
 	/* after the tokens, which may add a grant with an end */
-	next_ms = clock_earlier(next_ms, livegrants_work());
-	next_ms = clock_earlier(next_ms, logins_work());
-	next_ms = clock_earlier(next_ms, audits_work());
+	next_ms = clock_earlier(next_ms, revalidate_work());
+	next_ms = clock_earlier(next_ms, login_work());
+	next_ms = clock_earlier(next_ms, auditqueue_work());
 	next_ms = clock_earlier(next_ms, rescue_work());
 	/* last, because the steps above ask modules */
-	return clock_earlier(next_ms, modules_sleep_ms());
+	return clock_earlier(next_ms, module_sleep_ms());
 }
 
 /*
@@ -95,12 +95,12 @@ reload_if_asked(void)
 	if (generation == reload_generation)
 		return;
 	reload_generation = generation;
-	old_modules = strdup(rules_modules());
-	logins_reload();
+	old_modules = strdup(hba_modules_setting());
+	login_reload();
 	authconfig_reload(generation);
-	livegrants_apply_rules();
-	if (strcmp(old_modules, rules_modules()) != 0 || had_rbac != guc_rbac)
-		livegrants_revoke_all();
+	revalidate_apply_rules();
+	if (strcmp(old_modules, hba_modules_setting()) != 0 || had_rbac != guc_rbac)
+		revalidate_revoke_all();
 	had_rbac = guc_rbac;
 	free(old_modules);
 }

@@ -27,20 +27,20 @@
 #include "storage/ipc/mailbox.h"
 
 /* the mailbox that waits for an answer, and the id of its question */
-typedef struct Asker
+typedef struct AuthRequester
 {
-	MailboxLane lane;
+	MailboxChannel channel;
 	int			slot;
 	uint64_t	generation;		/* of the slot's owner */
 	uint64_t	id;
 	uint32_t	place;			/* TOKEN: see authn/sessionauth.h */
-} Asker;
+} AuthRequester;
 
 /* ---- authreply.c ---- */
 
 /* An error goes alone, but for ERR_PASSWORD_REFUSED, whose text says why. */
-extern void answer(const Asker *asker, const Verdict *verdict);
-extern void answer_error(const Asker *asker, ErrCode error);
+extern void authreply_send(const AuthRequester *requester, const AuthReply *reply);
+extern void authreply_send_error(const AuthRequester *requester, ErrCode error);
 
 /* ---- authconfig.c ---- */
 
@@ -51,17 +51,17 @@ extern void authconfig_choose_modules(void);
 extern void authconfig_note_hooks(void);
 
 /* NULL unless the setting auth_token is jwt */
-extern JwtProvider *own_jwt(void);
+extern JwtProvider *authconfig_jwt(void);
 
 /*
  * The module at this place of the setting `modules`; NULL: there are no more.
  */
-extern ModuleUse *hook_module(uint32_t i);
+extern ModuleUse *authconfig_hook_module(uint32_t i);
 
 /*
  * Grows with each change of the host rules.  Pointers to older rules are void.
  */
-extern uint64_t rules_serial(void);
+extern uint64_t authconfig_hba_serial(void);
 
 /* ---- moduleuser.c ---- */
 
@@ -71,67 +71,67 @@ extern uint64_t rules_serial(void);
  * ERR_AUTH_FAILED after a log line if it names a stored user who does not exist,
  * gives roles to the name of a stored user, or gives more roles than fit.
  */
-extern ErrCode identity_of_grant(const ModuleReport *grant, const StoreVersion *v,
+extern ErrCode moduleuser_identity(const ModuleReport *grant, const StoreVersion *v,
 								 Identity *identity);
-/* Does identity_of_grant() keep a role of this name? */
-extern bool grant_keeps_role(const StoreVersion *v, Bytes name);
+/* Does moduleuser_identity() keep a role of this name? */
+extern bool moduleuser_keeps_role(const StoreVersion *v, Bytes name);
 
 /* The origin of a client as modules are told it: "192.0.2.7", "local". */
 #define ADDRESS_TEXT_BYTES 48
-extern Bytes address_text(const HbaOrigin *origin, char text[ADDRESS_TEXT_BYTES]);
+extern Bytes moduleuser_address_text(const HbaOrigin *origin, char text[ADDRESS_TEXT_BYTES]);
 
 /* ---- login.c ---- */
-extern void logins_begin(void);
-extern void logins_reload(void);
+extern void login_begin(void);
+extern void login_reload(void);
 /* Returns how long to sleep at most; -1: until woken. */
-extern int64_t logins_work(void);
+extern int64_t login_work(void);
 
 /* ---- faildelay.c ---- */
 
 /* Learn how long the slowest hash takes, before the first login fails. */
-extern void hashtime_measure(void);
+extern void faildelay_measure(void);
 /* The user will have this hash, besides the present one. */
-extern void hashtime_measure_change(Bytes user, const char *phc);
+extern void faildelay_measure_change(Bytes user, const char *phc);
 /*
  * Each finished job.  Frees those that were submitted here; they have no owner.
  */
-extern void hashtime_note(HashJob *job);
+extern void faildelay_note(HashJob *job);
 /*
  * When may a login be refused whose hash was begun then, and which might have
  * waited for max_rounds hashes from queued_ms on?  CLOCK_MONOTONIC; -1:
  * a measurement must end first, which wakes the authenticator.
  */
-extern int64_t hashtime_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t max_rounds);
+extern int64_t faildelay_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t max_rounds);
 
 /* ---- validate.c ---- */
-extern void tokens_begin(void);
-extern void tokens_work(void);
+extern void validate_begin(void);
+extern void validate_work(void);
 /* Put a JWT that was just signed into the token cache. */
-extern void tokens_preload(Bytes token);
+extern void validate_preload(Bytes token);
 
 /* ---- tokenqueue.c ---- */
-extern bool tokenqueue_next(MailboxQuestion *request);
+extern bool tokenqueue_next(MailboxRequest *request);
 extern bool tokenqueue_is_empty(void);
 
 /* ---- token_ttl.c ---- */
 /* For TokenLookupOps. */
-extern int64_t idletime_unreported_use_ms(const SimpleToken *login);
+extern int64_t token_ttl_unreported_use_ms(const SimpleToken *login);
 /* The time until the login expires without use; 0 or less: it has. */
-extern int64_t idletime_left_ms(const StoreVersion *v, const SimpleToken *login);
-extern void idletime_note_use(const StoreVersion *v, const SimpleToken *login);
+extern int64_t token_ttl_left_ms(const StoreVersion *v, const SimpleToken *login);
+extern void token_ttl_note_use(const StoreVersion *v, const SimpleToken *login);
 /* Returns how long to sleep at most; -1: until woken. */
-extern int64_t idletime_work(void);
+extern int64_t token_ttl_work(void);
 
 /* ---- staleness_probe.c ---- */
 /* Returns how long to sleep at most; -1: until woken. */
-extern int64_t pulse_work(void);
+extern int64_t staleness_probe_work(void);
 
 /* ---- auditqueue.c ---- */
-extern void audits_begin(void);
-/* Take an INQUIRY_USAGE.  Returns the error for the reply. */
-extern ErrCode audits_keep_usage(const Asker *asker, const Inquiry *inquiry);
+extern void auditqueue_begin(void);
+/* Take an AUTHREQ_USAGE.  Returns the error for the reply. */
+extern ErrCode auditqueue_keep_usage(const AuthRequester *requester, const AuthRequest *authreq);
 /* Root has a new password by `clav_ctl rescue`; asker: who has run it. */
-extern void audits_note_rescue(const char *asker);
+extern void auditqueue_note_rescue(const char *requester);
 
 /* error: ERR_NONE, or ERR_NOT_AUDITED if a module has not kept the event. */
 typedef void (*AuditDoneFn) (void *arg, ErrCode error);
@@ -140,52 +140,52 @@ typedef void (*AuditDoneFn) (void *arg, ErrCode error);
  * Give the event of a login to the modules.  error: ERR_NONE if the login is
  * permitted.  done may be NULL, and may be called before this returns.
  */
-extern void audits_note_login(const HbaOrigin *origin, Bytes name, ErrCode error,
+extern void auditqueue_note_login(const HbaOrigin *origin, Bytes name, ErrCode error,
 							  AuditDoneFn done, void *arg);
 /* Returns how long to sleep at most; -1: until woken. */
-extern int64_t audits_work(void);
+extern int64_t auditqueue_work(void);
 
 /* ---- revalidate.c ---- */
 
 /* A token about which modules are asked again, until the client is gone. */
 typedef struct Revalidation
 {
-	Asker		asker;
+	AuthRequester		requester;
 	ModuleUse  *use;			/* that has accepted the token; NULL: it is one of the server's */
 	bool		is_rechecked;	/* else nobody is asked, and the grant only ends */
 	Bytes		token;
 	Identity	identity;
 	int64_t		expires_s;		/* 0: never */
 	int64_t		recheck_s;		/* 0: by default */
-	uint64_t	begun_rechecks; /* livegrants_rechecks() before the modules were asked */
+	uint64_t	begun_rechecks; /* revalidate_rechecks() before the modules were asked */
 } Revalidation;
 
 /*
  * Ask the modules about the token again.  The argument stays valid until it is
- * passed to livegrants_rechecked() with their response.
+ * passed to revalidate_rechecked() with their response.
  */
 typedef void (*RevalidateFn) (Revalidation *grant);
 
 /* How often modules have wanted all tokens to be checked again. */
-extern uint64_t livegrants_rechecks(void);
+extern uint64_t revalidate_rechecks(void);
 /* Copies it.  Replaces that of the same slot and place. */
-extern void livegrants_keep(const Revalidation *grant);
+extern void revalidate_keep(const Revalidation *grant);
 /* The place gets another token. */
-extern void livegrants_forget(int slot, uint32_t place);
+extern void revalidate_forget(int slot, uint32_t place);
 /* The result of a RevalidateFn. */
-extern void livegrants_rechecked(Revalidation *grant, const Verdict *verdict,
+extern void revalidate_rechecked(Revalidation *grant, const AuthReply *reply,
 								 int64_t recheck_s);
 /* The host rules have changed: revoke what they do not permit any more. */
-extern void livegrants_apply_rules(void);
+extern void revalidate_apply_rules(void);
 /* Modules have come or gone: revoke all, so that clients ask again. */
-extern void livegrants_revoke_all(void);
-extern void livegrants_begin(RevalidateFn revalidate);
+extern void revalidate_revoke_all(void);
+extern void revalidate_begin(RevalidateFn revalidate);
 /* Returns how long to sleep at most; -1: until woken. */
-extern int64_t livegrants_work(void);
+extern int64_t revalidate_work(void);
 
 /* ---- validate.c ---- */
 
 /* The RevalidateFn. */
-extern void tokens_recheck(Revalidation *grant);
+extern void validate_recheck(Revalidation *grant);
 
 #endif							/* AUTHN_AUTHENTICATOR_AUTHENTICATOR_H */

@@ -12,24 +12,24 @@
 #include "authn/sessionauth.h"
 
 void
-answer(const Asker *asker, const Verdict *verdict)
+authreply_send(const AuthRequester *requester, const AuthReply *reply)
 {
 	/* static, so that all answers share one allocation */
 	static Buf	text;
 
-	Assert(verdict->error == ERR_NONE || verdict->error == ERR_PASSWORD_REFUSED ||
-		   verdict->text.len == 0);
-	if (verdict->error == ERR_NONE && verdict->identity.user.len > 0)
-		proof_note_accepted(asker->slot, asker->generation,
-							verdict->identity.user);
+	Assert(reply->error == ERR_NONE || reply->error == ERR_PASSWORD_REFUSED ||
+		   reply->text.len == 0);
+	if (reply->error == ERR_NONE && reply->identity.user.len > 0)
+		sessionauth_note_accepted(requester->slot, requester->generation,
+							reply->identity.user);
 	text.len = 0;
-	verdict_encode(verdict, &text);
-	mailbox_answer(asker->lane, asker->slot, asker->id, buf_bytes(&text));
+	authmsg_encode_reply(reply, &text);
+	mailbox_reply(requester->channel, requester->slot, requester->id, buf_bytes(&text));
 	secret_wipe(text.data, text.len);
 }
 
 void
-answer_error(const Asker *asker, ErrCode error)
+authreply_send_error(const AuthRequester *requester, ErrCode error)
 {
-	answer(asker, &(Verdict) {.error = error});
+	authreply_send(requester, &(AuthReply) {.error = error});
 }

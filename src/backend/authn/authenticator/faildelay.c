@@ -42,7 +42,7 @@ static HashJob *make_job(void);
 static void submit(HashJob *job);
 
 void
-hashtime_measure(void)
+faildelay_measure(void)
 {
 	HashJob    *job = make_job();
 
@@ -55,7 +55,7 @@ hashtime_measure(void)
 }
 
 void
-hashtime_measure_change(Bytes user, const char *phc)
+faildelay_measure_change(Bytes user, const char *phc)
 {
 	HashJob    *job = make_job();
 	uint8_t		text[AUTH_MAX_PHC_BYTES];
@@ -74,7 +74,7 @@ hashtime_measure_change(Bytes user, const char *phc)
  * due.
  */
 void
-hashtime_note(HashJob *job)
+faildelay_note(HashJob *job)
 {
 	int64_t		now_ms = clock_monotonic_ms();
 
@@ -90,11 +90,11 @@ hashtime_note(HashJob *job)
 	slowest_before_ms = slowest_ms;
 	slowest_ms = 0;
 	window_ms = now_ms;
-	hashtime_measure();
+	faildelay_measure();
 }
 
 int64_t
-hashtime_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t max_rounds)
+faildelay_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t max_rounds)
 {
 	int64_t		slowest = slowest_ms > slowest_before_ms ? slowest_ms : slowest_before_ms;
 	/* a little more, because no two hashes take the same time */

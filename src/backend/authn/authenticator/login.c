@@ -79,14 +79,14 @@ typedef struct PasswordWork
 {
 	TAILQ_ENTRY(PasswordWork) link;
 	MemContext *mcx;
-	Asker		asker;
-	InquiryKind kind;
+	AuthRequester		requester;
+	AuthRequestKind kind;
 	Buf			name;			/* of the user; may be a token */
 	Buf			secret;
 	HashJob		job;
-	LoginTicket ticket;
+	LoginQueueEntry ticket;
 	uint32_t	next_hook;		/* of the setting `modules`, */
-	uint64_t	hooks_serial;	/* as it was at this rules_serial() */
+	uint64_t	hooks_serial;	/* as it was at this authconfig_hba_serial() */
 
 	/* LOGIN */
 	HbaOrigin	origin;
@@ -98,7 +98,7 @@ typedef struct PasswordWork
 	bool		is_barred;		/* it fails, whatever the password */
 	bool		is_trusted;		/* it succeeds, whatever the password */
 	const HbaRule *rule;		/* whose module was asked last */
-	uint64_t	rules_serial;	/* for which `rule` is valid */
+	uint64_t	authconfig_hba_serial;	/* for which `rule` is valid */
 	uint64_t	cred_rev;		/* credential revision of the user, */
 	uint64_t	auth_revision;	/* and auth revision, when the hash was read */
 	char		random[TOKEN_RANDOM_CHARS + 1]; /* first part of the new token */
@@ -129,7 +129,7 @@ static int64_t answer_due(void);
 static int64_t refusal_ms(const PasswordWork *work);
 static void send_refusal(PasswordWork *work);
 static void take_passwords(void);
-static ErrCode begin(PasswordWork *work, const Inquiry *inquiry);
+static ErrCode begin(PasswordWork *work, const AuthRequest *authreq);
 static ErrCode check_possible(void);
 static void ask_next_hook(PasswordWork *work);
 static void on_hook(void *arg, const ModuleReport *answer);
@@ -161,21 +161,21 @@ static void refuse(PasswordWork *work, ErrCode error);
 static void end_work(PasswordWork *work);
 
 void
-logins_begin(void)
+login_begin(void)
 {
 	set_cost();
 	nthreads = guc_effective_hash_slots();
 	hash_queue = loginqueue_create();
 	hashpool_start((uint32_t) nthreads);
-	hashtime_measure();
+	faildelay_measure();
 	mailbox_serve(MAILBOX_PASSWORDS);
 }
 
 void
-logins_reload(void)
+login_reload(void)
 {
 	set_cost();
-	hashtime_measure();
+	faildelay_measure();
 }
 
 static void
@@ -193,7 +193,7 @@ set_cost(void)
  * held back long enough.
  */
 int64_t
-logins_work(void)
+login_work(void)
 {
 	int64_t		next_ms;
 
@@ -219,7 +219,7 @@ answer_due(void)
 	has_new_work = false;
 	for (PasswordWork *work = TAILQ_FIRST(&works); work != NULL; work = next)
 	{
-		bool		is_gone = control_generation(work->asker.slot) != work->asker.generation;
+		bool		is_gone = control_generation(work->requester.slot) != work->requester.generation;
 
 		next = TAILQ_NEXT(work, link);
 		/* the slot's next client can ask only when this question is answered */
@@ -256,7 +256,7 @@ static int64_t
 refusal_ms(const PasswordWork *work)
 {
 	int64_t		due_ms = !work->is_hashed ? 0 :
-		hashtime_refusal_ms(work->job.begun_ms, work->queued_ms, work->max_rounds);
+		faildelay_refusal_ms(work->job.begun_ms, work->queued_ms, work->max_rounds);
 
 	return due_ms < 0 || due_ms > work->module_turn_ms ? due_ms : work->module_turn_ms;
 }
@@ -271,7 +271,7 @@ send_refusal(PasswordWork *work)
 		elog_warning("login of user %s from %s failed",
 					 quote_text(work->mcx, loggable_name(work)), work->peer);
 	}
-	answer_error(&work->asker, work->error);
+	authreply_send_error(&work->requester, work->error);
 	end_work(work);
 }
 
@@ -279,25 +279,25 @@ send_refusal(PasswordWork *work)
 static void
 take_passwords(void)
 {
-	MailboxQuestion question;
+	MailboxRequest request;
 
-	while (mailbox_next(MAILBOX_PASSWORDS, &question))
+	while (mailbox_next(MAILBOX_PASSWORDS, &request))
 	{
 		PasswordWork *work = xcalloc(1, sizeof(*work));
-		Inquiry		inquiry;
+		AuthRequest		authreq;
 		ErrCode		error = ERR_INTERNAL;
 
 		TAILQ_INSERT_TAIL(&works, work, link);
 		work->mcx = mcx_create(NULL, "password");
-		work->asker = (Asker) {
-			.lane = MAILBOX_PASSWORDS,
-			.slot = question.slot,
-			.generation = question.generation,
-			.id = question.id,
+		work->requester = (AuthRequester) {
+			.channel = MAILBOX_PASSWORDS,
+			.slot = request.slot,
+			.generation = request.generation,
+			.id = request.id,
 		};
-		if (inquiry_decode(question.text, &inquiry) &&
-			(inquiry.kind == INQUIRY_LOGIN || inquiry.kind == INQUIRY_HASH))
-			error = begin(work, &inquiry);
+		if (authmsg_decode_request(request.text, &authreq) &&
+			(authreq.kind == AUTHREQ_LOGIN || authreq.kind == AUTHREQ_HASH))
+			error = begin(work, &authreq);
 		if (error == ERR_NONE)
 			ask_next_hook(work);
 		else
@@ -307,24 +307,24 @@ take_passwords(void)
 
 /* Copy an inquiry into work.  Returns an error if no login can succeed now. */
 static ErrCode
-begin(PasswordWork *work, const Inquiry *inquiry)
+begin(PasswordWork *work, const AuthRequest *authreq)
 {
-	work->kind = inquiry->kind;
-	work->origin = proof_origin(work->asker.slot);
-	work->peer = mcx_printf(work->mcx, "%.*s", SLOT_PEER_BYTES - 1, control_slot(work->asker.slot)->peer);
+	work->kind = authreq->kind;
+	work->origin = sessionauth_origin(work->requester.slot);
+	work->peer = mcx_printf(work->mcx, "%.*s", SLOT_PEER_BYTES - 1, control_slot(work->requester.slot)->peer);
 	buf_init(&work->name, NULL);
-	buf_append(&work->name, inquiry->user.data, inquiry->user.len);
+	buf_append(&work->name, authreq->user.data, authreq->user.len);
 	buf_init(&work->secret, NULL);
-	buf_append(&work->secret, inquiry->secret.data, inquiry->secret.len);
-	work->ticket = (LoginTicket) {
+	buf_append(&work->secret, authreq->secret.data, authreq->secret.len);
+	work->ticket = (LoginQueueEntry) {
 		.origin = &work->origin,
 		/* a new password comes from an administrator */
-		.user = work->kind == INQUIRY_LOGIN ? buf_bytes(&work->name) :
+		.user = work->kind == AUTHREQ_LOGIN ? buf_bytes(&work->name) :
 		BYTES_LITERAL(AUTH_ROOT_USER),
-		.slot = work->asker.slot,
-		.generation = work->asker.generation,
+		.slot = work->requester.slot,
+		.generation = work->requester.generation,
 	};
-	return inquiry->kind == INQUIRY_LOGIN ? check_possible() : ERR_NONE;
+	return authreq->kind == AUTHREQ_LOGIN ? check_possible() : ERR_NONE;
 }
 
 /* Do not compute a hash if every login must fail now. */
@@ -339,7 +339,7 @@ check_possible(void)
 	/* there are no tokens: clients need a certificate */
 	if (guc_auth_token[0] == '\0')
 		return ERR_AUTH_FAILED;
-	return own_jwt() != NULL && !token_jwt_can_sign(own_jwt()) ? ERR_VERIFY_ONLY_KEY :
+	return authconfig_jwt() != NULL && !token_jwt_can_sign(authconfig_jwt()) ? ERR_VERIFY_ONLY_KEY :
 		ERR_NONE;
 }
 
@@ -352,25 +352,25 @@ check_possible(void)
 static void
 ask_next_hook(PasswordWork *work)
 {
-	bool		is_login = work->kind == INQUIRY_LOGIN;
+	bool		is_login = work->kind == AUTHREQ_LOGIN;
 	ModuleCall	call = is_login ? MODULE_ADMIT : MODULE_CHECK_PASSWORD;
 	char		address[ADDRESS_TEXT_BYTES];
 	ModuleUse  *use;
 
 	/* if the modules have changed while one was asked, begin anew */
-	if (work->hooks_serial != rules_serial())
+	if (work->hooks_serial != authconfig_hba_serial())
 		work->next_hook = 0;
-	work->hooks_serial = rules_serial();
-	for (; (use = hook_module(work->next_hook)) != NULL; work->next_hook++)
+	work->hooks_serial = authconfig_hba_serial();
+	for (; (use = authconfig_hook_module(work->next_hook)) != NULL; work->next_hook++)
 	{
 		work->nadmitted = work->next_hook;
-		if (!modules_have(use, call))
+		if (!module_have(use, call))
 			continue;
-		modules_ask(use, &(ModuleQuestion) {
+		module_ask(use, &(ModuleRequest) {
 			.call = call,
 			.user = buf_bytes(&work->name),
 			.password = is_login ? BYTES_EMPTY : buf_bytes(&work->secret),
-			.address = address_text(&work->origin, address),
+			.address = moduleuser_address_text(&work->origin, address),
 		}, on_hook, work);
 		return;
 	}
@@ -387,7 +387,7 @@ on_hook(void *arg, const ModuleReport *answer_of_module)
 {
 	PasswordWork *work = arg;
 
-	if (answer_of_module->result == CLAV_DEFER && work->kind == INQUIRY_LOGIN)
+	if (answer_of_module->result == CLAV_DEFER && work->kind == AUTHREQ_LOGIN)
 	{
 		work->retry_ms = clock_monotonic_ms() + DEFER_MS;
 		work->was_deferred = true;
@@ -396,9 +396,9 @@ on_hook(void *arg, const ModuleReport *answer_of_module)
 	/* the next one may have the same answer now */
 	if (work->was_deferred)
 		resume_deferred(work);
-	if (answer_of_module->result == CLAV_REFUSED && work->kind == INQUIRY_HASH)
+	if (answer_of_module->result == CLAV_REFUSED && work->kind == AUTHREQ_HASH)
 	{
-		answer(&work->asker, &(Verdict) {
+		authreply_send(&work->requester, &(AuthReply) {
 			.error = ERR_PASSWORD_REFUSED,
 			.text = answer_of_module->text,
 		});
@@ -465,24 +465,24 @@ try_next_rule(PasswordWork *work)
 	char		address[ADDRESS_TEXT_BYTES];
 	ModuleUse  *use;
 
-	if (rules_current() == NULL)
+	if (hba_current() == NULL)
 	{
 		begin_hash(work);
 		return;
 	}
 	/* if the rules have changed while a module was asked, begin anew */
-	if (work->rules_serial != rules_serial())
+	if (work->authconfig_hba_serial != authconfig_hba_serial())
 		work->rule = NULL;
-	rule = rules_find(store_pin(), &work->origin, &who, work->rule);
+	rule = hba_find_for_identity(store_pin(), &work->origin, &who, work->rule);
 	store_unpin();
 	work->rule = rule;
-	work->rules_serial = rules_serial();
+	work->authconfig_hba_serial = authconfig_hba_serial();
 	if (rule == NULL || rule->method != HBA_MODULE)
 	{
 		work->is_trusted = rule != NULL && rule->method == HBA_TRUST && is_stored(who.user);
 		work->is_barred = !work->is_trusted &&
 			(rule == NULL || rule->method != HBA_PASSWORD);
-		(void) address_text(&work->origin, address);
+		(void) moduleuser_address_text(&work->origin, address);
 		if (rule == NULL)
 			elog_info("a login from %s is refused: no host rule permits it", address);
 		else if (work->is_barred)
@@ -490,14 +490,14 @@ try_next_rule(PasswordWork *work)
 		begin_hash(work);
 		return;
 	}
-	use = modules_use(rule->module, rule->settings);
+	use = module_use(rule->module, rule->settings);
 	work->module_turn_ms = clock_monotonic_ms() +
-		clock_earlier(modules_latest_turn_ms(use), MAX_MODULE_TURN_MS);
-	modules_ask_for(&work->ticket, use, &(ModuleQuestion) {
+		clock_earlier(module_latest_turn_ms(use), MAX_MODULE_TURN_MS);
+	module_ask_for(&work->ticket, use, &(ModuleRequest) {
 		.call = MODULE_AUTHENTICATE,
 		.user = buf_bytes(&work->name),
 		.password = buf_bytes(&work->secret),
-		.address = address_text(&work->origin, address),
+		.address = moduleuser_address_text(&work->origin, address),
 	}, on_method, work);
 }
 
@@ -535,7 +535,7 @@ on_method(void *arg, const ModuleReport *grant)
 	 * also if the rules have changed meanwhile: the module may have no say any
 	 * more
 	 */
-	if (grant->result == CLAV_NOT_MINE || work->rules_serial != rules_serial())
+	if (grant->result == CLAV_NOT_MINE || work->authconfig_hba_serial != authconfig_hba_serial())
 	{
 		try_next_rule(work);
 		return;
@@ -547,7 +547,7 @@ on_method(void *arg, const ModuleReport *grant)
 	{
 		const StoreVersion *v = store_pin();
 
-		error = identity_of_grant(grant, v, &identity);
+		error = moduleuser_identity(grant, v, &identity);
 		if (error == ERR_NONE && !may_name(work, &identity))
 			error = ERR_AUTH_FAILED;
 		work->identity = identity_copy(work->mcx, &identity);
@@ -566,7 +566,7 @@ static bool
 may_name(const PasswordWork *work, const Identity *identity)
 {
 	const Identity shown = shown_user(work);
-	bool		is_permitted = rules_permit_grant(store_pin(), &work->origin, identity, &shown,
+	bool		is_permitted = hba_permits_module_user(store_pin(), &work->origin, identity, &shown,
 												  work->rule);
 
 	store_unpin();
@@ -601,12 +601,12 @@ begin_hash(PasswordWork *work)
 
 	if (work->secret.len > AUTH_MAX_PASSWORD_BYTES)
 	{
-		decide(work, work->kind == INQUIRY_LOGIN ? ERR_AUTH_FAILED : ERR_PASSWORD_TOO_LONG);
+		decide(work, work->kind == AUTHREQ_LOGIN ? ERR_AUTH_FAILED : ERR_PASSWORD_TOO_LONG);
 		return;
 	}
-	if (work->kind == INQUIRY_LOGIN)
+	if (work->kind == AUTHREQ_LOGIN)
 		look_up_user(work);
-	job->kind = work->kind == INQUIRY_LOGIN ? HASH_JOB_VERIFY : HASH_JOB_MAKE;
+	job->kind = work->kind == AUTHREQ_LOGIN ? HASH_JOB_VERIFY : HASH_JOB_MAKE;
 	job->owner = work;
 	job->password_len = work->secret.len;
 	if (work->secret.len > 0)
@@ -625,7 +625,7 @@ begin_hash(PasswordWork *work)
 static void
 feed_threads(void)
 {
-	LoginTicket *ticket;
+	LoginQueueEntry *ticket;
 
 	while (hashpool_count() < nthreads && (ticket = loginqueue_take(hash_queue)) != NULL)
 		hashpool_submit(&container_of(ticket, PasswordWork, ticket)->job);
@@ -667,7 +667,7 @@ finish_hashes(void)
 	{
 		PasswordWork *work = job->owner;
 
-		hashtime_note(job);
+		faildelay_note(job);
 		if (work != NULL)
 			finish_hash(work);
 	}
@@ -683,11 +683,11 @@ finish_hash(PasswordWork *work)
 		renew_hash(work);
 	if (job->error != ERR_NONE)
 		decide(work, job->error);
-	else if (work->kind == INQUIRY_HASH)
+	else if (work->kind == AUTHREQ_HASH)
 	{
 		if (guc_password_grace > 0)
-			hashtime_measure_change(buf_bytes(&work->name), job->phc);
-		answer(&work->asker, &(Verdict) {.text = bytes_from_cstr(job->phc)});
+			faildelay_measure_change(buf_bytes(&work->name), job->phc);
+		authreply_send(&work->requester, &(AuthReply) {.text = bytes_from_cstr(job->phc)});
 		end_work(work);
 	}
 	else
@@ -714,7 +714,7 @@ renew_hash(const PasswordWork *work)
 	};
 
 	Assert(work->job.matches);
-	(void) auxiliary_propose(&op, NULL, NULL);
+	(void) auxprocess_propose(&op, NULL, NULL);
 }
 
 /* ---- the end of a login ---- */
@@ -723,7 +723,7 @@ renew_hash(const PasswordWork *work)
 static void
 decide(PasswordWork *work, ErrCode error)
 {
-	if (work->kind != INQUIRY_LOGIN)
+	if (work->kind != AUTHREQ_LOGIN)
 	{
 		refuse(work, error);
 		return;
@@ -745,16 +745,16 @@ tell_next_outcome(PasswordWork *work)
 	char		address[ADDRESS_TEXT_BYTES];
 	ModuleUse  *use;
 
-	while (work->next_hook < work->nadmitted && (use = hook_module(work->next_hook++)) != NULL)
+	while (work->next_hook < work->nadmitted && (use = authconfig_hook_module(work->next_hook++)) != NULL)
 	{
-		if (!modules_have(use, MODULE_OUTCOME))
+		if (!module_have(use, MODULE_OUTCOME))
 			continue;
-		modules_ask(use, &(ModuleQuestion) {
+		module_ask(use, &(ModuleRequest) {
 			.call = MODULE_OUTCOME,
 			.result = (uint8_t) result,
 			.user = buf_bytes(&work->name),
 			.canonical_user = work->canonical_user,
-			.address = address_text(&work->origin, address),
+			.address = moduleuser_address_text(&work->origin, address),
 		}, on_outcome, work);
 		return;
 	}
@@ -785,10 +785,10 @@ audit_login(PasswordWork *work)
 	Bytes		name = work->error == ERR_NONE ? work->identity.user : loggable_name(work);
 
 	if (guc_audit_required || work->error != ERR_NONE)
-		audits_note_login(&work->origin, name, work->error, on_audited, work);
+		auditqueue_note_login(&work->origin, name, work->error, on_audited, work);
 	else
 	{
-		audits_note_login(&work->origin, name, work->error, NULL, NULL);
+		auditqueue_note_login(&work->origin, name, work->error, NULL, NULL);
 		on_audited(work, ERR_NONE);
 	}
 }
@@ -812,19 +812,19 @@ loggable_name(const PasswordWork *work)
 {
 	Bytes		name = buf_bytes(&work->name);
 
-	return inquiry_loggable_name(work->mcx, name, is_stored(name));
+	return authmsg_loggable_name(work->mcx, name, is_stored(name));
 }
 
 static void
 issue_token(PasswordWork *work)
 {
-	Assert(work->kind == INQUIRY_LOGIN && !work->is_barred);
+	Assert(work->kind == AUTHREQ_LOGIN && !work->is_barred);
 	if (work->proof == MODULE_PROOF_TOKEN_AS_PASSWORD)
 		return_token(work, buf_bytes(&work->secret));
 	else if (work->proof == MODULE_PROOF_TOKEN_AS_NAME)
 		return_token(work, buf_bytes(&work->name));
 	/* a JWT of the server names a stored user, who has the stored rights only */
-	else if (own_jwt() != NULL && work->identity.kind == IDENTITY_TOKEN && work->expires_s == 0)
+	else if (authconfig_jwt() != NULL && work->identity.kind == IDENTITY_TOKEN && work->expires_s == 0)
 	{
 		answer_jwt(work, work->identity.user);
 		end_work(work);
@@ -840,10 +840,10 @@ issue_token(PasswordWork *work)
 static void
 return_token(PasswordWork *work, Bytes token)
 {
-	Verdict		verdict = {.text = token,.revision = store_pin()->kv_revision,.identity.user = work->identity.user};
+	AuthReply		reply = {.text = token,.revision = store_pin()->kv_revision,.identity.user = work->identity.user};
 
 	store_unpin();
-	answer(&work->asker, &verdict);
+	authreply_send(&work->requester, &reply);
 	end_work(work);
 }
 
@@ -852,7 +852,7 @@ static void
 answer_jwt(PasswordWork *work, Bytes user)
 {
 	const StoreVersion *v = store_pin();
-	Verdict		verdict = {.revision = v->kv_revision,.identity.user = user};
+	AuthReply		reply = {.revision = v->kv_revision,.identity.user = user};
 	const char *why;
 	Buf			token;
 	bool		is_signed;
@@ -862,19 +862,19 @@ answer_jwt(PasswordWork *work, Bytes user)
 	 * The revision of the credentials that were checked, not the current one: the
 	 * password may have been changed since.
 	 */
-	is_signed = token_jwt_sign(own_jwt(), user,
+	is_signed = token_jwt_sign(authconfig_jwt(), user,
 							 work->auth_revision > 0 ? work->auth_revision : v->auth_revision,
 							 clock_realtime_ms() / 1000, &token, &why);
 	store_unpin();
-	verdict.text = buf_bytes(&token);
+	reply.text = buf_bytes(&token);
 	if (!is_signed)
 	{
 		elog_warning("could not sign a token: %s", why);
-		verdict = (Verdict) {.error = ERR_VERIFY_ONLY_KEY};
+		reply = (AuthReply) {.error = ERR_VERIFY_ONLY_KEY};
 	}
 	else
-		tokens_preload(buf_bytes(&token));
-	answer(&work->asker, &verdict);
+		validate_preload(buf_bytes(&token));
+	authreply_send(&work->requester, &reply);
 	secret_wipe(token.data, token.len);
 	buf_free(&token);
 }
@@ -898,7 +898,7 @@ propose_login(PasswordWork *work)
 	};
 
 	token_make_random(work->random, op.authenticate.token_hash);
-	return auxiliary_propose(&op, on_login, work);
+	return auxprocess_propose(&op, on_login, work);
 }
 
 /*
@@ -919,7 +919,7 @@ on_login(void *arg, const Completion *done)
 	(void) INJECTION_POINT("login-applied");
 	/* "<random>.<index>", as in etcd */
 	snprintf(token, sizeof(token), "%s.%" PRIu64, work->random, done->index);
-	answer(&work->asker, &(Verdict) {
+	authreply_send(&work->requester, &(AuthReply) {
 		.text = bytes_from_cstr(token),
 		.revision = done->revision,
 		.identity.user = work->identity.user,

@@ -27,7 +27,7 @@ typedef struct LoginGroup
 	struct LoginGroup *parent;
 	uint64_t	key;			/* unique among the parent's children */
 	int64_t		ntickets;
-	LoginTicket *ticket;		/* of a leaf */
+	LoginQueueEntry *ticket;		/* of a leaf */
 	TAILQ_HEAD(, LoginGroup) children;	/* the first has the next turn */
 	TAILQ_ENTRY(LoginGroup) link;
 } LoginGroup;
@@ -35,7 +35,7 @@ typedef struct LoginGroup
 struct LoginQueue
 {
 	LoginGroup	all;
-	TAILQ_HEAD(, LoginTicket) by_age;
+	TAILQ_HEAD(, LoginQueueEntry) by_age;
 	uint64_t	nturns;
 };
 
@@ -43,7 +43,7 @@ struct LoginQueue
 #define IPV6_NETWORK_BYTES 8
 
 static LoginGroup *enter_group(LoginGroup *parent, uint64_t key);
-static LoginTicket *rotate(LoginQueue *queue);
+static LoginQueueEntry *rotate(LoginQueue *queue);
 static uint64_t address_key(const HbaOrigin *origin);
 static uint64_t hash_of(const void *data, size_t len);
 
@@ -65,7 +65,7 @@ loginqueue_destroy(LoginQueue *queue)
 }
 
 void
-loginqueue_add(LoginQueue *queue, LoginTicket *ticket)
+loginqueue_add(LoginQueue *queue, LoginQueueEntry *ticket)
 {
 	uint64_t	path[] = {
 		address_key(ticket->origin),
@@ -87,7 +87,7 @@ loginqueue_add(LoginQueue *queue, LoginTicket *ticket)
 
 /* Also frees the groups that become empty. */
 void
-loginqueue_remove(LoginQueue *queue, LoginTicket *ticket)
+loginqueue_remove(LoginQueue *queue, LoginQueueEntry *ticket)
 {
 	LoginGroup *parent;
 
@@ -105,10 +105,10 @@ loginqueue_remove(LoginQueue *queue, LoginTicket *ticket)
 	TAILQ_REMOVE(&queue->by_age, ticket, link);
 }
 
-LoginTicket *
+LoginQueueEntry *
 loginqueue_take(LoginQueue *queue)
 {
-	LoginTicket *ticket;
+	LoginQueueEntry *ticket;
 
 	if (queue->all.ntickets == 0)
 		return NULL;
@@ -118,11 +118,11 @@ loginqueue_take(LoginQueue *queue)
 }
 
 /* Of equally large groups, the one whose turn is last loses a ticket. */
-LoginTicket *
+LoginQueueEntry *
 loginqueue_displace(LoginQueue *queue)
 {
 	LoginGroup *group = &queue->all;
-	LoginTicket *ticket;
+	LoginQueueEntry *ticket;
 
 	Assert(queue->all.ntickets > 0);
 	while ((ticket = group->ticket) == NULL)
@@ -168,7 +168,7 @@ enter_group(LoginGroup *parent, uint64_t key)
 }
 
 /* Follow the first children to a ticket, and give each of them the last turn. */
-static LoginTicket *
+static LoginQueueEntry *
 rotate(LoginQueue *queue)
 {
 	LoginGroup *group = &queue->all;

@@ -27,7 +27,7 @@ static Bytes known_roles(const StoreVersion *v, Bytes roles);
  * authorize() enforces the same for a user who is added later.
  */
 ErrCode
-identity_of_grant(const ModuleReport *grant, const StoreVersion *v, Identity *identity)
+moduleuser_identity(const ModuleReport *grant, const StoreVersion *v, Identity *identity)
 {
 	const UserEntry *user = auth_user(v, grant->user);
 	const char *reason;
@@ -55,15 +55,15 @@ identity_of_grant(const ModuleReport *grant, const StoreVersion *v, Identity *id
 
 /* A name that only a host rule has is kept, because the rule may reject it. */
 bool
-grant_keeps_role(const StoreVersion *v, Bytes name)
+moduleuser_keeps_role(const StoreVersion *v, Bytes name)
 {
 	return auth_role_is_known(v, name) ||
-		(rules_name_roles() && hba_names_role(rules_current(), name));
+		(hba_uses_roles() && hba_names_role(hba_current(), name));
 }
 
 /* The client's IP address, or "local".  The result points into text. */
 Bytes
-address_text(const HbaOrigin *origin, char text[ADDRESS_TEXT_BYTES])
+moduleuser_address_text(const HbaOrigin *origin, char text[ADDRESS_TEXT_BYTES])
 {
 	bool		is_ipv4 = hba_address_is_ipv4(origin->address);
 
@@ -88,7 +88,7 @@ known_roles(const StoreVersion *v, Bytes roles)
 	known.len = 0;
 	while (role_names_next(&names, &name))
 	{
-		if (grant_keeps_role(v, name))
+		if (moduleuser_keeps_role(v, name))
 			role_names_add(&known, name);
 	}
 	return buf_bytes(&known);

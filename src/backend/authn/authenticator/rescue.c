@@ -42,7 +42,7 @@ static RescueStep step;
 static bool is_proposed;		/* the entry of this step is on its way */
 static char path[PATH_MAX];
 static char phc[PASSWORD_PHC_BYTES];
-static char asker[64];
+static char requester[64];
 
 static bool read_line(FILE *file, char *line, size_t size);
 static bool find_next(LogOp *op);
@@ -53,7 +53,7 @@ void
 rescue_begin(void)
 {
 	FILE	   *file;
-	bool		is_sound;
+	bool		is_valid;
 
 	snprintf(path, sizeof(path), "%s/" RESCUE_FILE, guc_data_dir);
 	file = fopen(path, "re");
@@ -63,11 +63,11 @@ rescue_begin(void)
 			elog_error("could not open \"%s\": %s", path, strerror(errno));
 		return;
 	}
-	is_sound = read_line(file, phc, sizeof(phc)) &&
-		read_line(file, asker, sizeof(asker)) &&
-		password_phc_is_sound(bytes_from_cstr(phc));
+	is_valid = read_line(file, phc, sizeof(phc)) &&
+		read_line(file, requester, sizeof(requester)) &&
+		password_phc_is_valid(bytes_from_cstr(phc));
 	fclose(file);
-	if (is_sound)
+	if (is_valid)
 		step = RESCUE_PASSWORD;
 	else
 		elog_write(LOG_LEVEL_ERROR, NULL, "Remove it, and run clav_ctl rescue again.",
@@ -84,7 +84,7 @@ rescue_work(void)
 	if (is_proposed)
 		return AGAIN_MS;
 	if (find_next(&op))
-		is_proposed = auxiliary_propose(&op, on_done, NULL);
+		is_proposed = auxprocess_propose(&op, on_done, NULL);
 	else
 		finish();
 	return step == RESCUE_NOTHING ? -1 : AGAIN_MS;
@@ -147,13 +147,13 @@ finish(void)
 
 	store_unpin();
 	step = RESCUE_NOTHING;
-	audits_note_rescue(asker);
+	auditqueue_note_rescue(requester);
 	if (unlink(path) != 0)
 		elog_error("could not remove \"%s\", so the next start sets the password of root again: %s",
 				   path, strerror(errno));
 	if (has_password)
-		elog_warning("root has a new password: clav_ctl rescue, %s", asker);
+		elog_warning("root has a new password: clav_ctl rescue, %s", requester);
 	else
 		elog_write(LOG_LEVEL_ERROR, NULL, "Use a certificate with the name root.",
-				   "clav_ctl rescue, %s: root was added without a password, and has none now", asker);
+				   "clav_ctl rescue, %s: root was added without a password, and has none now", requester);
 }

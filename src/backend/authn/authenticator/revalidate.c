@@ -65,27 +65,27 @@ static void revoke(RevalidationEntry *entry, const char *why);
 static void forget(RevalidationEntry *entry);
 
 void
-livegrants_begin(RevalidateFn revalidate)
+revalidate_begin(RevalidateFn revalidate)
 {
 	ask_modules = revalidate;
-	modules_on_recheck(recheck_all);
+	module_on_recheck(recheck_all);
 	/* an authenticator that has died took its entries along, so nobody would revoke these grants later */
-	if (rules_need(HBA_MODULE) || (rules_hook(0) != NULL && control_hooks_have(MODULE_LIMIT)))
-		livegrants_revoke_all();
+	if (hba_uses_method(HBA_MODULE) || (hba_hook_module(0) != NULL && control_hooks_have(MODULE_LIMIT)))
+		revalidate_revoke_all();
 }
 
 uint64_t
-livegrants_rechecks(void)
+revalidate_rechecks(void)
 {
 	return rechecks;
 }
 
 void
-livegrants_keep(const Revalidation *grant)
+revalidate_keep(const Revalidation *grant)
 {
 	RevalidationEntry *entry = xcalloc(1, sizeof(*entry));
 
-	livegrants_forget(grant->asker.slot, grant->asker.place);
+	revalidate_forget(grant->requester.slot, grant->requester.place);
 	entry->mcx = mcx_create(NULL, "live grant");
 	entry->grant = *grant;
 	entry->grant.token = mcx_bytes_dup(entry->mcx, grant->token);
@@ -97,13 +97,13 @@ livegrants_keep(const Revalidation *grant)
 }
 
 void
-livegrants_forget(int slot, uint32_t place)
+revalidate_forget(int slot, uint32_t place)
 {
 	RevalidationEntry *entry;
 
 	LIST_FOREACH(entry, &entries, link)
 	{
-		if (entry->grant.asker.slot == slot && entry->grant.asker.place == place &&
+		if (entry->grant.requester.slot == slot && entry->grant.requester.place == place &&
 			!entry->is_void)
 		{
 			forget(entry);
@@ -113,7 +113,7 @@ livegrants_forget(int slot, uint32_t place)
 }
 
 void
-livegrants_apply_rules(void)
+revalidate_apply_rules(void)
 {
 	RevalidationEntry *entry = LIST_FIRST(&entries);
 
@@ -121,13 +121,13 @@ livegrants_apply_rules(void)
 	{
 		RevalidationEntry *next = LIST_NEXT(entry, link);
 
-		if (entry->grant.use != NULL && !modules_is_needed(entry->grant.use))
+		if (entry->grant.use != NULL && !module_is_needed(entry->grant.use))
 			revoke(entry, "no rule names its module any more");
 		entry = next;
 	}
 	for (int slot = 0; slot < (int) control_sizes()->nslots; slot++)
 		apply_rules_to(slot);
-	if (rules_name_roles())
+	if (hba_uses_roles())
 		recheck_roles();
 }
 
@@ -136,7 +136,7 @@ livegrants_apply_rules(void)
  * the checks that are due.
  */
 int64_t
-livegrants_work(void)
+revalidate_work(void)
 {
 	int64_t		now_ms = clock_monotonic_ms();
 	int64_t		now_s = clock_realtime_ms() / 1000;
@@ -151,7 +151,7 @@ livegrants_work(void)
 
 		if (entry->is_asked)
 			;
-		else if (control_generation(grant->asker.slot) != grant->asker.generation)
+		else if (control_generation(grant->requester.slot) != grant->requester.generation)
 			forget(entry);
 		else if (grant->expires_s != 0 && grant->expires_s <= now_s)
 			revoke(entry, "its time is over");
@@ -168,16 +168,16 @@ livegrants_work(void)
 }
 
 void
-livegrants_revoke_all(void)
+revalidate_revoke_all(void)
 {
 	for (int slot = 0; slot < (int) control_sizes()->nslots; slot++)
 	{
-		for (uint32_t place = proof_count(slot); place > 0; place--)
+		for (uint32_t place = sessionauth_count(slot); place > 0; place--)
 		{
-			livegrants_forget(slot, place - 1);
-			proof_revoke_token(slot, place - 1);
+			revalidate_forget(slot, place - 1);
+			sessionauth_revoke_token(slot, place - 1);
 		}
-		if (proof_count(slot) > 0)
+		if (sessionauth_count(slot) > 0)
 			wakeup_send(slot);
 	}
 }
@@ -187,7 +187,7 @@ livegrants_revoke_all(void)
  * answered UNCHECKED_MAX times in a row.
  */
 void
-livegrants_rechecked(Revalidation *grant, const Verdict *verdict, int64_t recheck_s)
+revalidate_rechecked(Revalidation *grant, const AuthReply *reply, int64_t recheck_s)
 {
 	RevalidationEntry *entry = container_of(grant, RevalidationEntry, grant);
 
@@ -202,18 +202,18 @@ livegrants_rechecked(Revalidation *grant, const Verdict *verdict, int64_t rechec
 	if (recheck_s != 0)
 		entry->grant.recheck_s = recheck_s;
 	set_due(entry);
-	if (verdict->error == ERR_NOT_CHECKED && ++entry->unchecked < UNCHECKED_MAX)
+	if (reply->error == ERR_NOT_CHECKED && ++entry->unchecked < UNCHECKED_MAX)
 		return;
-	if (verdict->error != ERR_NONE)
+	if (reply->error != ERR_NONE)
 		revoke(entry, "a module does not accept it any more");
-	else if (!is_same_identity(&verdict->identity, &entry->grant.identity))
+	else if (!is_same_identity(&reply->identity, &entry->grant.identity))
 		revoke(entry, "a module gives its user other rights now");
 	else
 	{
 		entry->unchecked = 0;
 		/* the end of a login is not asked again */
 		if (entry->grant.use != NULL)
-			entry->grant.expires_s = verdict->expires_s;
+			entry->grant.expires_s = reply->expires_s;
 	}
 }
 
@@ -226,14 +226,14 @@ follow_roles(void)
 	uint64_t	stamp;
 	RevalidationEntry *entry;
 
-	if (!has_limits && !rules_name_roles())
+	if (!has_limits && !hba_uses_roles())
 		return false;
 	stamp = store_auth_stamp(store_pin());
 	store_unpin();
 	if (stamp == seen_stamp)
 		return true;
 	seen_stamp = stamp;
-	for (int slot = 0; rules_name_roles() && slot < (int) control_sizes()->nslots; slot++)
+	for (int slot = 0; hba_uses_roles() && slot < (int) control_sizes()->nslots; slot++)
 	{
 		apply_rules_to(slot);
 		/* a backend itself checks the user of its connection */
@@ -264,7 +264,7 @@ follow_new_roles(void)
 	seen_roles = nroles;
 }
 
-/* The issuer of a token may give a role that identity_of_grant() has left out so far. */
+/* The issuer of a token may give a role that moduleuser_identity() has left out so far. */
 static void
 recheck_roles(void)
 {
@@ -282,9 +282,9 @@ recheck_roles(void)
 static void
 apply_rules_to(int slot)
 {
-	static ProofCopy copy;
-	const HbaOrigin origin = proof_origin(slot);
-	uint32_t	n = proof_count(slot);
+	static SessionAuthCopy copy;
+	const HbaOrigin origin = sessionauth_origin(slot);
+	uint32_t	n = sessionauth_count(slot);
 
 	for (uint32_t place = 0; place < n; place++)
 	{
@@ -292,14 +292,14 @@ apply_rules_to(int slot)
 		bool		is_permitted;
 
 		/* the backend itself looks whether its connection still has this user */
-		if (!proof_get(slot, place, &copy, &identity) || identity.kind == IDENTITY_CN)
+		if (!sessionauth_get(slot, place, &copy, &identity) || identity.kind == IDENTITY_CN)
 			continue;
-		is_permitted = rules_permit_token(store_pin(), &origin, &identity);
+		is_permitted = hba_permits_token(store_pin(), &origin, &identity);
 		store_unpin();
 		if (is_permitted)
 			continue;
-		livegrants_forget(slot, place);
-		proof_revoke_token(slot, place);
+		revalidate_forget(slot, place);
+		sessionauth_revoke_token(slot, place);
 		wakeup_send(slot);
 	}
 }
@@ -314,7 +314,7 @@ recheck_all(ModuleUse *use)
 	/* the module may be the issuer of a token, or limit all of them */
 	LIST_FOREACH(entry, &entries, link)
 	{
-		if (entry->grant.use == use || modules_have(use, MODULE_LIMIT))
+		if (entry->grant.use == use || module_have(use, MODULE_LIMIT))
 			entry->due_ms = 0;
 	}
 }
@@ -339,14 +339,14 @@ is_same_identity(const Identity *a, const Identity *b)
 static void
 revoke(RevalidationEntry *entry, const char *why)
 {
-	const Asker *asker = &entry->grant.asker;
+	const AuthRequester *requester = &entry->grant.requester;
 
-	if (control_generation(asker->slot) == asker->generation)
+	if (control_generation(requester->slot) == requester->generation)
 	{
 		elog_info("a token of user %.*s is void: %s", (int) entry->grant.identity.user.len,
 				  entry->grant.identity.user.data, why);
-		proof_revoke_token(asker->slot, asker->place);
-		wakeup_send(asker->slot);
+		sessionauth_revoke_token(requester->slot, requester->place);
+		wakeup_send(requester->slot);
 	}
 	forget(entry);
 }

@@ -26,9 +26,9 @@ static void on_answer(void *arg, const Completion *done);
 static void note_current(void);
 
 int64_t
-pulse_work(void)
+staleness_probe_work(void)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	int64_t		now_ms = clock_monotonic_ms();
 
 	if (!is_asking && now_ms >= due_ms)
@@ -39,8 +39,8 @@ pulse_work(void)
 			note_current();
 		else if (atomic_load(&status->is_ready))
 		{
-			freshness_note_asking(now_ms);
-			is_asking = auxiliary_read_barrier(on_answer, NULL);
+			staleness_note_probe(now_ms);
+			is_asking = auxprocess_read_barrier(on_answer, NULL);
 		}
 	}
 	return is_asking ? -1 : due_ms - now_ms;
@@ -57,8 +57,8 @@ on_answer(void *arg, const Completion *done)
 static void
 note_current(void)
 {
-	freshness_note(asked_ms);
-	due_ms = asked_ms + FRESHNESS_INTERVAL_MS;
+	staleness_note_up_to_date(asked_ms);
+	due_ms = asked_ms + STALENESS_INTERVAL_MS;
 	tokenlookup_note_up_to_date(store_pin()->applied_index);
 	store_unpin();
 }

@@ -61,7 +61,7 @@ static void on_applied(void *arg, const Completion *done);
 static Use *find_use(uint64_t index);
 
 int64_t
-idletime_unreported_use_ms(const SimpleToken *login)
+token_ttl_unreported_use_ms(const SimpleToken *login)
 {
 	const Use  *use = find_use(login->index);
 
@@ -69,13 +69,13 @@ idletime_unreported_use_ms(const SimpleToken *login)
 }
 
 int64_t
-idletime_left_ms(const StoreVersion *v, const SimpleToken *login)
+token_ttl_left_ms(const StoreVersion *v, const SimpleToken *login)
 {
-	return token_left_ms(v, login, idletime_unreported_use_ms(login));
+	return tokenlookup_left_ms(v, login, token_ttl_unreported_use_ms(login));
 }
 
 void
-idletime_note_use(const StoreVersion *v, const SimpleToken *login)
+token_ttl_note_use(const StoreVersion *v, const SimpleToken *login)
 {
 	Use		   *use = find_use(login->index);
 
@@ -85,11 +85,11 @@ idletime_note_use(const StoreVersion *v, const SimpleToken *login)
 		use->index = login->index;
 		LIST_INSERT_HEAD(&uses[use->index % NBUCKETS], use, link);
 	}
-	use->age_ms = token_age_ms(v, login);
+	use->age_ms = tokenlookup_age_ms(v, login);
 }
 
 int64_t
-idletime_work(void)
+token_ttl_work(void)
 {
 	int64_t		now_ms = clock_monotonic_ms();
 
@@ -103,7 +103,7 @@ idletime_work(void)
 		buf_init(&list, NULL);
 		list_uses(v, &list);
 		propose(LOGOP_LOGINS_USED, &list);
-		if (auxiliary_is_leader())
+		if (auxprocess_is_leader())
 			list_expired(v, &list);
 		propose(LOGOP_LOGINS_EXPIRED, &list);
 		buf_free(&list);
@@ -122,7 +122,7 @@ list_uses(const StoreVersion *v, Buf *list)
 
 		for (Use *use = LIST_FIRST(&uses[i]); use != NULL && !is_full(list); use = next)
 		{
-			const SimpleToken *login = login_find(v, use->index);
+			const SimpleToken *login = simpletoken_find(v, use->index);
 
 			next = LIST_NEXT(use, link);
 			if (login == NULL || login->used_age_ms >= use->age_ms)
@@ -140,9 +140,9 @@ list_uses(const StoreVersion *v, Buf *list)
 static bool
 needs_report(const StoreVersion *v, const SimpleToken *login)
 {
-	int64_t		fresher = (int64_t) login_count_fresher(v, login);
+	int64_t		fresher = (int64_t) simpletoken_count_newer(v, login);
 
-	return token_age_ms(v, login) - login->used_age_ms >= (int64_t) login->ttl_sec * 1000 / REPORTS_PER_TTL ||
+	return tokenlookup_age_ms(v, login) - login->used_age_ms >= (int64_t) login->ttl_sec * 1000 / REPORTS_PER_TTL ||
 		2 * fresher >= guc_token_max_per_user || 2 * fresher >= guc_token_cache_size;
 }
 
@@ -152,12 +152,12 @@ list_expired(const StoreVersion *v, Buf *list)
 {
 	for (int i = 0; i < TURN_LOGINS && !is_full(list); i++)
 	{
-		const SimpleToken *login = login_after(v, swept_index);
+		const SimpleToken *login = simpletoken_after(v, swept_index);
 
 		swept_index = login == NULL ? 0 : login->index;
 		if (login == NULL)
 			return;
-		if (idletime_left_ms(v, login) <= -GRACE_MS)
+		if (token_ttl_left_ms(v, login) <= -GRACE_MS)
 			login_uses_add(list, login->index, login->used_age_ms);
 	}
 }
@@ -176,7 +176,7 @@ propose(LogOpKind kind, Buf *list)
 {
 	LogOp		op = {.kind = kind,.login_uses = buf_bytes(list)};
 
-	if (list->len > 0 && auxiliary_propose(&op, on_applied, NULL))
+	if (list->len > 0 && auxprocess_propose(&op, on_applied, NULL))
 		nproposed++;
 	has_more |= is_full(list);
 	list->len = 0;

@@ -26,9 +26,9 @@
 
 typedef struct QueuedToken
 {
-	LoginTicket ticket;
+	LoginQueueEntry ticket;
 	HbaOrigin	origin;
-	MailboxQuestion request;
+	MailboxRequest request;
 	LIST_ENTRY(QueuedToken) link;
 	uint8_t		text[];			/* of the request */
 } QueuedToken;
@@ -38,7 +38,7 @@ static LIST_HEAD(, QueuedToken) waiting;
 static QueuedToken *current;	/* the caller borrows its text */
 static int64_t slice_end_us;	/* 0: between two slices */
 
-static void enqueue(const MailboxQuestion *request);
+static void enqueue(const MailboxRequest *request);
 static void drop_abandoned(void);
 static void destroy(QueuedToken *token);
 
@@ -47,7 +47,7 @@ static void destroy(QueuedToken *token);
  * false at the end of a time slice; the next call begins a new one.
  */
 bool
-tokenqueue_next(MailboxQuestion *request)
+tokenqueue_next(MailboxRequest *request)
 {
 	if (queue == NULL)
 		queue = loginqueue_create();
@@ -79,15 +79,15 @@ tokenqueue_is_empty(void)
 }
 
 static void
-enqueue(const MailboxQuestion *request)
+enqueue(const MailboxRequest *request)
 {
 	QueuedToken *token = xcalloc(1, sizeof(*token) + request->text.len);
 
 	memcpy(token->text, request->text.data, request->text.len);
 	token->request = *request;
 	token->request.text.data = token->text;
-	token->origin = proof_origin(request->slot);
-	token->ticket = (LoginTicket) {
+	token->origin = sessionauth_origin(request->slot);
+	token->ticket = (LoginQueueEntry) {
 		.origin = &token->origin,
 		.user = BYTES_EMPTY,
 		.slot = request->slot,
@@ -108,12 +108,12 @@ drop_abandoned(void)
 
 	for (QueuedToken *token = LIST_FIRST(&waiting); token != NULL; token = next)
 	{
-		const MailboxQuestion *request = &token->request;
+		const MailboxRequest *request = &token->request;
 
 		next = LIST_NEXT(token, link);
 		if (control_generation(request->slot) == request->generation)
 			continue;
-		mailbox_answer(MAILBOX_TOKENS, request->slot, request->id, BYTES_EMPTY);
+		mailbox_reply(MAILBOX_TOKENS, request->slot, request->id, BYTES_EMPTY);
 		loginqueue_remove(queue, &token->ticket);
 		LIST_REMOVE(token, link);
 		destroy(token);

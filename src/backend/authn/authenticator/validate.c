@@ -9,7 +9,7 @@
  *
  * authn/tokenlookup.c finds the user of one of the server's own tokens.  In a cluster this
  * member may lag behind, so that it has not yet applied the login that made the token, or the
- * new password of its user.  So a backend first asks with INQUIRY_TOKEN_IF_KNOWN, which refuses
+ * new password of its user.  So a backend first asks with AUTHREQ_TOKEN_IF_KNOWN, which refuses
  * nothing, and asks again after a read barrier (request/authbarrier.c).
  *
  * A token that is not the server's own may be one of another issuer.  The modules that the rules
@@ -17,7 +17,7 @@
  * it is also the first one for the user whom the module names.
  *
  * Then the modules of the setting `modules` may limit what the user can do.  They
- * also get the user of a connection without a token (INQUIRY_CONNECTION_USER).
+ * also get the user of a connection without a token (AUTHREQ_CONNECTION_USER).
  *
  * Snapshot.  Backends cannot read the password hashes of users (authstore/hashcipher.h).  For a
  * client that may take a snapshot, the authenticator decrypts them.
@@ -54,19 +54,19 @@
 /* a token that modules are asked about; on the heap */
 typedef struct TokenWork
 {
-	Asker		asker;
+	AuthRequester		requester;
 	HbaOrigin	origin;
 	MemContext *mcx;
 	Credentials credentials;	/* its text is in mcx */
-	uint64_t	begun_serial;	/* rules_serial() at its begin */
-	uint64_t	begun_rechecks; /* livegrants_rechecks() at its begin */
-	Verdict		verdict;		/* its texts are in mcx */
+	uint64_t	begun_serial;	/* authconfig_hba_serial() at its begin */
+	uint64_t	begun_rechecks; /* revalidate_rechecks() at its begin */
+	AuthReply		reply;		/* its texts are in mcx */
 	Revalidation *recheck;	/* NULL: a client waits for the answer */
 
 	/* a token of another issuer */
 	ModuleUse  *issuer;			/* the module that has accepted it */
 	const HbaRule *rule;		/* whose module is asked */
-	uint64_t	rules_serial;	/* for which `rule` is valid */
+	uint64_t	authconfig_hba_serial;	/* for which `rule` is valid */
 
 	/* the modules that may limit the user */
 	uint32_t	next_hook;
@@ -76,15 +76,15 @@ typedef struct TokenWork
 
 static void end_revoked(const StoreVersion *v);
 static void take_tokens(void);
-static void judge(const Asker *asker, const Credentials *credentials, bool may_lag);
-static void list_tokens(const Asker *asker, const Inquiry *inquiry);
+static void judge(const AuthRequester *requester, const Credentials *credentials, bool may_lag);
+static void list_tokens(const AuthRequester *requester, const AuthRequest *authreq);
 static void put_tokens(const StoreVersion *v, uint64_t place, Buf *list);
-static void check_connection(const Asker *asker, Bytes user, Verdict *verdict);
-static void answer_hashes(const Asker *asker, Bytes list);
-static bool check_token(Bytes token, const StoreVersion *v, Verdict *verdict);
+static void check_connection(const AuthRequester *requester, Bytes user, AuthReply *reply);
+static void answer_hashes(const AuthRequester *requester, Bytes list);
+static bool check_token(Bytes token, const StoreVersion *v, AuthReply *reply);
 static bool verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims);
-static void conclude(const Asker *asker, const Credentials *credentials, Verdict *verdict);
-static TokenWork *begin_work(const Asker *asker, const Credentials *credentials);
+static void conclude(const AuthRequester *requester, const Credentials *credentials, AuthReply *reply);
+static TokenWork *begin_work(const AuthRequester *requester, const Credentials *credentials);
 static void ask_next_issuer(TokenWork *work);
 static void on_issuer(void *arg, const ModuleReport *grant);
 static void accept_grant(TokenWork *work, const ModuleReport *grant);
@@ -93,17 +93,17 @@ static void on_limit(void *arg, const ModuleReport *policy);
 static bool are_all_kept(Bytes roles);
 static void put_roles(const Identity *identity, Buf *roles);
 static void finish(TokenWork *work);
-static void answer_token(const Asker *asker, const Verdict *verdict);
+static void answer_token(const AuthRequester *requester, const AuthReply *reply);
 static void log_refusal(const HbaOrigin *origin, const char *reason);
 
 void
-tokens_begin(void)
+validate_begin(void)
 {
 	mailbox_serve(MAILBOX_TOKENS);
 }
 
 void
-tokens_work(void)
+validate_work(void)
 {
 	end_revoked(store_pin());
 	store_unpin();
@@ -112,11 +112,11 @@ tokens_work(void)
 
 /* Backends then find the token at its first use. */
 void
-tokens_preload(Bytes token)
+validate_preload(Bytes token)
 {
-	Verdict		verdict;
+	AuthReply		reply;
 
-	(void) check_token(token, store_pin(), &verdict);
+	(void) check_token(token, store_pin(), &reply);
 	store_unpin();
 }
 
@@ -131,15 +131,15 @@ end_revoked(const StoreVersion *v)
 	auth_revision = v->auth_revision;
 	for (int slot = 0; slot < (int) control_sizes()->nslots; slot++)
 	{
-		for (uint32_t place = 0; place < proof_count(slot); place++)
+		for (uint32_t place = 0; place < sessionauth_count(slot); place++)
 		{
-			if (!login_is_revoked(v, proof_login(slot, place)))
+			if (!simpletoken_is_revoked(v, sessionauth_login(slot, place)))
 				continue;
-			livegrants_forget(slot, place);
-			proof_revoke_token(slot, place);
+			revalidate_forget(slot, place);
+			sessionauth_revoke_token(slot, place);
 			wakeup_send(slot);
 			/* last, so that a restarted authenticator repeats the steps above */
-			proof_set_login(slot, place, 0);
+			sessionauth_set_login(slot, place, 0);
 		}
 	}
 }
@@ -147,36 +147,36 @@ end_revoked(const StoreVersion *v)
 static void
 take_tokens(void)
 {
-	MailboxQuestion question;
+	MailboxRequest request;
 
-	while (tokenqueue_next(&question))
+	while (tokenqueue_next(&request))
 	{
-		Asker		asker = {
-			.lane = MAILBOX_TOKENS,
-			.slot = question.slot,
-			.generation = question.generation,
-			.id = question.id,
+		AuthRequester		requester = {
+			.channel = MAILBOX_TOKENS,
+			.slot = request.slot,
+			.generation = request.generation,
+			.id = request.id,
 		};
-		Inquiry		inquiry = {.place = 0};
+		AuthRequest		authreq = {.place = 0};
 		Credentials credentials;
 
-		if (!inquiry_decode(question.text, &inquiry))
-			inquiry = (Inquiry) {.place = 0};
-		asker.place = inquiry.place;
-		credentials = credentials_make(inquiry.kind != INQUIRY_CONNECTION_USER,
-									   inquiry.secret);
-		if (inquiry.kind == INQUIRY_STORED_HASHES)
-			answer_hashes(&asker, inquiry.secret);
-		else if (inquiry.kind == INQUIRY_TOKEN || inquiry.kind == INQUIRY_CONNECTION_USER)
-			judge(&asker, &credentials, false);
-		else if (inquiry.kind == INQUIRY_TOKEN_IF_KNOWN)
-			judge(&asker, &credentials, true);
-		else if (inquiry.kind == INQUIRY_LIST_TOKENS)
-			list_tokens(&asker, &inquiry);
-		else if (inquiry.kind == INQUIRY_USAGE)
-			answer_error(&asker, audits_keep_usage(&asker, &inquiry));
+		if (!authmsg_decode_request(request.text, &authreq))
+			authreq = (AuthRequest) {.place = 0};
+		requester.place = authreq.place;
+		credentials = credentials_make(authreq.kind != AUTHREQ_CONNECTION_USER,
+									   authreq.secret);
+		if (authreq.kind == AUTHREQ_STORED_HASHES)
+			answer_hashes(&requester, authreq.secret);
+		else if (authreq.kind == AUTHREQ_TOKEN || authreq.kind == AUTHREQ_CONNECTION_USER)
+			judge(&requester, &credentials, false);
+		else if (authreq.kind == AUTHREQ_TOKEN_IF_KNOWN)
+			judge(&requester, &credentials, true);
+		else if (authreq.kind == AUTHREQ_LIST_TOKENS)
+			list_tokens(&requester, &authreq);
+		else if (authreq.kind == AUTHREQ_USAGE)
+			authreply_send_error(&requester, auditqueue_keep_usage(&requester, &authreq));
 		else
-			answer_error(&asker, ERR_INTERNAL);
+			authreply_send_error(&requester, ERR_INTERNAL);
 	}
 }
 
@@ -185,41 +185,41 @@ take_tokens(void)
  * catch up.  It may be valid, so no module must see it either.
  */
 static void
-judge(const Asker *asker, const Credentials *credentials, bool may_lag)
+judge(const AuthRequester *requester, const Credentials *credentials, bool may_lag)
 {
 	const StoreVersion *v = store_pin();
-	bool		has_leader = atomic_load(&store_raft_status()->leader_id) != 0;
+	bool		has_leader = atomic_load(&raftstatus_get()->leader_id) != 0;
 	bool		is_early = false;
-	Verdict		verdict;
+	AuthReply		reply;
 
 	if (credentials->has_token)
-		is_early = !check_token(credentials->token, v, &verdict);
+		is_early = !check_token(credentials->token, v, &reply);
 	else
-		check_connection(asker, credentials->common_name, &verdict);
-	if (may_lag ? is_early || verdict.error != ERR_NONE : is_early && !has_leader)
-		answer_error(asker, ERR_NOT_CHECKED);
+		check_connection(requester, credentials->common_name, &reply);
+	if (may_lag ? is_early || reply.error != ERR_NONE : is_early && !has_leader)
+		authreply_send_error(requester, ERR_NOT_CHECKED);
 	else
-		conclude(asker, credentials, &verdict);
+		conclude(requester, credentials, &reply);
 	store_unpin();
 }
 
 static void
-list_tokens(const Asker *asker, const Inquiry *inquiry)
+list_tokens(const AuthRequester *requester, const AuthRequest *authreq)
 {
 	AccessOp	need = {.need = NEED_ADMIN};
 	uint64_t	place = 0;
 	Buf			list;
 
-	if (!proof_permits(asker->slot, asker->generation, &(AccessList) {.ops = &need,.n = 1}))
+	if (!sessionauth_permits(requester->slot, requester->generation, &(AccessList) {.ops = &need,.n = 1}))
 	{
-		answer_error(asker, ERR_PERMISSION_DENIED);
+		authreply_send_error(requester, ERR_PERMISSION_DENIED);
 		return;
 	}
-	if (inquiry->user.len == sizeof(place))
-		memcpy(&place, inquiry->user.data, sizeof(place));
-	if (inquiry->secret.len == TOKEN_HASH_BYTES)
+	if (authreq->user.len == sizeof(place))
+		memcpy(&place, authreq->user.data, sizeof(place));
+	if (authreq->secret.len == TOKEN_HASH_BYTES)
 	{
-		answer_error(asker, login_find_hash(store_pin(), inquiry->secret.data) != NULL ?
+		authreply_send_error(requester, simpletoken_find_hash(store_pin(), authreq->secret.data) != NULL ?
 					 ERR_NONE : ERR_INVALID_AUTH_TOKEN);
 		store_unpin();
 		return;
@@ -227,7 +227,7 @@ list_tokens(const Asker *asker, const Inquiry *inquiry)
 	buf_init(&list, NULL);
 	put_tokens(store_pin(), place, &list);
 	store_unpin();
-	answer(asker, &(Verdict) {.text = buf_bytes(&list)});
+	authreply_send(requester, &(AuthReply) {.text = buf_bytes(&list)});
 	buf_free(&list);
 }
 
@@ -238,19 +238,19 @@ put_tokens(const StoreVersion *v, uint64_t place, Buf *list)
 	const SimpleToken *login = NULL;
 
 	buf_put_u64(list, 0);
-	while (list->len < MAX_LIST_BYTES && (login = login_after(v, place)) != NULL)
+	while (list->len < MAX_LIST_BYTES && (login = simpletoken_after(v, place)) != NULL)
 	{
 		ListedToken token = {
 			.user = login->owner.user,
 			.is_granted = login->owner.kind == IDENTITY_GRANT,
 			.login_index = login->index,
-			.left_ms = idletime_left_ms(v, login),
+			.left_ms = token_ttl_left_ms(v, login),
 		};
 
 		place = login->index;
 		memcpy(token.hash, login->hash, TOKEN_HASH_BYTES);
 		if (token.left_ms > 0)
-			listed_token_put(&token, list);
+			tokenlist_put(&token, list);
 	}
 	if (login != NULL)
 		memcpy(list->data, &place, sizeof(place));
@@ -258,15 +258,15 @@ put_tokens(const StoreVersion *v, uint64_t place, Buf *list)
 
 /* Is this the user whom the connection has proved? */
 static void
-check_connection(const Asker *asker, Bytes user, Verdict *verdict)
+check_connection(const AuthRequester *requester, Bytes user, AuthReply *reply)
 {
-	static ProofCopy copy;		/* the verdict borrows from it */
+	static SessionAuthCopy copy;		/* the verdict borrows from it */
 	Identity	identity;
 
-	*verdict = (Verdict) {.error = ERR_INVALID_AUTH_TOKEN};
-	if (proof_get(asker->slot, PROOF_TOKENS, &copy, &identity) &&
+	*reply = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
+	if (sessionauth_get(requester->slot, SESSIONAUTH_TOKENS, &copy, &identity) &&
 		bytes_equal(identity.user, user))
-		*verdict = (Verdict) {.identity = identity,.good_ms = TOKEN_RECHECK_MS};
+		*reply = (AuthReply) {.identity = identity,.good_ms = TOKEN_RECHECK_MS};
 }
 
 /*
@@ -274,39 +274,39 @@ check_connection(const Asker *asker, Bytes user, Verdict *verdict)
  * them, and rules and modules about the user of one that is.
  */
 static void
-conclude(const Asker *asker, const Credentials *credentials, Verdict *verdict)
+conclude(const AuthRequester *requester, const Credentials *credentials, AuthReply *reply)
 {
-	const HbaOrigin origin = proof_origin(asker->slot);
+	const HbaOrigin origin = sessionauth_origin(requester->slot);
 	TokenWork  *work;
 
-	if (verdict->error == ERR_INVALID_AUTH_TOKEN && credentials->has_token &&
-		rules_need(HBA_MODULE))
+	if (reply->error == ERR_INVALID_AUTH_TOKEN && credentials->has_token &&
+		hba_uses_method(HBA_MODULE))
 	{
-		ask_next_issuer(begin_work(asker, credentials));
+		ask_next_issuer(begin_work(requester, credentials));
 		return;
 	}
-	if (verdict->error == ERR_NONE && verdict->identity.kind != IDENTITY_CN)
+	if (reply->error == ERR_NONE && reply->identity.kind != IDENTITY_CN)
 	{
-		if (!rules_permit_token(store_pin(), &origin, &verdict->identity))
+		if (!hba_permits_token(store_pin(), &origin, &reply->identity))
 		{
 			log_refusal(&origin, "no host rule permits its user there");
-			*verdict = (Verdict) {.error = ERR_INVALID_AUTH_TOKEN};
+			*reply = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
 		}
 		store_unpin();
 	}
-	if (verdict->error != ERR_NONE || !control_hooks_have(MODULE_LIMIT))
+	if (reply->error != ERR_NONE || !control_hooks_have(MODULE_LIMIT))
 	{
-		answer_token(asker, verdict);
+		answer_token(requester, reply);
 		return;
 	}
-	work = begin_work(asker, credentials);
-	work->verdict = *verdict;
-	work->verdict.identity = identity_copy(work->mcx, &verdict->identity);
+	work = begin_work(requester, credentials);
+	work->reply = *reply;
+	work->reply.identity = identity_copy(work->mcx, &reply->identity);
 	ask_next_limit(work);
 }
 
 static void
-answer_hashes(const Asker *asker, Bytes list)
+answer_hashes(const AuthRequester *requester, Bytes list)
 {
 	AccessOp	need = {
 		.need = NEED_ROLE_OR_ADMIN,
@@ -315,32 +315,32 @@ answer_hashes(const Asker *asker, Bytes list)
 	Buf			hashes;
 
 	buf_init(&hashes, NULL);
-	if (!proof_permits(asker->slot, asker->generation, &(AccessList) {.ops = &need,.n = 1}))
-		answer_error(asker, ERR_PERMISSION_DENIED);
+	if (!sessionauth_permits(requester->slot, requester->generation, &(AccessList) {.ops = &need,.n = 1}))
+		authreply_send_error(requester, ERR_PERMISSION_DENIED);
 	else if (!hashcipher_list_decrypt(list, &hashes))
-		answer_error(asker, ERR_INTERNAL);
+		authreply_send_error(requester, ERR_INTERNAL);
 	else
-		answer(asker, &(Verdict) {.text = buf_bytes(&hashes)});
+		authreply_send(requester, &(AuthReply) {.text = buf_bytes(&hashes)});
 	secret_wipe(hashes.data, hashes.len);
 	buf_free(&hashes);
 }
 
-/* As token_lookup(), and it counts as a use of a simple token. */
+/* As tokenlookup_find(), and it counts as a use of a simple token. */
 static bool
-check_token(Bytes token, const StoreVersion *v, Verdict *verdict)
+check_token(Bytes token, const StoreVersion *v, AuthReply *reply)
 {
 	static const TokenLookupOps ops = {
 		.verify_jwt = verify_jwt,
-		.unreported_use_ms = idletime_unreported_use_ms,
+		.unreported_use_ms = token_ttl_unreported_use_ms,
 	};
-	bool		is_up_to_date = token_lookup(v, token, &ops, verdict);
+	bool		is_up_to_date = tokenlookup_find(v, token, &ops, reply);
 
-	if (verdict->error == ERR_NONE && verdict->identity.login_index != 0)
+	if (reply->error == ERR_NONE && reply->identity.login_index != 0)
 	{
-		const SimpleToken *login = login_find(v, verdict->identity.login_index);
+		const SimpleToken *login = simpletoken_find(v, reply->identity.login_index);
 
-		idletime_note_use(v, login);
-		verdict->good_ms = idletime_left_ms(v, login);
+		token_ttl_note_use(v, login);
+		reply->good_ms = token_ttl_left_ms(v, login);
 	}
 	return is_up_to_date;
 }
@@ -350,10 +350,10 @@ verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims)
 {
 	const char *why;
 
-	if (own_jwt() == NULL)
+	if (authconfig_jwt() == NULL)
 		return false;
 	counter_add(COUNTER_JWT_VERIFICATIONS, 1);
-	if (!token_jwt_verify(own_jwt(), token, now_s, claims, &why))
+	if (!token_jwt_verify(authconfig_jwt(), token, now_s, claims, &why))
 	{
 		elog_debug("refused a JWT: %s", why);
 		return false;
@@ -365,14 +365,14 @@ verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims)
 /* ---- modules ---- */
 
 static TokenWork *
-begin_work(const Asker *asker, const Credentials *credentials)
+begin_work(const AuthRequester *requester, const Credentials *credentials)
 {
 	TokenWork  *work = xcalloc(1, sizeof(*work));
 
-	work->asker = *asker;
-	work->origin = proof_origin(asker->slot);
-	work->begun_serial = rules_serial();
-	work->begun_rechecks = livegrants_rechecks();
+	work->requester = *requester;
+	work->origin = sessionauth_origin(requester->slot);
+	work->begun_serial = authconfig_hba_serial();
+	work->begun_rechecks = revalidate_rechecks();
 	work->mcx = mcx_create(NULL, "token");
 	work->credentials = credentials_make(credentials->has_token,
 										 mcx_bytes_dup(work->mcx, credentials_text(credentials)));
@@ -381,25 +381,25 @@ begin_work(const Asker *asker, const Credentials *credentials)
 }
 
 void
-tokens_recheck(Revalidation *grant)
+validate_recheck(Revalidation *grant)
 {
 	const Credentials credentials = credentials_make(true, grant->token);
-	TokenWork  *work = begin_work(&grant->asker, &credentials);
+	TokenWork  *work = begin_work(&grant->requester, &credentials);
 	char		address[ADDRESS_TEXT_BYTES];
 
 	work->recheck = grant;
 	work->issuer = grant->use;
 	if (grant->use == NULL)
 	{
-		work->verdict.identity = identity_copy(work->mcx, &grant->identity);
-		work->verdict.identity.limits = BYTES_EMPTY;
+		work->reply.identity = identity_copy(work->mcx, &grant->identity);
+		work->reply.identity.limits = BYTES_EMPTY;
 		ask_next_limit(work);
 		return;
 	}
-	modules_ask(grant->use, &(ModuleQuestion) {
+	module_ask(grant->use, &(ModuleRequest) {
 		.call = MODULE_AUTHENTICATE,
 		.token = grant->token,
-		.address = address_text(&work->origin, address),
+		.address = moduleuser_address_text(&work->origin, address),
 	}, on_issuer, work);
 }
 
@@ -407,33 +407,33 @@ tokens_recheck(Revalidation *grant)
 static void
 ask_next_issuer(TokenWork *work)
 {
-	const LoginTicket client = {
+	const LoginQueueEntry client = {
 		.origin = &work->origin,
-		.slot = work->asker.slot,
-		.generation = work->asker.generation,
+		.slot = work->requester.slot,
+		.generation = work->requester.generation,
 	};
 	char		address[ADDRESS_TEXT_BYTES];
 
 	/* if the rules have changed while a module was asked, begin anew */
-	if (work->rules_serial != rules_serial())
+	if (work->authconfig_hba_serial != authconfig_hba_serial())
 		work->rule = NULL;
-	work->rules_serial = rules_serial();
+	work->authconfig_hba_serial = authconfig_hba_serial();
 	do
-		work->rule = rules_current() == NULL ? NULL :
-			hba_next(rules_current(), &work->origin, work->rule);
+		work->rule = hba_current() == NULL ? NULL :
+			hba_next(hba_current(), &work->origin, work->rule);
 	while (work->rule != NULL && work->rule->method != HBA_MODULE);
 	if (work->rule == NULL)
 	{
 		log_refusal(&work->origin, "neither the server nor a module knows it");
-		work->verdict.error = ERR_INVALID_AUTH_TOKEN;
+		work->reply.error = ERR_INVALID_AUTH_TOKEN;
 		finish(work);
 		return;
 	}
-	work->issuer = modules_use(work->rule->module, work->rule->settings);
-	modules_ask_for(&client, work->issuer, &(ModuleQuestion) {
+	work->issuer = module_use(work->rule->module, work->rule->settings);
+	module_ask_for(&client, work->issuer, &(ModuleRequest) {
 		.call = MODULE_AUTHENTICATE,
 		.token = work->credentials.token,
-		.address = address_text(&work->origin, address),
+		.address = moduleuser_address_text(&work->origin, address),
 	}, on_issuer, work);
 }
 
@@ -450,9 +450,9 @@ on_issuer(void *arg, const ModuleReport *grant)
 	if (grant->result == CLAV_OK)
 		accept_grant(work, grant);
 	else
-		work->verdict.error = grant->result == CLAV_UNAVAILABLE ? ERR_NOT_CHECKED :
+		work->reply.error = grant->result == CLAV_UNAVAILABLE ? ERR_NOT_CHECKED :
 			ERR_INVALID_AUTH_TOKEN;
-	if (work->verdict.error == ERR_NONE)
+	if (work->reply.error == ERR_NONE)
 		ask_next_limit(work);
 	else
 		finish(work);
@@ -463,18 +463,18 @@ accept_grant(TokenWork *work, const ModuleReport *grant)
 {
 	const StoreVersion *v = store_pin();
 	Identity	identity;
-	ErrCode		error = identity_of_grant(grant, v, &identity);
+	ErrCode		error = moduleuser_identity(grant, v, &identity);
 
 	/* the rule may have gone while the module worked, or another one decides about this user */
 	if (error == ERR_NONE && work->recheck == NULL &&
-		(work->rules_serial != rules_serial() ||
-		 !rules_permit_grant(v, &work->origin, &identity, NULL, work->rule)))
+		(work->authconfig_hba_serial != authconfig_hba_serial() ||
+		 !hba_permits_module_user(v, &work->origin, &identity, NULL, work->rule)))
 	{
 		log_refusal(&work->origin, "the host rule of its module does not decide about its user");
 		error = ERR_AUTH_FAILED;
 	}
 	store_unpin();
-	work->verdict = (Verdict) {
+	work->reply = (AuthReply) {
 		.error = error == ERR_NONE ? ERR_NONE : ERR_INVALID_AUTH_TOKEN,
 		.identity = identity_copy(work->mcx, &identity),
 		.good_ms = TOKEN_RECHECK_MS,
@@ -488,35 +488,35 @@ accept_grant(TokenWork *work, const ModuleReport *grant)
 static void
 ask_next_limit(TokenWork *work)
 {
-	Identity   *identity = &work->verdict.identity;
+	Identity   *identity = &work->reply.identity;
 	char		address[ADDRESS_TEXT_BYTES];
 	ModuleUse  *use;
 
-	while ((use = hook_module(work->next_hook)) != NULL)
+	while ((use = authconfig_hook_module(work->next_hook)) != NULL)
 	{
 		Buf			roles;
 
 		work->next_hook++;
-		if (!modules_have(use, MODULE_LIMIT))
+		if (!module_have(use, MODULE_LIMIT))
 			continue;
 		buf_init(&roles, work->mcx);
 		put_roles(identity, &roles);
-		modules_ask(use, &(ModuleQuestion) {
+		module_ask(use, &(ModuleRequest) {
 			.call = MODULE_LIMIT,
 			.user = identity->user,
 			.roles = buf_bytes(&roles),
-			.address = address_text(&work->origin, address),
+			.address = moduleuser_address_text(&work->origin, address),
 		}, on_limit, work);
 		return;
 	}
 	if (!guc_rbac)
-		limits_begin(&work->limits, LIMITS_REPLACE_ROLES);
+		policy_begin(&work->limits, POLICY_REPLACE_ROLES);
 	identity->limits = buf_bytes(&work->limits);
-	if (identity->roles.len + identity->limits.len > PROOF_MAX_RIGHTS_BYTES)
+	if (identity->roles.len + identity->limits.len > SESSIONAUTH_MAX_PRIVILEGE_BYTES)
 	{
 		elog_error("the modules limit a user by more than %d bytes of ranges and roles",
-				   PROOF_MAX_RIGHTS_BYTES);
-		work->verdict.error = ERR_PERMISSION_DENIED;
+				   SESSIONAUTH_MAX_PRIVILEGE_BYTES);
+		work->reply.error = ERR_PERMISSION_DENIED;
 	}
 	finish(work);
 }
@@ -530,22 +530,22 @@ on_limit(void *arg, const ModuleReport *policy)
 	{
 		if (policy->result == CLAV_REFUSED)
 			log_refusal(&work->origin, "a module denies its user all access");
-		work->verdict.error = policy->result == CLAV_REFUSED ? ERR_PERMISSION_DENIED :
+		work->reply.error = policy->result == CLAV_REFUSED ? ERR_PERMISSION_DENIED :
 			ERR_NOT_CHECKED;
 		finish(work);
 		return;
 	}
-	if (work->verdict.identity.kind == IDENTITY_GRANT && !are_all_kept(policy->roles))
+	if (work->reply.identity.kind == IDENTITY_GRANT && !are_all_kept(policy->roles))
 	{
-		work->verdict.error = ERR_PERMISSION_DENIED;
+		work->reply.error = ERR_PERMISSION_DENIED;
 		finish(work);
 		return;
 	}
-	limits_join(&work->limits, policy->limits);
+	policy_join(&work->limits, policy->limits);
 	if (policy->recheck_s != 0 &&
 		(work->recheck_s == 0 || policy->recheck_s < work->recheck_s))
 		work->recheck_s = policy->recheck_s;
-	work->verdict.is_revocable = true;
+	work->reply.is_revocable = true;
 	ask_next_limit(work);
 }
 
@@ -562,7 +562,7 @@ are_all_kept(Bytes roles)
 	bool		is_kept = true;
 
 	while (is_kept && role_names_next(&names, &name))
-		is_kept = grant_keeps_role(v, name);
+		is_kept = moduleuser_keeps_role(v, name);
 	store_unpin();
 	if (!is_kept)
 		elog_write(LOG_LEVEL_ERROR, NULL, "Add the role, or remove the module's rule about it.",
@@ -599,26 +599,26 @@ static void
 finish(TokenWork *work)
 {
 	if (work->recheck != NULL)
-		livegrants_rechecked(work->recheck, &work->verdict, work->recheck_s);
+		revalidate_rechecked(work->recheck, &work->reply, work->recheck_s);
 
 	/*
 	 * After a reload, the module that has accepted the token may have gone, and those that limit the user are
 	 * others.
 	 */
-	else if (work->begun_serial != rules_serial())
-		judge(&work->asker, &work->credentials, false);
+	else if (work->begun_serial != authconfig_hba_serial())
+		judge(&work->requester, &work->credentials, false);
 	else
 	{
-		answer_token(&work->asker, &work->verdict);
+		answer_token(&work->requester, &work->reply);
 		/* after answer_token(), which forgets the token that was at this place */
-		if (work->verdict.error == ERR_NONE)
-			livegrants_keep(&(Revalidation) {
-				.asker = work->asker,
+		if (work->reply.error == ERR_NONE)
+			revalidate_keep(&(Revalidation) {
+				.requester = work->requester,
 				.use = work->issuer,
 				.is_rechecked = true,
 				.token = work->credentials.token,
-				.identity = work->verdict.identity,
-				.expires_s = work->verdict.expires_s,
+				.identity = work->reply.identity,
+				.expires_s = work->reply.expires_s,
 				.recheck_s = work->recheck_s,
 				.begun_rechecks = work->begun_rechecks,
 			});
@@ -632,35 +632,35 @@ finish(TokenWork *work)
 
 /* The proof stands before the backend can use it. */
 static void
-answer_token(const Asker *asker, const Verdict *verdict)
+answer_token(const AuthRequester *requester, const AuthReply *reply)
 {
-	Verdict		limited = *verdict;
+	AuthReply		limited = *reply;
 
-	if (verdict->expires_s != 0)
+	if (reply->expires_s != 0)
 	{
-		int64_t		left_ms = verdict->expires_s * 1000 - clock_realtime_ms();
+		int64_t		left_ms = reply->expires_s * 1000 - clock_realtime_ms();
 
 		if (left_ms <= 0)
-			limited = (Verdict) {.error = ERR_INVALID_AUTH_TOKEN};
+			limited = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
 		else if (left_ms < limited.good_ms)
 			limited.good_ms = left_ms;
 	}
 	/* if a renewal could not be checked, the backend goes on with the earlier grant */
 	if (limited.error != ERR_NOT_CHECKED)
-		livegrants_forget(asker->slot, asker->place);
+		revalidate_forget(requester->slot, requester->place);
 	if (limited.error == ERR_NONE)
 	{
-		proof_set_login(asker->slot, asker->place, verdict->identity.login_index);
-		proof_set_token(asker->slot, asker->generation, asker->place,
+		sessionauth_set_login(requester->slot, requester->place, reply->identity.login_index);
+		sessionauth_set_token(requester->slot, requester->generation, requester->place,
 						&limited.identity);
 	}
-	answer(asker, &limited);
+	authreply_send(requester, &limited);
 	/* the grant of a login has an end, too; for this one, no module can be asked again */
-	if (limited.error == ERR_NONE && verdict->expires_s != 0)
-		livegrants_keep(&(Revalidation) {
-			.asker = *asker,
+	if (limited.error == ERR_NONE && reply->expires_s != 0)
+		revalidate_keep(&(Revalidation) {
+			.requester = *requester,
 			.identity = limited.identity,
-			.expires_s = verdict->expires_s,
+			.expires_s = reply->expires_s,
 		});
 }
 
@@ -669,6 +669,6 @@ log_refusal(const HbaOrigin *origin, const char *reason)
 {
 	char		address[ADDRESS_TEXT_BYTES];
 
-	(void) address_text(origin, address);
+	(void) moduleuser_address_text(origin, address);
 	elog_info("a token from %s is refused: %s", address, reason);
 }

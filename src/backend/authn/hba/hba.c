@@ -123,8 +123,8 @@ hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error, size_t error_si
 
 	Assert(error_size > 0);
 	error[0] = '\0';
-	hba->maps = identmap_parse(maps, mcx, error, error_size);
-	while (error[0] == '\0' && hbaline_next(&reader, &line))
+	hba->maps = ident_parse(maps, mcx, error, error_size);
+	while (error[0] == '\0' && tokenize_next_line(&reader, &line))
 	{
 		array_reserve(mcx, hba->rules, cap, hba->n + 1);
 		if (read_rule(&reader, &line, hba->maps, &hba->rules[hba->n]))
@@ -156,18 +156,18 @@ hba_parse_modules(const char *text, MemContext *mcx, HbaModule **list, uint32_t 
 		if (*c == ';' && !in_quotes)
 			*c = '\n';
 	}
-	while (hbaline_next(&reader, &line))
+	while (tokenize_next_line(&reader, &line))
 	{
 		Rule		rule = {.rule.line = line.number};
 
 		array_reserve(mcx, *list, cap, *n + 1);
 		if (line.fields[0].n > 1)
-			return hbaline_complain(&reader, &line, line.fields[0].words[1].column,
+			return tokenize_complain(&reader, &line, line.fields[0].words[1].column,
 									"put a semicolon between modules, not a comma");
 		if (!read_method(&reader, &line, &line.fields[0].words[0], &rule))
 			return false;
 		if (rule.rule.method != HBA_MODULE)
-			return hbaline_complain(&reader, &line, 1, "\"%s\" is no module",
+			return tokenize_complain(&reader, &line, 1, "\"%s\" is no module",
 									hba_method_name(&rule.rule));
 		if (!read_options(&reader, &line, 1, NULL, &rule))
 			return false;
@@ -280,7 +280,7 @@ hba_only_user(const HbaRule *rule)
 bool
 hba_map(const Hba *hba, const HbaRule *rule, Bytes system, Buf *users)
 {
-	return identmap_apply(hba->maps, rule->map, system, users);
+	return ident_apply(hba->maps, rule->map, system, users);
 }
 
 const char *
@@ -325,16 +325,16 @@ read_rule(HbaReader *reader, const HbaLine *line, const IdentMap *maps, Rule *ru
 	if (!read_type(reader, line, rule))
 		return false;
 	if (line->n < 2)
-		return hbaline_complain(reader, line, (int) line->text.len + 1,
+		return tokenize_complain(reader, line, (int) line->text.len + 1,
 								"the user is missing: a name, +role, /pattern or all");
 	if (!read_users(reader, line, rule) ||
 		(rule->type != TYPE_LOCAL && !read_address(reader, line, &at, rule)))
 		return false;
 	if (at >= line->n)
-		return hbaline_complain(reader, line, (int) line->text.len + 1,
+		return tokenize_complain(reader, line, (int) line->text.len + 1,
 								"the method is missing: trust, cert, password, token, peer, reject or a module");
 	if (line->fields[at].n > 1)
-		return hbaline_complain(reader, line, line->fields[at].words[1].column,
+		return tokenize_complain(reader, line, line->fields[at].words[1].column,
 								"a rule has one method");
 	if (!read_method(reader, line, &line->fields[at].words[0], rule))
 		return false;
@@ -350,14 +350,14 @@ read_type(HbaReader *reader, const HbaLine *line, Rule *rule)
 
 	for (size_t i = 0; i < lengthof(type_names) && line->fields[0].n == 1; i++)
 	{
-		if (hbaword_is(word, type_names[i]))
+		if (tokenize_word_is(word, type_names[i]))
 		{
 			rule->type = (ConnectionType) i;
 			rule->is_local = rule->type == TYPE_LOCAL;
 			return true;
 		}
 	}
-	return hbaline_complain(reader, line, word->column,
+	return tokenize_complain(reader, line, word->column,
 							"\"%.*s\" is no type of connection: local, host, hostssl, hostnossl or console",
 							(int) word->text.len, word->text.data);
 }
@@ -383,14 +383,14 @@ read_users(HbaReader *reader, const HbaLine *line, Rule *rule)
 		if (sign == '+' && word->is_quoted)
 			sign = '\0';
 		item->name = word->text;
-		item->kind = hbaword_is(word, "all") ? USER_ALL :
+		item->kind = tokenize_word_is(word, "all") ? USER_ALL :
 			sign == '+' ? USER_ROLE : sign == '/' ? USER_PATTERN : USER_NAME;
 		if (sign == '+' || sign == '/')
 			item->name = bytes_make(word->text.data + 1, word->text.len - 1);
 		if (item->name.len == 0)
-			return hbaline_complain(reader, line, word->column, "a name is empty");
+			return tokenize_complain(reader, line, word->column, "a name is empty");
 		if (item->kind == USER_PATTERN &&
-			(item->pattern = identmap_read_pattern(reader, line, word->column,
+			(item->pattern = ident_read_pattern(reader, line, word->column,
 												   item->name)) == NULL)
 			return false;
 	}
@@ -408,15 +408,15 @@ read_address(HbaReader *reader, const HbaLine *line, uint32_t *at, Rule *rule)
 	unsigned	bits;
 
 	if (*at >= line->n)
-		return hbaline_complain(reader, line, (int) line->text.len + 1,
+		return tokenize_complain(reader, line, (int) line->text.len + 1,
 								"the address is missing: 10.0.0.0/8, for example, or all");
 	word = &line->fields[*at].words[0];
 	if (line->fields[*at].n > 1)
-		return hbaline_complain(reader, line, line->fields[*at].words[1].column,
+		return tokenize_complain(reader, line, line->fields[*at].words[1].column,
 								"a rule has one address");
 	(*at)++;
-	rule->is_any_address = hbaword_is(word, "all");
-	rule->is_local = rule->type == TYPE_CONSOLE && hbaword_is(word, "local");
+	rule->is_any_address = tokenize_word_is(word, "all");
+	rule->is_local = rule->type == TYPE_CONSOLE && tokenize_word_is(word, "local");
 	if (rule->is_any_address || rule->is_local)
 		return true;
 	snprintf(text, sizeof(text), "%.*s", (int) word->text.len, word->text.data);
@@ -424,12 +424,12 @@ read_address(HbaReader *reader, const HbaLine *line, uint32_t *at, Rule *rule)
 	if (slash != NULL)
 		*slash = '\0';
 	if (word->text.len >= sizeof(text) || !hba_parse_address(text, rule->address))
-		return hbaline_complain(reader, line, word->column,
+		return tokenize_complain(reader, line, word->column,
 								"\"%.*s\" is no IP address", (int) word->text.len, word->text.data);
 	is_ipv4 = hba_address_is_ipv4(rule->address);
 	bits = is_ipv4 ? 32 : 128;
 	if (slash != NULL && !read_prefix(slash + 1, is_ipv4, &bits))
-		return hbaline_complain(reader, line, word->column + (int) (slash - text) + 1,
+		return tokenize_complain(reader, line, word->column + (int) (slash - text) + 1,
 								"the length of the network must be 0 to %d", is_ipv4 ? 32 : 128);
 	/* as in PostgreSQL, a mask may follow instead */
 	if (slash == NULL && *at < line->n &&
@@ -437,11 +437,11 @@ read_address(HbaReader *reader, const HbaLine *line, uint32_t *at, Rule *rule)
 		(*at)++;
 	rule->prefix_bits = bits + (is_ipv4 ? 96 : 0);
 	if (!fits_address(rule, rule->address))
-		return hbaline_complain(reader, line, word->column, "the network is not sound");
+		return tokenize_complain(reader, line, word->column, "the network is not sound");
 	for (unsigned bit = rule->prefix_bits; bit < 128; bit++)
 	{
 		if ((rule->address[bit / 8] & (0x80 >> bit % 8)) != 0)
-			return hbaline_complain(reader, line, word->column,
+			return tokenize_complain(reader, line, word->column,
 									"\"%.*s\" has bits behind the length of the network",
 									(int) word->text.len, word->text.data);
 	}
@@ -494,7 +494,7 @@ read_method(HbaReader *reader, const HbaLine *line, const HbaWord *word, Rule *r
 	rule->rule.method_column = word->column;
 	for (size_t i = 0; i < lengthof(method_names); i++)
 	{
-		if (hbaword_is(word, method_names[i]))
+		if (tokenize_word_is(word, method_names[i]))
 		{
 			rule->rule.method = (HbaMethod) i;
 			return true;
@@ -505,7 +505,7 @@ read_method(HbaReader *reader, const HbaLine *line, const HbaWord *word, Rule *r
 		uint8_t		c = word->text.data[i];
 
 		if (!(c >= 'a' && c <= 'z') && !(c >= '0' && c <= '9') && c != '_')
-			return hbaline_complain(reader, line, word->column,
+			return tokenize_complain(reader, line, word->column,
 									"\"%.*s\" is neither a method nor the name of a module",
 									(int) word->text.len, word->text.data);
 	}
@@ -554,7 +554,7 @@ read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 	Bytes		value;
 
 	if (equals == NULL || equals == word->text.data)
-		return hbaline_complain(reader, line, word->column,
+		return tokenize_complain(reader, line, word->column,
 								"an option has the form name=value");
 	name = bytes_make(word->text.data, (size_t) (equals - word->text.data));
 	value = bytes_make(equals + 1, word->text.len - name.len - 1);
@@ -565,12 +565,12 @@ read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 	}
 	if ((rule->rule.method != HBA_CERT && rule->rule.method != HBA_PEER) ||
 		!bytes_equal_cstr(name, "map"))
-		return hbaline_complain(reader, line, word->column,
+		return tokenize_complain(reader, line, word->column,
 								"the method %s has no option \"%.*s\"",
 								hba_method_name(&rule->rule), (int) name.len, name.data);
 	rule->rule.map = mcx_strndup(reader->mcx, value.data, value.len);
-	if (!identmap_exists(maps, rule->rule.map))
-		return hbaline_complain(reader, line, word->column, "there is no map \"%s\" in "
+	if (!ident_exists(maps, rule->rule.map))
+		return tokenize_complain(reader, line, word->column, "there is no map \"%s\" in "
 								IDENT_FILE, rule->rule.map);
 	return true;
 }
@@ -580,10 +580,10 @@ static bool
 check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule)
 {
 	if (rule->rule.method == HBA_PEER && !rule->is_local)
-		return hbaline_complain(reader, line, 1,
+		return tokenize_complain(reader, line, 1,
 								"the method peer is for connections of the type local");
 	if (rule->rule.method == HBA_CERT && (rule->type == TYPE_HOST || rule->type == TYPE_HOSTNOSSL))
-		return hbaline_complain(reader, line, 1,
+		return tokenize_complain(reader, line, 1,
 								"the method cert is for connections of the types hostssl, local and console");
 	return true;
 }

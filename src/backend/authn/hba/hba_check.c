@@ -28,7 +28,7 @@ static const char *modules_text = "";
 static HbaModule *hooks;
 static uint32_t nhooks;
 static MemContext *current_mcx; /* of all of them */
-static uint64_t generation = UINT64_MAX;	/* see rules_set_generation() */
+static uint64_t generation = UINT64_MAX;	/* see hba_set_generation() */
 
 static bool person_has_role(const HbaUser *user, Bytes role);
 static bool proves(const StoreVersion *v, const HbaOrigin *origin,
@@ -37,7 +37,7 @@ static bool find_mapped_user(const StoreVersion *v, const HbaOrigin *origin,
 							 const HbaRule *rule, Bytes names, Buf *user);
 
 void
-rules_encode(bool has_rules, Bytes rules, Bytes maps, Bytes modules, Buf *out)
+hba_encode_files(bool has_rules, Bytes rules, Bytes maps, Bytes modules, Buf *out)
 {
 	buf_put_u8(out, has_rules);
 	buf_put_bytes(out, rules);
@@ -49,7 +49,7 @@ rules_encode(bool has_rules, Bytes rules, Bytes maps, Bytes modules, Buf *out)
  * Parse everything into a new memory context, and switch to it only on success.
  */
 bool
-rules_take(Bytes text, char *error, size_t error_size)
+hba_install(Bytes text, char *error, size_t error_size)
 {
 	MemContext *mcx = mcx_create(NULL, "host rules");
 	Cursor		cur = cursor_make(text);
@@ -84,37 +84,37 @@ rules_take(Bytes text, char *error, size_t error_size)
 }
 
 void
-rules_set_generation(uint64_t reload_generation)
+hba_set_generation(uint64_t reload_generation)
 {
 	generation = reload_generation;
 }
 
 bool
-rules_are_up_to_date(void)
+hba_is_up_to_date(void)
 {
 	return generation == control_reload_generation();
 }
 
 const Hba *
-rules_current(void)
+hba_current(void)
 {
 	return current;
 }
 
 const char *
-rules_modules(void)
+hba_modules_setting(void)
 {
 	return modules_text;
 }
 
 const HbaModule *
-rules_hook(uint32_t i)
+hba_hook_module(uint32_t i)
 {
 	return i < nhooks ? &hooks[i] : NULL;
 }
 
 const HbaRule *
-rules_find(const StoreVersion *v, const HbaOrigin *origin, const Identity *who,
+hba_find_for_identity(const StoreVersion *v, const HbaOrigin *origin, const Identity *who,
 		   const HbaRule *after)
 {
 	const Person person = {v, who};
@@ -125,33 +125,33 @@ rules_find(const StoreVersion *v, const HbaOrigin *origin, const Identity *who,
 }
 
 bool
-rules_permit_grant(const StoreVersion *v, const HbaOrigin *origin, const Identity *who,
+hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin, const Identity *who,
 				   const Identity *shown, const HbaRule *rule)
 {
-	const HbaRule *first = rules_find(v, origin, who, NULL);
+	const HbaRule *first = hba_find_for_identity(v, origin, who, NULL);
 
 	while (first != NULL && first != rule && first->method == HBA_MODULE)
 	{
-		const HbaRule *asked = shown == NULL ? first : rules_find(v, origin, shown, NULL);
+		const HbaRule *asked = shown == NULL ? first : hba_find_for_identity(v, origin, shown, NULL);
 
 		while (asked != NULL && asked != first)
-			asked = rules_find(v, origin, shown, asked);
+			asked = hba_find_for_identity(v, origin, shown, asked);
 		if (asked == NULL)
 			return false;
-		first = rules_find(v, origin, who, first);
+		first = hba_find_for_identity(v, origin, who, first);
 	}
 	return first == rule;
 }
 
 bool
-rules_permit_token(const StoreVersion *v, const HbaOrigin *origin,
+hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
 				   const Identity *who)
 {
 	const HbaRule *rule;
 
 	if (current == NULL)
 		return true;
-	rule = rules_find(v, origin, who, NULL);
+	rule = hba_find_for_identity(v, origin, who, NULL);
 	if (rule == NULL)
 		return false;
 	/* these are for users who are stored, not for those whom a module has named */
@@ -162,7 +162,7 @@ rules_permit_token(const StoreVersion *v, const HbaOrigin *origin,
 
 /* The first rule that yields a user decides. */
 void
-rules_connection_user(const StoreVersion *v, const HbaOrigin *origin, Bytes names,
+hba_connection_user(const StoreVersion *v, const HbaOrigin *origin, Bytes names,
 					  Buf *user)
 {
 	const HbaRule *rule = NULL;
@@ -185,13 +185,13 @@ rules_connection_user(const StoreVersion *v, const HbaOrigin *origin, Bytes name
 }
 
 bool
-rules_need(HbaMethod method)
+hba_uses_method(HbaMethod method)
 {
 	return current != NULL && hba_has_method(current, method);
 }
 
 bool
-rules_name_roles(void)
+hba_uses_roles(void)
 {
 	return names_roles;
 }
@@ -217,7 +217,7 @@ static bool
 proves(const StoreVersion *v, const HbaOrigin *origin, const HbaRule *rule,
 	   Bytes name)
 {
-	return rules_find(v, origin, &(Identity) {.kind = IDENTITY_CN,.user = name}, NULL) == rule;
+	return hba_find_for_identity(v, origin, &(Identity) {.kind = IDENTITY_CN,.user = name}, NULL) == rule;
 }
 
 /*

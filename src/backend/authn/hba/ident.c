@@ -49,7 +49,7 @@ static RegexpResult entry_fits(const Entry *entry, Bytes system, Bytes *part);
 static void put_user(const Entry *entry, Bytes part, Buf *users);
 
 const IdentMap *
-identmap_parse(Bytes text, MemContext *mcx, char *error, size_t error_size)
+ident_parse(Bytes text, MemContext *mcx, char *error, size_t error_size)
 {
 	IdentMap   *maps = mcx_alloc0(mcx, sizeof(*maps));
 	HbaReader	reader = {
@@ -59,7 +59,7 @@ identmap_parse(Bytes text, MemContext *mcx, char *error, size_t error_size)
 	HbaLine		line;
 	uint32_t	cap = 0;
 
-	while (hbaline_next(&reader, &line))
+	while (tokenize_next_line(&reader, &line))
 	{
 		array_reserve(mcx, maps->entries, cap, maps->n + 1);
 		if (!read_entry(&reader, &line, &maps->entries[maps->n]))
@@ -70,7 +70,7 @@ identmap_parse(Bytes text, MemContext *mcx, char *error, size_t error_size)
 }
 
 bool
-identmap_exists(const IdentMap *maps, const char *name)
+ident_exists(const IdentMap *maps, const char *name)
 {
 	for (uint32_t i = 0; i < maps->n; i++)
 	{
@@ -85,7 +85,7 @@ identmap_exists(const IdentMap *maps, const char *name)
  * user is the system name without its kind.
  */
 bool
-identmap_apply(const IdentMap *maps, const char *name, Bytes system, Buf *users)
+ident_apply(const IdentMap *maps, const char *name, Bytes system, Buf *users)
 {
 	for (size_t i = 0; i < lengthof(plain_kinds) && name == NULL; i++)
 	{
@@ -113,13 +113,13 @@ identmap_apply(const IdentMap *maps, const char *name, Bytes system, Buf *users)
 }
 
 const Regexp *
-identmap_read_pattern(HbaReader *reader, const HbaLine *line, int column, Bytes pattern)
+ident_read_pattern(HbaReader *reader, const HbaLine *line, int column, Bytes pattern)
 {
 	char		problem[REGEXP_PROBLEM_BYTES];
 	Regexp	   *regexp = regexp_compile(pattern, REGEXP_BYTES, problem);
 
 	if (regexp == NULL)
-		(void) hbaline_complain(reader, line, column,
+		(void) tokenize_complain(reader, line, column,
 								"regular expression \"%.*s\": %s",
 								(int) size_min(pattern.len, 100), pattern.data,
 								problem);
@@ -136,12 +136,12 @@ read_entry(HbaReader *reader, const HbaLine *line, Entry *entry)
 	Bytes		name;
 
 	if (line->n != 3)
-		return hbaline_complain(reader, line, 1,
+		return tokenize_complain(reader, line, 1,
 								"a line has three fields: map, system name, user");
 	for (uint32_t i = 0; i < line->n; i++)
 	{
 		if (line->fields[i].n > 1)
-			return hbaline_complain(reader, line, line->fields[i].words[1].column,
+			return tokenize_complain(reader, line, line->fields[i].words[1].column,
 									"put a name with commas in quotes");
 	}
 	system = &line->fields[1].words[0];
@@ -161,10 +161,10 @@ read_entry(HbaReader *reader, const HbaLine *line, Entry *entry)
 		}
 	}
 	if (name.len == 0 || entry->user.len == 0)
-		return hbaline_complain(reader, line, system->column, "a name is empty");
+		return tokenize_complain(reader, line, system->column, "a name is empty");
 	entry->name = name;
 	if (name.data[0] == '/')
-		entry->pattern = identmap_read_pattern(reader, line, system->column, without(name, 1));
+		entry->pattern = ident_read_pattern(reader, line, system->column, without(name, 1));
 	return entry->pattern != NULL || name.data[0] != '/';
 }
 

@@ -31,7 +31,7 @@ static bool at_end(const Scanner *s);
 static uint8_t here(const Scanner *s);
 
 bool
-hbaline_next(HbaReader *reader, HbaLine *line)
+tokenize_next_line(HbaReader *reader, HbaLine *line)
 {
 	while (reader->rest.len > 0 && reader->error[0] == '\0')
 	{
@@ -50,7 +50,7 @@ hbaline_next(HbaReader *reader, HbaLine *line)
 }
 
 bool
-hbaline_complain(HbaReader *reader, const HbaLine *line, int column,
+tokenize_complain(HbaReader *reader, const HbaLine *line, int column,
 				 const char *format,...)
 {
 	int			n = snprintf(reader->error, reader->error_size, "%s line %d column %d: ",
@@ -66,7 +66,7 @@ hbaline_complain(HbaReader *reader, const HbaLine *line, int column,
 }
 
 bool
-hbaword_is(const HbaWord *word, const char *keyword)
+tokenize_word_is(const HbaWord *word, const char *keyword)
 {
 	return !word->is_quoted && bytes_equal_cstr(word->text, keyword);
 }
@@ -153,10 +153,10 @@ scan_word(Scanner *s, HbaWord *word)
 	}
 	word->text = buf_bytes(&text);
 	if (in_quotes)
-		return hbaline_complain(s->reader, s->line, word->column,
+		return tokenize_complain(s->reader, s->line, word->column,
 								"a quote is not closed");
 	if (word->text.len == 0 && !word->is_quoted)
-		return hbaline_complain(s->reader, s->line, word->column,
+		return tokenize_complain(s->reader, s->line, word->column,
 								"a word is missing beside the comma");
 	return true;
 }

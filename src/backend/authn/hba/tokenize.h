@@ -48,14 +48,14 @@ typedef struct HbaReader
 } HbaReader;
 
 /* Read the next line that has fields.  False at the end and after an error. */
-extern bool hbaline_next(HbaReader *reader, HbaLine *line);
+extern bool tokenize_next_line(HbaReader *reader, HbaLine *line);
 
 /* Set the error, with file, line and column.  Returns false. */
-extern bool hbaline_complain(HbaReader *reader, const HbaLine *line, int column,
+extern bool tokenize_complain(HbaReader *reader, const HbaLine *line, int column,
 							 const char *format,...)
 			__attribute__((format(printf, 4, 5)));
 
 /* Is the word this keyword?  Quoted words are none. */
-extern bool hbaword_is(const HbaWord *word, const char *keyword);
+extern bool tokenize_word_is(const HbaWord *word, const char *keyword);
 
 #endif							/* AUTHN_HBA_TOKENIZE_H */

@@ -49,15 +49,15 @@
 #define REAP_PAUSE_MS 10
 #define TRY_TIMEOUT_MS 10000
 
-typedef struct WaitingQuestion
+typedef struct WaitingRequest
 {
-	TAILQ_ENTRY(WaitingQuestion) link;
-	LoginTicket client;			/* of modules_ask_for(); else its origin is NULL */
+	TAILQ_ENTRY(WaitingRequest) link;
+	LoginQueueEntry client;			/* of module_ask_for(); else its origin is NULL */
 	Buf			text;
 	int64_t		since_ms;		/* when it was queued; later: given to a process */
-	ModuleAnswerFn done;
+	ModuleResponseFn done;
 	void	   *arg;
-} WaitingQuestion;
+} WaitingRequest;
 
 typedef enum ProcState
 {
@@ -73,7 +73,7 @@ typedef struct Proc
 	ModuleProcess process;
 	ProcState	state;
 	int64_t		until_ms;		/* STARTING, BUSY */
-	WaitingQuestion *question;	/* BUSY */
+	WaitingRequest *request;	/* BUSY */
 	bool		is_expected;	/* ENDING: nothing to report */
 } Proc;
 
@@ -82,15 +82,15 @@ struct ModuleUse
 	LIST_ENTRY(ModuleUse) link;
 	char	   *module;
 	Buf			settings;
-	bool		is_needed;		/* named since modules_begin_choice() */
+	bool		is_needed;		/* named since module_begin_choice() */
 	uint64_t	functions;		/* MODULE_HAS_x; all until a process has started */
 	uint32_t	max_processes;	/* of the module; 0: no limit of its own */
 	int64_t		pause_until_ms; /* start no process before */
-	TAILQ_HEAD(, WaitingQuestion) queue;	/* all that wait, the oldest first */
+	TAILQ_HEAD(, WaitingRequest) queue;	/* all that wait, the oldest first */
 	uint32_t	nqueued;
 	LoginQueue *turns;			/* those of them that have a client */
 	int64_t		decided_ms;		/* the last answer that was not CLAV_UNAVAILABLE */
-	double		mean_answer_ms; /* of recent questions that had a client */
+	double		mean_response_ms; /* of recent questions that had a client */
 	Proc		procs[MAX_PROCESSES];
 };
 
@@ -99,12 +99,12 @@ static int	waitset = -1;
 static void (*on_recheck) (ModuleUse *use);
 
 static void serve_queue(ModuleUse *use);
-static WaitingQuestion *dequeue(ModuleUse *use, WaitingQuestion *question);
+static WaitingRequest *dequeue(ModuleUse *use, WaitingRequest *request);
 static bool start_process(ModuleUse *use);
 static uint32_t count(const ModuleUse *use, ProcState state);
 static uint32_t limit_of(const ModuleUse *use);
 static Proc *find(ModuleUse *use, ProcState state);
-static void give_question(Proc *proc, WaitingQuestion *question);
+static void give_request(Proc *proc, WaitingRequest *request);
 static void receive(ModuleUse *use, Proc *proc);
 static void on_answer(ModuleUse *use, Proc *proc, const ModuleReport *answer);
 static void on_started(ModuleUse *use, Proc *proc, const ModuleReport *answer);
@@ -114,13 +114,13 @@ static void look_at_time(ModuleUse *use, int64_t now_ms);
 static void drop_abandoned(ModuleUse *use);
 static int64_t queue_deadline_ms(const ModuleUse *use);
 static void fail_queue(ModuleUse *use, int64_t until_ms);
-static void finish(WaitingQuestion *question, const ModuleReport *answer);
+static void finish(WaitingRequest *request, const ModuleReport *answer);
 static void end_if_unused(ModuleUse *use);
 
 /* ---- which modules ---- */
 
 void
-modules_begin_choice(void)
+module_begin_choice(void)
 {
 	ModuleUse  *use;
 
@@ -133,7 +133,7 @@ modules_begin_choice(void)
  * process.
  */
 ModuleUse *
-modules_use(const char *module, Bytes settings)
+module_use(const char *module, Bytes settings)
 {
 	ModuleUse  *use;
 
@@ -161,7 +161,7 @@ modules_use(const char *module, Bytes settings)
 }
 
 void
-modules_end_choice(void)
+module_end_choice(void)
 {
 	ModuleUse  *use;
 
@@ -170,19 +170,19 @@ modules_end_choice(void)
 }
 
 bool
-modules_is_needed(const ModuleUse *use)
+module_is_needed(const ModuleUse *use)
 {
 	return use->is_needed;
 }
 
 void
-modules_on_recheck(void (*recheck) (ModuleUse *use))
+module_on_recheck(void (*recheck) (ModuleUse *use))
 {
 	on_recheck = recheck;
 }
 
 bool
-modules_have(const ModuleUse *use, ModuleCall call)
+module_have(const ModuleUse *use, ModuleCall call)
 {
 	return (use->functions & MODULE_HAS(call)) != 0;
 }
@@ -190,10 +190,10 @@ modules_have(const ModuleUse *use, ModuleCall call)
 /* ---- questions ---- */
 
 void
-modules_ask(ModuleUse *use, const ModuleQuestion *question, ModuleAnswerFn done,
+module_ask(ModuleUse *use, const ModuleRequest *request, ModuleResponseFn done,
 			void *arg)
 {
-	modules_ask_for(&(LoginTicket) {.origin = NULL}, use, question, done, arg);
+	module_ask_for(&(LoginQueueEntry) {.origin = NULL}, use, request, done, arg);
 }
 
 /*
@@ -201,21 +201,21 @@ modules_ask(ModuleUse *use, const ModuleQuestion *question, ModuleAnswerFn done,
  * this question fails, or one of the largest group of clients.
  */
 void
-modules_ask_for(const LoginTicket *client, ModuleUse *use, const ModuleQuestion *question,
-				ModuleAnswerFn done, void *arg)
+module_ask_for(const LoginQueueEntry *client, ModuleUse *use, const ModuleRequest *request,
+				ModuleResponseFn done, void *arg)
 {
-	WaitingQuestion *waiting = xcalloc(1, sizeof(*waiting));
+	WaitingRequest *waiting = xcalloc(1, sizeof(*waiting));
 
 	waiting->client = *client;
 	buf_init(&waiting->text, NULL);
-	module_question_encode(question, &waiting->text);
+	module_request_encode(request, &waiting->text);
 	waiting->since_ms = clock_monotonic_ms();
 	waiting->done = done;
 	waiting->arg = arg;
 	if (waiting->text.len > MODULE_MAX_BYTES)
 	{
 		elog_error("module %s: the question about user \"%.*s\" is too large (%zu bytes)",
-				   use->module, (int) question->user.len, question->user.data, waiting->text.len);
+				   use->module, (int) request->user.len, request->user.data, waiting->text.len);
 		finish(waiting, NULL);
 		return;
 	}
@@ -228,28 +228,28 @@ modules_ask_for(const LoginTicket *client, ModuleUse *use, const ModuleQuestion 
 		return;
 	elog_warning("module %s: too many questions wait for it", use->module);
 	if (client->origin != NULL)
-		waiting = container_of(loginqueue_displace(use->turns), WaitingQuestion, client);
+		waiting = container_of(loginqueue_displace(use->turns), WaitingRequest, client);
 	finish(dequeue(use, waiting), NULL);
 }
 
 /* Behind n others, a question has its turn after at most 2 n + 2 (loginqueue.h). */
 int64_t
-modules_latest_turn_ms(const ModuleUse *use)
+module_latest_turn_ms(const ModuleUse *use)
 {
 	int64_t		n = loginqueue_count(use->turns);
 	int64_t		rounds = n == 0 ? 0 : (2 * n + 2) / limit_of(use) + 1;
 
-	return (int64_t) ((double) rounds * use->mean_answer_ms);
+	return (int64_t) ((double) rounds * use->mean_response_ms);
 }
 
 int
-modules_fd(void)
+module_fd(void)
 {
 	return waitset;
 }
 
 void
-modules_work(void)
+module_work(void)
 {
 	int64_t		now_ms;
 	int			ready[WAITSET_READY];
@@ -278,7 +278,7 @@ modules_work(void)
 }
 
 int64_t
-modules_sleep_ms(void)
+module_sleep_ms(void)
 {
 	int64_t		now_ms = clock_monotonic_ms();
 	int64_t		next_ms = -1;
@@ -309,11 +309,11 @@ serve_queue(ModuleUse *use)
 
 	while (use->nqueued > 0 && (idle = find(use, PROC_IDLE)) != NULL)
 	{
-		WaitingQuestion *question = TAILQ_FIRST(&use->queue);
+		WaitingRequest *request = TAILQ_FIRST(&use->queue);
 
-		if (question->client.origin != NULL)
-			question = container_of(loginqueue_take(use->turns), WaitingQuestion, client);
-		give_question(idle, dequeue(use, question));
+		if (request->client.origin != NULL)
+			request = container_of(loginqueue_take(use->turns), WaitingRequest, client);
+		give_request(idle, dequeue(use, request));
 	}
 	if ((use->nqueued > 0 || (use->is_needed && count(use, PROC_IDLE) +
 							  count(use, PROC_BUSY) == 0)) &&
@@ -324,14 +324,14 @@ serve_queue(ModuleUse *use)
 }
 
 /* Take a question out of the queue, and return it. */
-static WaitingQuestion *
-dequeue(ModuleUse *use, WaitingQuestion *question)
+static WaitingRequest *
+dequeue(ModuleUse *use, WaitingRequest *request)
 {
-	TAILQ_REMOVE(&use->queue, question, link);
+	TAILQ_REMOVE(&use->queue, request, link);
 	use->nqueued--;
-	if (question->client.group != NULL)
-		loginqueue_remove(use->turns, &question->client);
-	return question;
+	if (request->client.group != NULL)
+		loginqueue_remove(use->turns, &request->client);
+	return request;
 }
 
 /*
@@ -342,13 +342,13 @@ static bool
 start_process(ModuleUse *use)
 {
 	Proc	   *proc = find(use, PROC_NONE);
-	const ModuleQuestion question = {
+	const ModuleRequest request = {
 		.call = MODULE_START,
 		.settings = buf_bytes(&use->settings),
 	};
 
 	Assert(proc != NULL);
-	if (!moduleprocess_start(use->module, &proc->process))
+	if (!module_process_start(use->module, &proc->process))
 	{
 		elog_error("could not start a process for module %s: %s", use->module,
 				   strerror(errno));
@@ -358,7 +358,7 @@ start_process(ModuleUse *use)
 	proc->state = PROC_STARTING;
 	proc->until_ms = clock_monotonic_ms() + TRY_TIMEOUT_MS;
 	/* if it is gone already, receive() notices */
-	(void) moduleprocess_ask(&proc->process, &question);
+	(void) module_process_ask(&proc->process, &request);
 	return true;
 }
 
@@ -397,20 +397,20 @@ find(ModuleUse *use, ProcState state)
  * Send a question to a process, and wipe the copy, which may hold a password.
  */
 static void
-give_question(Proc *proc, WaitingQuestion *question)
+give_request(Proc *proc, WaitingRequest *request)
 {
-	ModuleQuestion decoded;
+	ModuleRequest decoded;
 
 	/* this process has encoded it */
-	if (!module_question_decode(buf_bytes(&question->text), &decoded))
+	if (!module_request_decode(buf_bytes(&request->text), &decoded))
 		elog_fatal("a question for a module has changed in memory");
 	/* if the process is gone, receive() notices and ends the question */
-	(void) moduleprocess_ask(&proc->process, &decoded);
-	secret_wipe(question->text.data, question->text.len);
+	(void) module_process_ask(&proc->process, &decoded);
+	secret_wipe(request->text.data, request->text.len);
 	proc->state = PROC_BUSY;
-	proc->question = question;
-	question->since_ms = clock_monotonic_ms();
-	proc->until_ms = question->since_ms + guc_module_timeout;
+	proc->request = request;
+	request->since_ms = clock_monotonic_ms();
+	proc->until_ms = request->since_ms + guc_module_timeout;
 }
 
 /* ---- reports ---- */
@@ -423,7 +423,7 @@ receive(ModuleUse *use, Proc *proc)
 	{
 		ModuleReport report;
 
-		switch (moduleprocess_receive(&proc->process, &report))
+		switch (module_process_receive(&proc->process, &report))
 		{
 			case MODULE_NOTHING:
 				return;
@@ -435,11 +435,11 @@ receive(ModuleUse *use, Proc *proc)
 		}
 		switch (report.kind)
 		{
-			case MODULE_ANSWER:
+			case MODULE_RESPONSE:
 				on_answer(use, proc, &report);
 				break;
 			case MODULE_LOG:
-				moduleprocess_log(use->module, &report);
+				module_process_log(use->module, &report);
 				break;
 			case MODULE_COUNT:
 				namedcounter_add(use->module, report.text, report.n);
@@ -460,7 +460,7 @@ receive(ModuleUse *use, Proc *proc)
 static void
 on_answer(ModuleUse *use, Proc *proc, const ModuleReport *answer)
 {
-	WaitingQuestion *question = proc->question;
+	WaitingRequest *request = proc->request;
 	int64_t		now_ms = clock_monotonic_ms();
 
 	if (proc->state == PROC_STARTING)
@@ -475,13 +475,13 @@ on_answer(ModuleUse *use, Proc *proc, const ModuleReport *answer)
 		return;
 	}
 	proc->state = PROC_IDLE;
-	proc->question = NULL;
+	proc->request = NULL;
 	if (answer->result != CLAV_UNAVAILABLE)
 		use->decided_ms = now_ms;
-	if (question->client.origin != NULL &&
+	if (request->client.origin != NULL &&
 		(answer->result == CLAV_OK || answer->result == CLAV_REFUSED))
-		use->mean_answer_ms += ((double) (now_ms - question->since_ms) - use->mean_answer_ms) / 8;
-	finish(question, answer);
+		use->mean_response_ms += ((double) (now_ms - request->since_ms) - use->mean_response_ms) / 8;
+	finish(request, answer);
 }
 
 /*
@@ -509,7 +509,7 @@ on_started(ModuleUse *use, Proc *proc, const ModuleReport *answer)
 static void
 end_process(ModuleUse *use, Proc *proc, bool is_expected)
 {
-	WaitingQuestion *question = proc->question;
+	WaitingRequest *request = proc->request;
 
 	if (proc->state == PROC_STARTING && !is_expected)
 		use->pause_until_ms = clock_monotonic_ms() + START_PAUSE_MS;
@@ -518,9 +518,9 @@ end_process(ModuleUse *use, Proc *proc, bool is_expected)
 	kill(proc->process.pid, SIGKILL);
 	proc->state = PROC_ENDING;
 	proc->is_expected = is_expected;
-	proc->question = NULL;
-	if (question != NULL)
-		finish(question, NULL);
+	proc->request = NULL;
+	if (request != NULL)
+		finish(request, NULL);
 }
 
 /* Has the process gone? */
@@ -568,19 +568,19 @@ look_at_time(ModuleUse *use, int64_t now_ms)
 static void
 drop_abandoned(ModuleUse *use)
 {
-	WaitingQuestion *question = loginqueue_count(use->turns) > 0 ? TAILQ_FIRST(&use->queue) : NULL;
+	WaitingRequest *request = loginqueue_count(use->turns) > 0 ? TAILQ_FIRST(&use->queue) : NULL;
 
-	while (question != NULL)
+	while (request != NULL)
 	{
-		const LoginTicket *client = &question->client;
+		const LoginQueueEntry *client = &request->client;
 
 		if (client->origin == NULL || control_generation(client->slot) == client->generation)
-			question = TAILQ_NEXT(question, link);
+			request = TAILQ_NEXT(request, link);
 		else
 		{
 			/* the callback may change the queue */
-			finish(dequeue(use, question), NULL);
-			question = TAILQ_FIRST(&use->queue);
+			finish(dequeue(use, request), NULL);
+			request = TAILQ_FIRST(&use->queue);
 		}
 	}
 }
@@ -604,17 +604,17 @@ fail_queue(ModuleUse *use, int64_t until_ms)
 
 /* answer: NULL if there is none. */
 static void
-finish(WaitingQuestion *question, const ModuleReport *answer)
+finish(WaitingRequest *request, const ModuleReport *answer)
 {
 	static const ModuleReport none = {
-		.kind = MODULE_ANSWER,
+		.kind = MODULE_RESPONSE,
 		.result = CLAV_UNAVAILABLE,
 	};
 
-	question->done(question->arg, answer == NULL ? &none : answer);
-	secret_wipe(question->text.data, question->text.len);
-	buf_free(&question->text);
-	free(question);
+	request->done(request->arg, answer == NULL ? &none : answer);
+	secret_wipe(request->text.data, request->text.len);
+	buf_free(&request->text);
+	free(request);
 }
 
 /*
@@ -648,34 +648,34 @@ end_if_unused(ModuleUse *use)
  * Returns the functions that the module has, or 0 with a line in error.
  */
 uint64_t
-modules_try(const char *module, Bytes settings, bool is_method, char *error,
+module_try(const char *module, Bytes settings, bool is_method, char *error,
 			size_t error_size)
 {
 	ModuleProcess process;
 	struct pollfd fd = {.events = POLLIN};
-	const ModuleQuestion question = {.call = MODULE_START,.settings = settings};
+	const ModuleRequest request = {.call = MODULE_START,.settings = settings};
 	ModuleReport report = {.n = 0};
 	bool		is_good = false;
 	int64_t		until_ms = clock_monotonic_ms() + TRY_TIMEOUT_MS;
 	int64_t		left_ms;
 
 	error[0] = '\0';
-	if (!moduleprocess_start(module, &process))
+	if (!module_process_start(module, &process))
 		return errtext_fail(error, error_size, "could not start a process: %s",
 							strerror(errno));
 	fd.fd = process.fd;
-	(void) moduleprocess_ask(&process, &question);
+	(void) module_process_ask(&process, &request);
 	/* it may log for ever */
 	while ((left_ms = until_ms - clock_monotonic_ms()) > 0 &&
 		   poll(&fd, 1, (int) left_ms) > 0 &&
-		   moduleprocess_receive(&process, &report) == MODULE_REPORTED)
+		   module_process_receive(&process, &report) == MODULE_REPORTED)
 	{
 		if (report.kind == MODULE_LOG && report.result == CLAV_ERROR)
 			snprintf(error, error_size, "%.*s", (int) report.text.len, report.text.data);
 		else if (report.kind == MODULE_LOG)
-			moduleprocess_log(module, &report);
-		is_good = report.kind == MODULE_ANSWER && report.result == CLAV_OK;
-		if (report.kind == MODULE_ANSWER)
+			module_process_log(module, &report);
+		is_good = report.kind == MODULE_RESPONSE && report.result == CLAV_OK;
+		if (report.kind == MODULE_RESPONSE)
 			break;
 	}
 	if (!is_good && error[0] == '\0')

@@ -36,7 +36,7 @@ static char program[PATH_MAX + sizeof("/" PROGRAM)];
 static int	spawn(const char *module, int its_end, pid_t *pid);
 
 void
-modules_find_program(void)
+module_find_program(void)
 {
 	ssize_t		n = readlink("/proc/self/exe", program, PATH_MAX);
 	char	   *slash;
@@ -48,7 +48,7 @@ modules_find_program(void)
 
 /* Start a process for a module, connected by a socket pair. */
 bool
-moduleprocess_start(const char *module, ModuleProcess *process)
+module_process_start(const char *module, ModuleProcess *process)
 {
 	int			ends[2];
 	int			error;
@@ -110,13 +110,13 @@ spawn(const char *module, int its_end, pid_t *pid)
 }
 
 bool
-moduleprocess_ask(const ModuleProcess *process, const ModuleQuestion *question)
+module_process_ask(const ModuleProcess *process, const ModuleRequest *request)
 {
 	Buf			text;
 	bool		is_sent;
 
 	buf_init(&text, NULL);
-	module_question_encode(question, &text);
+	module_request_encode(request, &text);
 	is_sent = text.len <= MODULE_MAX_BYTES &&
 		send(process->fd, text.data, text.len, MSG_DONTWAIT | MSG_NOSIGNAL) ==
 		(ssize_t) text.len;
@@ -126,7 +126,7 @@ moduleprocess_ask(const ModuleProcess *process, const ModuleQuestion *question)
 }
 
 ModuleReceipt
-moduleprocess_receive(const ModuleProcess *process, ModuleReport *report)
+module_process_receive(const ModuleProcess *process, ModuleReport *report)
 {
 	static uint8_t packet[MODULE_MAX_BYTES];
 	ssize_t		n = recv(process->fd, packet, sizeof(packet), MSG_DONTWAIT);
@@ -138,7 +138,7 @@ moduleprocess_receive(const ModuleProcess *process, ModuleReport *report)
 }
 
 void
-moduleprocess_log(const char *module, const ModuleReport *report)
+module_process_log(const char *module, const ModuleReport *report)
 {
 	static const LogLevel levels[] = {
 		[CLAV_DEBUG] = LOG_LEVEL_DEBUG,

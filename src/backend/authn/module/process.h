@@ -17,14 +17,14 @@ typedef struct ModuleProcess
 } ModuleProcess;
 
 /* False with errno set. */
-extern bool moduleprocess_start(const char *module, ModuleProcess *process);
+extern bool module_process_start(const char *module, ModuleProcess *process);
 
 /*
  * Never blocks.  False if the process does not take it: it has ended or is
  * stopped.
  */
-extern bool moduleprocess_ask(const ModuleProcess *process,
-							  const ModuleQuestion *question);
+extern bool module_process_ask(const ModuleProcess *process,
+							  const ModuleRequest *request);
 
 typedef enum ModuleReceipt
 {
@@ -34,10 +34,10 @@ typedef enum ModuleReceipt
 } ModuleReceipt;
 
 /* Never blocks.  The report is valid until the next call. */
-extern ModuleReceipt moduleprocess_receive(const ModuleProcess *process,
+extern ModuleReceipt module_process_receive(const ModuleProcess *process,
 										   ModuleReport *report);
 
 /* Write the log line of a report with the name of its module. */
-extern void moduleprocess_log(const char *module, const ModuleReport *report);
+extern void module_process_log(const char *module, const ModuleReport *report);
 
 #endif							/* AUTHN_MODULE_PROCESS_H */

@@ -151,13 +151,13 @@ catalogue_find_type(uint32_t oid)
 uint32_t
 catalogue_user_oid(const StoreVersion *v, Bytes name)
 {
-	return FIRST_PERSON + 2 * (uint32_t) cowtree_living_below(&v->users, name);
+	return FIRST_PERSON + 2 * (uint32_t) cowtree_live_below(&v->users, name);
 }
 
 uint32_t
 catalogue_role_oid(const StoreVersion *v, Bytes name)
 {
-	return FIRST_PERSON + 1 + 2 * (uint32_t) cowtree_living_below(&v->roles, name);
+	return FIRST_PERSON + 1 + 2 * (uint32_t) cowtree_live_below(&v->roles, name);
 }
 
 /*

@@ -189,13 +189,13 @@ put_setting(RowScan *scan, RowValue *row, const GucInfo *info)
 	struct pg_settings_row *r = (struct pg_settings_row *) row;
 
 	r->name = row_literal(info->name);
-	r->setting = row_text(tables_without_secrets(row_memory(scan), bytes_from_cstr(info->value)));
+	r->setting = row_text(tables_without_secrets(rowsource_row_memory(scan), bytes_from_cstr(info->value)));
 	r->unit = row_literal(info->unit[0] != '\0' ? info->unit : NULL);
 	r->category = row_literal(info->group);
 	r->short_desc = row_literal(info->text);
 	r->context = row_literal(info->when == GUC_START ? "postmaster" : "sighup");
 	r->vartype = row_literal(info->kind);
-	r->boot_val = row_text(bytes_from_cstr(mcx_strdup(row_memory(scan), info->default_value)));
+	r->boot_val = row_text(bytes_from_cstr(mcx_strdup(rowsource_row_memory(scan), info->default_value)));
 	r->reset_val = r->setting;
 }
 

@@ -33,7 +33,7 @@ static void seek(KeyWalk *walk, const RowScan *scan);
 void
 keywalk_begin(KeyWalk *walk, RowScan *scan, bool has_deleted)
 {
-	RangeList	list = {.mcx = scan_memory(scan)};
+	RangeList	list = {.mcx = rowsource_scan_memory(scan)};
 
 	Assert(scan->view != NULL);
 	walk->has_deleted = has_deleted;
@@ -65,7 +65,7 @@ keywalk_next(KeyWalk *walk, const RowScan *scan)
 
 		if (kv != NULL && !keyrange_is_past(walk->ranges, kvversion_key(kv)))
 		{
-			walk->item = walk->has_deleted ? cowtree_next(&walk->cursor) : cowtree_next_living(&walk->cursor);
+			walk->item = walk->has_deleted ? cowtree_next(&walk->cursor) : cowtree_next_live(&walk->cursor);
 			return kv;
 		}
 		walk->ranges++;
@@ -173,5 +173,5 @@ seek(KeyWalk *walk, const RowScan *scan)
 	else if (walk->has_deleted)
 		walk->item = cowtree_seek(keys, &walk->cursor, walk->ranges->begin);
 	else
-		walk->item = cowtree_seek_living(keys, &walk->cursor, walk->ranges->begin);
+		walk->item = cowtree_seek_live(keys, &walk->cursor, walk->ranges->begin);
 }

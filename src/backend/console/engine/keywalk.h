@@ -13,7 +13,7 @@
 
 typedef struct KeyWalk
 {
-	const KeyRange *ranges;		/* disjoint and sorted; in scan_memory() */
+	const KeyRange *ranges;		/* disjoint and sorted; in rowsource_scan_memory() */
 	uint32_t	n;				/* those from `ranges` on, which are not done */
 	bool		has_deleted;	/* it also finds deleted keys */
 	bool		sees_all;		/* of its ranges; if not, ask row_access_key() for each key */

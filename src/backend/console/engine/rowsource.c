@@ -70,9 +70,9 @@ typedef struct TableCursor
 	Buf			end;
 	bool		has_end;
 	RowValue   *row;
-	MemContext *mcx;			/* row_memory(); NULL: not used yet */
+	MemContext *mcx;			/* rowsource_row_memory(); NULL: not used yet */
 	bool		has_memory;		/* there is something in it */
-	MemContext *scan_mcx;		/* scan_memory(); NULL: not used yet */
+	MemContext *scan_mcx;		/* rowsource_scan_memory(); NULL: not used yet */
 } TableCursor;
 
 /*
@@ -401,7 +401,7 @@ cursor_next(sqlite3_vtab_cursor *cursor)
 }
 
 MemContext *
-row_memory(RowScan *scan)
+rowsource_row_memory(RowScan *scan)
 {
 	TableCursor *c = container_of(scan, TableCursor, scan);
 
@@ -412,7 +412,7 @@ row_memory(RowScan *scan)
 }
 
 MemContext *
-scan_memory(RowScan *scan)
+rowsource_scan_memory(RowScan *scan)
 {
 	TableCursor *c = container_of(scan, TableCursor, scan);
 

@@ -142,9 +142,9 @@ extern int	rowsource_register(sqlite3 *db, const RowSource *source,
 extern bool rowsource_is_declaring(void);
 
 /* Memory for what a source makes for one row.  It is reset before the next one. */
-extern MemContext *row_memory(RowScan *scan);
+extern MemContext *rowsource_row_memory(RowScan *scan);
 /* The same until the next scan begins. */
-extern MemContext *scan_memory(RowScan *scan);
+extern MemContext *rowsource_scan_memory(RowScan *scan);
 
 /* The type in a declaration of rowsource_register(); PG_UNKNOWN for others and for NULL. */
 extern PgType rowsource_type(const char *declaration);
@@ -169,7 +169,7 @@ row_real(double real)
 	return (RowValue) {.kind = ROW_REAL,.real = real};
 }
 
-/* Made for this row, in row_memory() for example. */
+/* Made for this row, in rowsource_row_memory() for example. */
 static inline RowValue
 row_text(Bytes text)
 {

@@ -2,17 +2,17 @@
  * sqlexec.c
  *	  Runs a SELECT with SQLite over virtual tables on one version of the store.
  *
- *	engine_prepare()    sqlite3_prepare_v3()   the authorizer permits to read, and nothing else
- *	engine_begin()      binds parameters, holds the version
- *	engine_next()       sqlite3_step() on the stack of fiber.c, so that it can pause
- *	engine_end()        sqlite3_reset(), releases the version
+ *	sqlexec_prepare()    sqlite3_prepare_v3()   the authorizer permits to read, and nothing else
+ *	sqlexec_begin()      binds parameters, holds the version
+ *	sqlexec_next()       sqlite3_step() on the stack of fiber.c, so that it can pause
+ *	sqlexec_end()        sqlite3_reset(), releases the version
  *
  * SQLite opens no file: the database is in memory, and so are its temporary
  * tables.  What it reads from the system at its first use, it reads in
- * engine_prepare_process().
+ * sqlexec_prepare_process().
  *
  * A process serves one connection, and the kernel limits its memory to
- * engine_memory_bytes() (session/consolelimit.c).  A failed allocation of our
+ * sqlexec_memory_bytes() (session/consolelimit.c).  A failed allocation of our
  * own ends the process.  So SQLite's memory and a row have lower limits, at which
  * only the query fails.
  */
@@ -43,7 +43,7 @@
 /* SQLite's part of it, for sorting and grouping too: about a million short rows */
 #define SQLITE_VALUES 6
 /*
- * engine_next() returns about then.
+ * sqlexec_next() returns about then.
  *
  * XXX SQLite does not look at the time while it sorts in memory.  With a
  * million rows, that takes up to half a second, in which the connection answers
@@ -102,7 +102,7 @@ static void put_real(Buf *out, double real);
 
 /* Set up the fiber and SQLite, while the process may still open files. */
 void
-engine_prepare_process(void)
+sqlexec_prepare_process(void)
 {
 	uint8_t		byte;
 
@@ -116,14 +116,14 @@ engine_prepare_process(void)
 }
 
 int64_t
-engine_memory_bytes(void)
+sqlexec_memory_bytes(void)
 {
 	return PROCESS_VALUES * value_bytes();
 }
 
 /* Open an SQLite database in memory with all tables.  Returns NULL on error. */
 Engine *
-engine_open(ConsoleError *error)
+sqlexec_open(ConsoleError *error)
 {
 	Engine	   *engine = xcalloc(1, sizeof(*engine));
 	int			rc = sqlite3_open_v2(":memory:", &engine->db,
@@ -133,12 +133,12 @@ engine_open(ConsoleError *error)
 	if (rc == SQLITE_OK && set_up(engine))
 		return engine;
 	(void) engine_fail(engine->db, sqlite3_errcode(engine->db), error);
-	engine_close(engine);
+	sqlexec_close(engine);
 	return NULL;
 }
 
 void
-engine_close(Engine *engine)
+sqlexec_close(Engine *engine)
 {
 	int			rc = sqlite3_close(engine->db);
 
@@ -153,7 +153,7 @@ engine_close(Engine *engine)
  * on error.
  */
 EngineQuery *
-engine_prepare(Engine *engine, Statement *statement, MemContext *mcx, ConsoleError *error)
+sqlexec_prepare(Engine *engine, Statement *statement, MemContext *mcx, ConsoleError *error)
 {
 	EngineQuery *query;
 	sqlite3_stmt *stmt = NULL;
@@ -179,23 +179,23 @@ engine_prepare(Engine *engine, Statement *statement, MemContext *mcx, ConsoleErr
 }
 
 bool
-engine_reads_tokens(const EngineQuery *query)
+sqlexec_reads_tokens(const EngineQuery *query)
 {
 	return query->needs.tokens;
 }
 
 bool
-engine_reads_keys(const EngineQuery *query)
+sqlexec_reads_keys(const EngineQuery *query)
 {
 	return query->needs.stored_keys;
 }
 
 /*
  * Bind the parameters, and hold the current version of the store for at most
- * snapshot_max_age.
+ * read_snapshot_max_age.
  */
 bool
-engine_begin(EngineQuery *query, const EngineReader *reader, const ConsoleValue *parameters,
+sqlexec_begin(EngineQuery *query, const EngineReader *reader, const ConsoleValue *parameters,
 			 uint32_t n, ConsoleError *error)
 {
 	Engine	   *engine = query->engine;
@@ -212,7 +212,7 @@ engine_begin(EngineQuery *query, const EngineReader *reader, const ConsoleValue 
 		.on_scan = reader->on_scan,
 		.arg = reader->arg,
 		.now_ms = clock_realtime_ms()};
-	query->end_ms = clock_coarse_ms() + guc_snapshot_max_age;
+	query->end_ms = clock_coarse_ms() + guc_read_snapshot_max_age;
 	LIST_INSERT_HEAD(&engine->holders, query, link);
 	query->is_running = true;
 	query->is_expired = false;
@@ -224,7 +224,7 @@ engine_begin(EngineQuery *query, const EngineReader *reader, const ConsoleValue 
  * that the time slice is used up: call again.
  */
 EngineStep
-engine_next(EngineQuery *query, const ConsoleValue **values, ConsoleError *error)
+sqlexec_next(EngineQuery *query, const ConsoleValue **values, ConsoleError *error)
 {
 	Engine	   *engine = query->engine;
 	bool		is_complete;
@@ -234,14 +234,14 @@ engine_next(EngineQuery *query, const ConsoleValue **values, ConsoleError *error
 	{
 		(void) console_fail(error, "72000", "the query was ended because its snapshot holds memory "
 							"that the server needs");
-		snprintf(error->hint, sizeof(error->hint), "See the setting snapshot_max_bytes.");
+		snprintf(error->hint, sizeof(error->hint), "See the setting read_snapshot_max_bytes.");
 		return ENGINE_FAILED;
 	}
 	if (query->is_expired)
 	{
 		(void) console_fail(error, "72000", "the query has read one version of the store for too long");
 		snprintf(error->hint, sizeof(error->hint),
-				 "The limit is the setting snapshot_max_age, %" PRId64 " ms.", guc_snapshot_max_age);
+				 "The limit is the setting read_snapshot_max_age, %" PRId64 " ms.", guc_read_snapshot_max_age);
 		return ENGINE_FAILED;
 	}
 	engine->view = &query->view;
@@ -267,7 +267,7 @@ engine_next(EngineQuery *query, const ConsoleValue **values, ConsoleError *error
 }
 
 void
-engine_end(EngineQuery *query)
+sqlexec_end(EngineQuery *query)
 {
 	if (!query->is_running)
 		return;
@@ -281,7 +281,7 @@ engine_end(EngineQuery *query)
  * at their next step.
  */
 void
-engine_expire(Engine *engine, int64_t now_ms)
+sqlexec_expire(Engine *engine, int64_t now_ms)
 {
 	EngineQuery *query = LIST_FIRST(&engine->holders);
 
@@ -289,7 +289,7 @@ engine_expire(Engine *engine, int64_t now_ms)
 	{
 		EngineQuery *next = LIST_NEXT(query, link);
 
-		query->is_recalled = store_hold_is_recalled(&query->hold);
+		query->is_recalled = store_hold_is_too_old(&query->hold);
 		if (now_ms >= query->end_ms || query->is_recalled)
 		{
 			let_go(query);
@@ -299,9 +299,9 @@ engine_expire(Engine *engine, int64_t now_ms)
 	}
 }
 
-/* The time for the next engine_expire(), or -1 if no query holds a version. */
+/* The time for the next sqlexec_expire(), or -1 if no query holds a version. */
 int64_t
-engine_next_expiry_ms(const Engine *engine)
+sqlexec_next_expiry_ms(const Engine *engine)
 {
 	const EngineQuery *query;
 	int64_t		next_ms = -1;
@@ -315,15 +315,15 @@ engine_next_expiry_ms(const Engine *engine)
 }
 
 bool
-engine_is_expired(const EngineQuery *query)
+sqlexec_is_expired(const EngineQuery *query)
 {
 	return query->is_expired;
 }
 
 void
-engine_forget(EngineQuery *query)
+sqlexec_forget(EngineQuery *query)
 {
-	engine_end(query);
+	sqlexec_end(query);
 	(void) sqlite3_finalize(query->stmt);
 	query->stmt = NULL;
 }

@@ -42,7 +42,7 @@ tokens_next(RowScan *scan, RowValue *row)
 	if (!s->has_begun)
 		s->list = cursor_make(scan->view->tokens);
 	s->has_begun = true;
-	if (!listed_token_get(&s->list, &token))
+	if (!tokenlist_get(&s->list, &token))
 		return ROW_END;
 	for (size_t i = 0; i < TOKEN_HASH_BYTES; i++)
 		snprintf(s->fingerprint + 2 * i, 3, "%02x", token.hash[i]);
@@ -117,7 +117,7 @@ keys_of(RowScan *scan, const Denial *denial)
 
 	if (denial->need != NEED_READ && denial->need != NEED_WRITE)
 		return row_literal(NULL);
-	buf_init(&text, row_memory(scan));
+	buf_init(&text, rowsource_row_memory(scan));
 	keytext_put_range(&text, &range);
 	return row_text(buf_bytes(&text));
 }

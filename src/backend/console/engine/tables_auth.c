@@ -71,7 +71,7 @@ users_next(RowScan *scan, RowValue *row)
 		return ROW_HIDDEN;
 	user = container_of(s->item, UserEntry, item);
 	names = user_roles(user);
-	buf_init(&roles, row_memory(scan));
+	buf_init(&roles, rowsource_row_memory(scan));
 	while (role_names_next(&names, &role))
 		arraytext_add(&roles, &role);
 	arraytext_end(&roles);
@@ -290,7 +290,7 @@ role_limits_next(RowScan *scan, RowValue *row)
 		row[0] = row_stored(cowitem_key(s->item));
 		row[1] = row_stored(cowitem_key(s->limit));
 		row[2] = row_number(container_of(s->limit, ByteLimit, item)->max_bytes);
-		row[3] = row_number((int64_t) meter_read(v, cowitem_key(s->limit)));
+		row[3] = row_number((int64_t) prefixusage_read(v, cowitem_key(s->limit)));
 		s->limit = cowtree_next(&s->limits);
 		return ROW_FOUND;
 	}
@@ -391,7 +391,7 @@ put_permission(RowScan *scan, RowValue *row, uint32_t type, const KeyRange *rang
 {
 	Buf			keys;
 
-	buf_init(&keys, row_memory(scan));
+	buf_init(&keys, rowsource_row_memory(scan));
 	keytext_put_range(&keys, range);
 	row[0] = row_literal(type < lengthof(access_names) ? access_names[type] : "unknown");
 	row[1] = row_text(buf_bytes(&keys));

@@ -41,7 +41,7 @@ next_item(RowScan *scan, const CowTree *tree)
 static RowValue
 hex_id(RowScan *scan, uint64_t id)
 {
-	return row_text(bytes_from_cstr(mcx_printf(row_memory(scan), "%" PRIx64, id)));
+	return row_text(bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "%" PRIx64, id)));
 }
 
 /* ---- members ---- */
@@ -65,7 +65,7 @@ put_progress(RowValue *row, const MemberStatus *member)
 static RowStep
 members_next(RowScan *scan, RowValue *row)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	const CowItem *item = next_item(scan, &scan->view->version->members);
 	MemberInfo	info;
 
@@ -156,14 +156,14 @@ storage_next(RowScan *scan, RowValue *row)
 {
 	ClusterScan *s = scan->state;
 	const StoreVersion *v = scan->view->version;
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 
 	if (s->i++ > 0 || !row_access_server(scan->view))
 		return ROW_END;
 	row[0] = row_number(v->kv_revision);
 	row[1] = row_number(v->compacted_revision);
 	row[2] = row_number((int64_t) v->auth_revision);
-	row[3] = row_number((int64_t) cowtree_living(&v->keys));
+	row[3] = row_number((int64_t) cowtree_live(&v->keys));
 	row[4] = row_number((int64_t) store_bytes_in_use(v));
 	row[5] = row_number(guc_effective_quota());
 	row[6] = row_number((int64_t) atomic_load(&store_status()->used_bytes));
@@ -205,7 +205,7 @@ put_module_counter(RowScan *scan, RowValue *row, uint32_t i)
 
 	if (counter == NULL)
 		return false;
-	row[0] = row_text(bytes_from_cstr(mcx_printf(row_memory(scan), "claviger_module_%s_%s",
+	row[0] = row_text(bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "claviger_module_%s_%s",
 												 counter->module, counter->name)));
 	row[1] = row_real((double) atomic_load(&counter->value));
 	row[2] = row_literal("Counted by the module.");
@@ -223,7 +223,7 @@ put_histogram(RowScan *scan, RowValue *row, uint32_t i)
 	histogram_get((HistogramId) (i / 2), &values);
 	for (uint32_t k = 0; k <= info->nbuckets; k++)
 		count += values.counts[k];
-	row[0] = row_text(bytes_from_cstr(mcx_printf(row_memory(scan), "%s_%s", info->name,
+	row[0] = row_text(bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "%s_%s", info->name,
 												 i % 2 == 0 ? "count" : "sum")));
 	row[1] = row_real(i % 2 == 0 ? (double) count : (double) values.sum_us / 1e6);
 	row[2] = row_literal(info->help);

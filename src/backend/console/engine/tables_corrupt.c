@@ -13,7 +13,7 @@
 typedef struct ComparisonScan
 {
 	uint32_t	i;				/* rows given */
-	Findings	findings;
+	CorruptStatus	findings;
 } ComparisonScan;
 
 static const char *const results[] = {
@@ -36,13 +36,13 @@ put_comparison(RowScan *scan, RowValue *row, const Round *round, uint32_t i)
 	row[0] = row_time(round->at_ms);
 	row[1] = row_number((int64_t) round->index);
 	row[2] = row_number(round == &s->findings.latest);
-	row[3] = row_text(bytes_from_cstr(mcx_printf(row_memory(scan), "%" PRIx64, member->id)));
+	row[3] = row_text(bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "%" PRIx64, member->id)));
 	if (entry != NULL)
 		row[4] = row_stored(member_info(entry).name);
 	row[5] = row_literal(digest_table_name(table));
 	/* a hash lets its reader test guesses of the data */
 	if (round_has_digest(member) && row_access_role(scan->view, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT)))
-		row[6] = row_text(bytes_from_cstr(mcx_printf(row_memory(scan), "%016" PRIx64,
+		row[6] = row_text(bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "%016" PRIx64,
 													 member->digest.hashes[table])));
 	row[7] = row_literal(results[round_table_standing(round, member, table)]);
 }
@@ -62,7 +62,7 @@ comparisons_next(RowScan *scan, RowValue *row)
 	if (!row_access_server(scan->view))
 		return ROW_END;
 	if (i == 0)
-		findings_read(&s->findings);
+		corrupt_status_read(&s->findings);
 	if (i < latest->nmembers * DIGEST_TABLES)
 	{
 		put_comparison(scan, row, latest, i);

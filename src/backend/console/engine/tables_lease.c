@@ -58,7 +58,7 @@ may_see_keys(const RowView *view, const LeaseEntry *lease)
 static bool
 is_leader(void)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	uint64_t	leader = atomic_load(&status->leader_id);
 
 	return leader != 0 && leader == atomic_load(&status->member_id);
@@ -80,7 +80,7 @@ leases_next(RowScan *scan, RowValue *row)
 		return ROW_HIDDEN;
 	scan->rowid = lease->id;
 	row[0] = row_number(lease->id);
-	row[1] = row_text(bytes_from_cstr(mcx_printf(row_memory(scan), "%016" PRIx64, (uint64_t) lease->id)));
+	row[1] = row_text(bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "%016" PRIx64, (uint64_t) lease->id)));
 	row[2] = row_number(lease->granted_sec);
 	if (is_leader())
 		row[3] = row_real((double) lease_remaining_ms(lease, clock_monotonic_ms()) / 1000);

@@ -21,7 +21,7 @@
 typedef struct WatchesScan
 {
 	uint32_t	position;
-	WatchboardEntry entry;
+	ProcStatWatch entry;
 } WatchesScan;
 
 /*
@@ -31,13 +31,13 @@ static RowStep
 watches_next(RowScan *scan, RowValue *row)
 {
 	WatchesScan *s = scan->state;
-	const WatchboardEntry *entry = &s->entry;
+	const ProcStatWatch *entry = &s->entry;
 	KeyRange	range;
 	int32_t		pid;
 	bool		is_own;
 	Buf			keys;
 
-	if (!watchboard_next(&s->position, &s->entry, &pid))
+	if (!procstat_watch_next(&s->position, &s->entry, &pid))
 		return ROW_END;
 	is_own = row_access_slot_user(scan->view, entry->user);
 	if (!is_own && !row_access_server(scan->view))
@@ -47,7 +47,7 @@ watches_next(RowScan *scan, RowValue *row)
 		.begin = bytes_make(entry->begin, entry->begin_len),
 		.end = bytes_make(entry->end, entry->end_len),
 	};
-	buf_init(&keys, row_memory(scan));
+	buf_init(&keys, rowsource_row_memory(scan));
 	keytext_put_range(&keys, &range);
 	scan->rowid = s->position;
 	row[0] = row_number(pid);
@@ -81,7 +81,7 @@ const RowSource table_watches = {
 typedef struct LogScan
 {
 	uint32_t	position;
-	LogboardLine line;
+	ProcStatLogLine line;
 } LogScan;
 
 /* The next row of log, for readers who may observe the server. */
@@ -90,9 +90,9 @@ log_next(RowScan *scan, RowValue *row)
 {
 	static const char *const levels[] = {"debug", "info", "warning", "error", "fatal", "panic"};
 	LogScan    *s = scan->state;
-	const LogboardLine *line = &s->line;
+	const ProcStatLogLine *line = &s->line;
 
-	if (!row_access_server(scan->view) || !logboard_next(&s->position, &s->line))
+	if (!row_access_server(scan->view) || !procstat_log_next(&s->position, &s->line))
 		return ROW_END;
 	scan->rowid = s->position;
 	row[0] = row_time(line->at_ms);

@@ -219,7 +219,7 @@ settings_next(RowScan *scan, RowValue *row)
 	row[0] = row_literal(info.name);
 	row[1] = row_without_secrets(scan, bytes_from_cstr(info.value));
 	row[2] = row_literal(info.unit);
-	row[3] = row_text(bytes_from_cstr(mcx_strdup(row_memory(scan), info.default_value)));
+	row[3] = row_text(bytes_from_cstr(mcx_strdup(rowsource_row_memory(scan), info.default_value)));
 	row[4] = row_number(info.when == GUC_START);
 	row[5] = row_literal(info.group);
 	row[6] = row_literal(info.text);
@@ -255,9 +255,9 @@ host_rules_next(RowScan *scan, RowValue *row)
 {
 	ServerScan *s = scan->state;
 
-	if (rules_current() == NULL || !row_access_server(scan->view))
+	if (hba_current() == NULL || !row_access_server(scan->view))
 		return ROW_END;
-	s->rule = hba_next_rule(rules_current(), s->rule);
+	s->rule = hba_next_rule(hba_current(), s->rule);
 	if (s->rule == NULL)
 		return ROW_END;
 	row[0] = row_number(s->rule->line);
@@ -287,7 +287,7 @@ static RowStep
 modules_next(RowScan *scan, RowValue *row)
 {
 	ServerScan *s = scan->state;
-	const HbaModule *module = rules_hook(s->i++);
+	const HbaModule *module = hba_hook_module(s->i++);
 	Cursor		settings;
 	Bytes		name;
 	Bytes		value;
@@ -295,7 +295,7 @@ modules_next(RowScan *scan, RowValue *row)
 
 	if (module == NULL || !row_access_server(scan->view))
 		return ROW_END;
-	buf_init(&text, row_memory(scan));
+	buf_init(&text, rowsource_row_memory(scan));
 	settings = cursor_make(module->settings);
 	while (module_setting_next(&settings, &name, &value))
 	{
@@ -330,7 +330,7 @@ const RowSource table_modules = {
 static RowValue
 row_without_secrets(RowScan *scan, Bytes text)
 {
-	return row_text(tables_without_secrets(row_memory(scan), text));
+	return row_text(tables_without_secrets(rowsource_row_memory(scan), text));
 }
 
 /* A copy: another process may write the text at this moment. */
@@ -341,7 +341,7 @@ slot_text(RowScan *scan, const char *text, size_t size)
 
 	return (RowValue) {
 		.kind = ROW_BYTES,
-		.bytes = bytes_make(mcx_strndup(row_memory(scan), text, len), len)};
+		.bytes = bytes_make(mcx_strndup(rowsource_row_memory(scan), text, len), len)};
 }
 
 /*

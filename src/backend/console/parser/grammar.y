@@ -284,7 +284,7 @@ limits:
 fetch_first:
 	FETCH NAME value NAME NAME
 		{
-			NameList   *words = name_list(p, name_list(p, name_list(p, NULL, $2), $4), $5);
+			NameList   *words = query_name_list(p, query_name_list(p, query_name_list(p, NULL, $2), $4), $5);
 
 			statement_check_words(p, @2, words, "first next row rows only");
 			$$ = $3;
@@ -337,12 +337,12 @@ tables:
 ;
 
 table:
-	NAME optional_alias				{ $$ = from_table(p, @1, NULL, $1, &$2); }
-	| NAME '.' NAME optional_alias	{ $$ = from_table(p, @1, $1, $3, &$4); }
-	| query_in_parentheses optional_alias	{ $$ = from_query(p, $1, &$2); }
-	| call optional_alias			{ $$ = from_function(p, $1, &$2); }
-	| LATERAL query_in_parentheses optional_alias	{ $$ = from_query(p, $2, &$3); }
-	| LATERAL call optional_alias	{ $$ = from_function(p, $2, &$3); }
+	NAME optional_alias				{ $$ = query_from_table(p, @1, NULL, $1, &$2); }
+	| NAME '.' NAME optional_alias	{ $$ = query_from_table(p, @1, $1, $3, &$4); }
+	| query_in_parentheses optional_alias	{ $$ = query_from_query(p, $1, &$2); }
+	| call optional_alias			{ $$ = query_from_function(p, $1, &$2); }
+	| LATERAL query_in_parentheses optional_alias	{ $$ = query_from_query(p, $2, &$3); }
+	| LATERAL call optional_alias	{ $$ = query_from_function(p, $2, &$3); }
 	| joined
 	| '(' joined ')'				{ $$ = text_fill(p, "(@)", $2); }
 ;
@@ -353,7 +353,7 @@ joined:
 	| table join_kind table USING '(' names ')'
 		{
 			scope_add_unknown(p);
-			$$ = text_fill(p, "@ @ @ USING @", $1, $2, $3, name_list_text(p, $6));
+			$$ = text_fill(p, "@ @ @ USING @", $1, $2, $3, query_name_list_text(p, $6));
 		}
 	| table CROSS JOIN table		{ $$ = text_fill(p, "@ CROSS JOIN @", $1, $4); }
 	| table NATURAL join_kind table %prec JOIN
@@ -389,8 +389,8 @@ alias:
 ;
 
 names:
-	NAME							{ $$ = name_list(p, NULL, $1); }
-	| names ',' NAME				{ $$ = name_list(p, $1, $3); }
+	NAME							{ $$ = query_name_list(p, NULL, $1); }
+	| names ',' NAME				{ $$ = query_name_list(p, $1, $3); }
 ;
 
 /* ==== expressions ==== */
@@ -592,7 +592,7 @@ over:
 	| OVER '(' partition ORDER BY sorts ')'
 		{
 			$$ = text_fill(p, " OVER (@)",
-						   text_list(p, $3, " ", text_fill(p, "ORDER BY @", sort_text(p, NULL, $6))));
+						   text_list(p, $3, " ", text_fill(p, "ORDER BY @", query_sort_text(p, NULL, $6))));
 		}
 ;
 
@@ -633,9 +633,9 @@ copy_options:
 ;
 
 copy_words:
-	copy_word						{ $$ = name_list(p, NULL, $1); }
-	| copy_words copy_word			{ $$ = name_list(p, $1, $2); }
-	| copy_words ',' copy_word		{ $$ = name_list(p, $1, $3); }
+	copy_word						{ $$ = query_name_list(p, NULL, $1); }
+	| copy_words copy_word			{ $$ = query_name_list(p, $1, $2); }
+	| copy_words ',' copy_word		{ $$ = query_name_list(p, $1, $3); }
 ;
 
 copy_word:
@@ -644,8 +644,8 @@ copy_word:
 ;
 
 declare_words:
-	declare_word					{ $$ = name_list(p, NULL, $1); }
-	| declare_words declare_word	{ $$ = name_list(p, $1, $2); }
+	declare_word					{ $$ = query_name_list(p, NULL, $1); }
+	| declare_words declare_word	{ $$ = query_name_list(p, $1, $2); }
 ;
 
 declare_word:
@@ -698,9 +698,9 @@ from_or_in:
  * READ, TIME ZONE.
  */
 words:
-	setting							{ $$ = name_list(p, NULL, $1); }
-	| words setting					{ $$ = name_list(p, $1, $2); }
-	| words ',' setting				{ $$ = name_list(p, $1, $3); }
+	setting							{ $$ = query_name_list(p, NULL, $1); }
+	| words setting					{ $$ = query_name_list(p, $1, $2); }
+	| words ',' setting				{ $$ = query_name_list(p, $1, $3); }
 ;
 
 optional_words:
@@ -739,14 +739,14 @@ setting_item:
 
 user_statement:
 	CREATE USER account user_options
-		{ statement_names(p, STATEMENT_CREATE_USER, "CREATE ROLE", name_list(p, NULL, $3)); }
+		{ statement_names(p, STATEMENT_CREATE_USER, "CREATE ROLE", query_name_list(p, NULL, $3)); }
 	| ALTER user_or_role account optional_with PASSWORD password
-		{ statement_names(p, STATEMENT_ALTER_USER, "ALTER ROLE", name_list(p, NULL, $3)); }
+		{ statement_names(p, STATEMENT_ALTER_USER, "ALTER ROLE", query_name_list(p, NULL, $3)); }
 	| ALTER user_or_role account LIMIT byte_limit ON PREFIX STRING
 		{
 			if (!$2)
 				parser_fail(p, @2, "42601", "only a role can have a limit on bytes");
-			statement_names(p, STATEMENT_LIMIT_ROLE, "ALTER ROLE", name_list(p, NULL, $3));
+			statement_names(p, STATEMENT_LIMIT_ROLE, "ALTER ROLE", query_name_list(p, NULL, $3));
 			statement_value(p, statement_bytes(p, $8));
 		}
 	| DROP USER if_exists accounts
@@ -771,10 +771,10 @@ user_statement:
 	| AUTH ENABLE					{ statement_is(p, STATEMENT_AUTH_ENABLE, "AUTH ENABLE"); }
 	| AUTH DISABLE					{ statement_is(p, STATEMENT_AUTH_DISABLE, "AUTH DISABLE"); }
 	| EXPLAIN ACCESS account access_name keys
-		{ statement_names(p, STATEMENT_EXPLAIN_ACCESS, "EXPLAIN", name_list(p, NULL, $3)); }
+		{ statement_names(p, STATEMENT_EXPLAIN_ACCESS, "EXPLAIN", query_name_list(p, NULL, $3)); }
 	| EXPLAIN WHO CAN access_name keys	{ statement_is(p, STATEMENT_WHO_CAN, "EXPLAIN"); }
 	| SUGGEST ROLE FOR USER account
-		{ statement_names(p, STATEMENT_SUGGEST_ROLE, "SUGGEST ROLE", name_list(p, NULL, $5)); }
+		{ statement_names(p, STATEMENT_SUGGEST_ROLE, "SUGGEST ROLE", query_name_list(p, NULL, $5)); }
 ;
 
 /* true: ROLE */
@@ -818,7 +818,7 @@ user_option:
 	PASSWORD password
 	| NOLOGIN						{ statement_no_login(p, @1); }
 	| IN ROLE accounts				{ statement_roles(p, $3); }
-	| NAME							{ statement_check_words(p, @1, name_list(p, NULL, $1), "login encrypted"); }
+	| NAME							{ statement_check_words(p, @1, query_name_list(p, NULL, $1), "login encrypted"); }
 ;
 
 password:
@@ -832,13 +832,13 @@ access:
 	| ALL							{ p->statement->access = ACCESS_READ | ACCESS_WRITE; }
 	| ALL NAME
 		{
-			statement_check_words(p, @2, name_list(p, NULL, $2), "privileges");
+			statement_check_words(p, @2, query_name_list(p, NULL, $2), "privileges");
 			p->statement->access = ACCESS_READ | ACCESS_WRITE;
 		}
 ;
 
 access_name:
-	name							{ statement_access(p, @1, name_list(p, NULL, $1)); }
+	name							{ statement_access(p, @1, query_name_list(p, NULL, $1)); }
 ;
 
 keys:
@@ -850,8 +850,8 @@ keys:
 ;
 
 accounts:
-	account							{ $$ = name_list(p, NULL, $1); }
-	| accounts ',' account			{ $$ = name_list(p, $1, $3); }
+	account							{ $$ = query_name_list(p, NULL, $1); }
+	| accounts ',' account			{ $$ = query_name_list(p, $1, $3); }
 ;
 
 /* A string constant may be longer than an identifier, and etcd's names may. */

@@ -64,7 +64,7 @@ static void show_objects(const Query *query);
 
 /* Append a name to the list, which is created if it is NULL. */
 NameList *
-name_list(Parser *p, NameList *list, const char *name)
+query_name_list(Parser *p, NameList *list, const char *name)
 {
 	uint32_t	cap;
 
@@ -224,7 +224,7 @@ query_table(Parser *p, uint32_t at, const char *schema, const char *name)
 	Query	   *query = make(p, p->scope, 1);
 
 	query->has_star = true;
-	query->text = text_fill(p, "SELECT * FROM @", from_table(p, at, schema, name, &alias));
+	query->text = text_fill(p, "SELECT * FROM @", query_from_table(p, at, schema, name, &alias));
 	return query;
 }
 
@@ -262,7 +262,7 @@ query_tail(Parser *p, Query *query, const QueryTail *tail)
 	Text		text = wrapped(p, query, query->is_values);
 
 	if (tail->sorts != NULL)
-		text = text_fill(p, "@ ORDER BY @", text, sort_text(p, query, tail->sorts));
+		text = text_fill(p, "@ ORDER BY @", text, query_sort_text(p, query, tail->sorts));
 	if (limit != NULL)
 	{
 		expr_match(p, limit, PG_INT8, true);
@@ -285,7 +285,7 @@ query_tail(Parser *p, Query *query, const QueryTail *tail)
  * where it makes a difference.
  */
 Text
-sort_text(Parser *p, const Query *query, Sort *sorts)
+query_sort_text(Parser *p, const Query *query, Sort *sorts)
 {
 	Text		text = {NULL, NULL};
 
@@ -342,7 +342,7 @@ query_name(Parser *p, const char *name, const NameList *columns, Query *query)
 	named->columns = columns;
 	named->next = p->with;
 	p->with = named;
-	return text_fill(p, "@@ AS (@)", text_name(p, name), name_list_text(p, columns), query->text);
+	return text_fill(p, "@@ AS (@)", text_name(p, name), query_name_list_text(p, columns), query->text);
 }
 
 void
@@ -424,7 +424,7 @@ query_any(Parser *p, Expr *e, uint32_t at, const char *name, Query *query, bool 
  * scope.
  */
 Text
-from_table(Parser *p, uint32_t at, const char *schema, const char *name, const Alias *alias)
+query_from_table(Parser *p, uint32_t at, const char *schema, const char *name, const Alias *alias)
 {
 	const char *shown = alias->name != NULL ? alias->name : name;
 	const NamedQuery *with = schema == NULL ? p->with : NULL;
@@ -451,14 +451,14 @@ from_table(Parser *p, uint32_t at, const char *schema, const char *name, const A
 }
 
 Text
-from_query(Parser *p, Query *query, const Alias *alias)
+query_from_query(Parser *p, Query *query, const Alias *alias)
 {
 	Text		text = text_fill(p, "(@)", query->text);
 
 	/* SQLite names the columns of a sub-select only by WITH. */
 	if (alias->columns != NULL)
 		text = text_fill(p, "(WITH renamed@ AS @ SELECT * FROM renamed)",
-						 name_list_text(p, alias->columns), text);
+						 query_name_list_text(p, alias->columns), text);
 	add_outputs(p, alias->name, query, alias->columns);
 	return alias->name == NULL ? text : text_fill(p, "@ AS @", text, text_name(p, alias->name));
 }
@@ -469,7 +469,7 @@ from_query(Parser *p, Query *query, const Alias *alias)
  * is the table-valued function itself, and scope.h renames its column.
  */
 Text
-from_function(Parser *p, Expr *call, const Alias *alias)
+query_from_function(Parser *p, Expr *call, const Alias *alias)
 {
 	const char *name = alias->name != NULL ? alias->name : call->name;
 	const char *column = alias->columns != NULL ? alias->columns->items[0] :
@@ -509,7 +509,7 @@ add_outputs(Parser *p, const char *table, const Query *query, const NameList *na
 }
 
 Text
-name_list_text(Parser *p, const NameList *names)
+query_name_list_text(Parser *p, const NameList *names)
 {
 	Text		text = {NULL, NULL};
 

@@ -20,9 +20,9 @@ typedef struct NameList
 } NameList;
 
 /* list NULL: a new one */
-extern NameList *name_list(Parser *p, NameList *list, const char *name);
+extern NameList *query_name_list(Parser *p, NameList *list, const char *name);
 /* ("a", "b"); empty without a list */
-extern Text name_list_text(Parser *p, const NameList *names);
+extern Text query_name_list_text(Parser *p, const NameList *names);
 
 /* ---- one SELECT ---- */
 
@@ -59,7 +59,7 @@ extern void query_tail(Parser *p, Query *query, const QueryTail *tail);
  * The text behind ORDER BY.  query: whose columns may be meant by their number or
  * alias, or NULL.
  */
-extern Text sort_text(Parser *p, const Query *query, Sort *sorts);
+extern Text query_sort_text(Parser *p, const Query *query, Sort *sorts);
 
 /* name (columns) AS (query): known from now on.  Returns its text for query_with(). */
 extern Text query_name(Parser *p, const char *name, const NameList *columns, Query *query);
@@ -85,10 +85,10 @@ typedef struct Alias
 	NameList   *columns;		/* NULL: none */
 } Alias;
 
-extern Text from_table(Parser *p, uint32_t at, const char *schema, const char *name,
+extern Text query_from_table(Parser *p, uint32_t at, const char *schema, const char *name,
 					   const Alias *alias);
-extern Text from_query(Parser *p, Query *query, const Alias *alias);
-extern Text from_function(Parser *p, Expr *call, const Alias *alias);
+extern Text query_from_query(Parser *p, Query *query, const Alias *alias);
+extern Text query_from_function(Parser *p, Expr *call, const Alias *alias);
 
 /* Put the whole into the statement: its text and its columns. */
 extern void query_finish(Parser *p, Query *query);

@@ -31,16 +31,16 @@ pgbind_parse(Bytes body, PgBind *bind, ConsoleError *error)
 	Cursor		cur = cursor_make(body);
 	bool		is_null;
 	Bytes		value;
-	bool		is_sound;
+	bool		is_valid;
 
 	*bind = (PgBind) {.nvalues = 0};
-	is_sound = pgmessage_get_text(&cur, &bind->portal) &&
+	is_valid = pgmessage_get_text(&cur, &bind->portal) &&
 		pgmessage_get_text(&cur, &bind->statement) && get_formats(&cur, &bind->formats) &&
 		cursor_get_u16be(&cur, &bind->nvalues);
 	bind->raw_values = cur;
-	for (uint16_t i = 0; is_sound && i < bind->nvalues; i++)
-		is_sound = get_value(&cur, &is_null, &value);
-	if (!is_sound || !get_formats(&cur, &bind->results) || cursor_left(&cur) > 0)
+	for (uint16_t i = 0; is_valid && i < bind->nvalues; i++)
+		is_valid = get_value(&cur, &is_null, &value);
+	if (!is_valid || !get_formats(&cur, &bind->results) || cursor_left(&cur) > 0)
 		return pgmessage_malformed(error);
 	if (bind->formats.n > 1 && bind->formats.n != bind->nvalues)
 		return console_fail(error, "08P01", "bind message has %u parameter formats but %u parameters",

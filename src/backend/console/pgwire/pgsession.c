@@ -7,17 +7,17 @@
  *	   '--user--> LOGIN --needs a password--> PASSWORD --> LOGIN
  *	                '--accepted--> READY --Terminate, shutdown, nonsense--> OVER
  *
- * Input is collected by pg_session_receive(), and all work is done by
- * pg_session_pull(), which the event loop calls after each event.  pgquery.c
+ * Input is collected by pgsession_receive(), and all work is done by
+ * pgsession_pull(), which the event loop calls after each event.  pgquery.c
  * handles the messages of a session that is READY.  A message stays in the
  * input until it is carried out: a statement that waits is called again with
  * it.
  *
- * pg_session_pull() stops in the middle when there is enough to send, and for
+ * pgsession_pull() stops in the middle when there is enough to send, and for
  * these reasons (Wait):
  *
  *	WAIT_RESUME   another process has to answer; ends with resume()
- *	WAIT_TURN     the loop has to look at its other events; ends with the next pg_session_on_timer()
+ *	WAIT_TURN     the loop has to look at its other events; ends with the next pgsession_on_timer()
  */
 #include "server.h"
 
@@ -135,7 +135,7 @@ static bool deallocate(void *arg, const char *name);
 
 /* Create a session, which has handshake_timeout to log in. */
 PgSession *
-pg_session_create(MemContext *mcx, const PgConn *conn)
+pgsession_create(MemContext *mcx, const PgConn *conn)
 {
 	MemContext *own = mcx_create(mcx, "console session");
 	PgSession  *session = mcx_alloc0(own, sizeof(*session));
@@ -152,7 +152,7 @@ pg_session_create(MemContext *mcx, const PgConn *conn)
 }
 
 void
-pg_session_destroy(PgSession *session)
+pgsession_destroy(PgSession *session)
 {
 	if (session->query != NULL)
 		pgquery_destroy(session->query);
@@ -165,7 +165,7 @@ pg_session_destroy(PgSession *session)
 }
 
 bool
-pg_session_receive(PgSession *session, Bytes data)
+pgsession_receive(PgSession *session, Bytes data)
 {
 	if (session->phase == PHASE_OVER)
 		return false;
@@ -174,7 +174,7 @@ pg_session_receive(PgSession *session, Bytes data)
 }
 
 bool
-pg_session_wants_input(const PgSession *session)
+pgsession_wants_input(const PgSession *session)
 {
 	size_t		ahead = session->has_succeeded ? READ_AHEAD_BYTES : PGSTARTUP_MAX_BYTES;
 
@@ -187,7 +187,7 @@ pg_session_wants_input(const PgSession *session)
  * next call.
  */
 Bytes
-pg_session_pull(PgSession *session)
+pgsession_pull(PgSession *session)
 {
 	Buf			sent = session->sending;
 
@@ -204,19 +204,19 @@ pg_session_pull(PgSession *session)
 }
 
 bool
-pg_session_is_over(const PgSession *session)
+pgsession_is_over(const PgSession *session)
 {
 	return session->phase == PHASE_OVER && session->output.len + session->sending.len == 0;
 }
 
 void
-pg_session_shutdown(PgSession *session)
+pgsession_shutdown(PgSession *session)
 {
 	session->is_stopping = true;
 }
 
 void
-pg_session_cancel(PgSession *session)
+pgsession_cancel(PgSession *session)
 {
 	if (session->query == NULL)
 		return;
@@ -224,9 +224,9 @@ pg_session_cancel(PgSession *session)
 	session->wait = WAIT_NONE;
 }
 
-/* The time for the next pg_session_on_timer(), or -1. */
+/* The time for the next pgsession_on_timer(), or -1. */
 int64_t
-pg_session_next_timer_ms(const PgSession *session)
+pgsession_next_timer_ms(const PgSession *session)
 {
 	int64_t		timer_ms;
 
@@ -246,7 +246,7 @@ pg_session_next_timer_ms(const PgSession *session)
  * statement.
  */
 void
-pg_session_on_timer(PgSession *session, int64_t now_ms)
+pgsession_on_timer(PgSession *session, int64_t now_ms)
 {
 	session->turn_ms = now_ms;
 	if (session->wait == WAIT_TURN)
@@ -266,13 +266,13 @@ pg_session_on_timer(PgSession *session, int64_t now_ms)
 }
 
 uint32_t
-pg_session_streams(const PgSession *session)
+pgsession_streams(const PgSession *session)
 {
 	return session->query != NULL && pgquery_is_running(session->query);
 }
 
 bool
-pg_session_has_succeeded(const PgSession *session)
+pgsession_has_succeeded(const PgSession *session)
 {
 	return session->has_succeeded;
 }

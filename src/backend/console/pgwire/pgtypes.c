@@ -421,10 +421,10 @@ array_to_binary(Bytes text, Buf *out)
 	size_t		head = out->len;
 	uint32_t	n = 0;
 	bool		has_nulls = false;
-	bool		is_sound = cursor_get_u8(&cur, &c) && c == '{';
+	bool		is_valid = cursor_get_u8(&cur, &c) && c == '{';
 	Buf			element;
 
-	if (is_sound && bytes_equal_cstr(text, "{}"))
+	if (is_valid && bytes_equal_cstr(text, "{}"))
 	{
 		buf_put_u32be(out, 0);
 		buf_put_u32be(out, 0);
@@ -435,12 +435,12 @@ array_to_binary(Bytes text, Buf *out)
 	(void) buf_reserve(out, 20);
 	out->len += 20;
 	buf_init(&element, NULL);
-	for (c = ','; is_sound && c == ','; n++)
+	for (c = ','; is_valid && c == ','; n++)
 	{
 		bool		is_null;
 
 		element.len = 0;
-		is_sound = next_element(&cur, &element, &is_null) && cursor_get_u8(&cur, &c);
+		is_valid = next_element(&cur, &element, &is_null) && cursor_get_u8(&cur, &c);
 		has_nulls |= is_null;
 		buf_put_u32be(out, is_null ? UINT32_MAX : (uint32_t) element.len);
 		if (!is_null)
@@ -452,7 +452,7 @@ array_to_binary(Bytes text, Buf *out)
 	buf_set_u32be(out, head + 8, PG_TEXT);
 	buf_set_u32be(out, head + 12, n);
 	buf_set_u32be(out, head + 16, 1);
-	return is_sound && c == '}' && cursor_left(&cur) == 0;
+	return is_valid && c == '}' && cursor_left(&cur) == 0;
 }
 
 /* Read an element up to the comma or brace behind it. */

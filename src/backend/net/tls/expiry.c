@@ -41,7 +41,7 @@ static void warn_of_end(const ValidityDate *date, int64_t left_s);
 static void validity_format_time(char *out, size_t size, int64_t time_s);
 
 void
-validity_add(Validity *validity, const ValidityDate *date)
+expiry_add(Validity *validity, const ValidityDate *date)
 {
 	Assert(validity->n <= VALIDITY_MAX);
 	for (uint32_t i = 0; i < validity->n; i++)
@@ -61,7 +61,7 @@ validity_add(Validity *validity, const ValidityDate *date)
 }
 
 void
-validity_warn(Validity *validity, int64_t now_s)
+expiry_warn(Validity *validity, int64_t now_s)
 {
 	for (uint32_t i = 0; i < validity->n; i++)
 	{
@@ -87,7 +87,7 @@ validity_warn(Validity *validity, int64_t now_s)
 }
 
 void
-validity_publish(const Validity *validity)
+expiry_publish(const Validity *validity)
 {
 	uint64_t	version = atomic_load(&shared->version);
 
@@ -100,7 +100,7 @@ validity_publish(const Validity *validity)
 }
 
 void
-validity_read(Validity *validity)
+expiry_read(Validity *validity)
 {
 	Assert(shared != NULL);
 	for (int i = 0; i < READ_TRIES; i++)
@@ -119,13 +119,13 @@ validity_read(Validity *validity)
 /* ---- subsystemlist.h ---- */
 
 size_t
-validity_shmem_size(const ControlSizes *sizes)
+expiry_shmem_size(const ControlSizes *sizes)
 {
 	return sizeof(SharedValidity);
 }
 
 void
-validity_shmem_init(void *memory, const ControlSizes *sizes)
+expiry_shmem_init(void *memory, const ControlSizes *sizes)
 {
 	shared = memory;
 }

@@ -32,11 +32,11 @@ static bool write_text(int fd, off_t at, BIO *text);
 static bool has_id(int fd, off_t at, const uint8_t id[SIGNING_ID_BYTES]);
 
 int
-keyvault_create(void)
+keystore_create(void)
 {
 	int			fd = memfd_create("claviger keys", MFD_CLOEXEC);
 
-	if (fd >= 0 && ftruncate(fd, KEYVAULT_PLACES * PLACE_BYTES) != 0)
+	if (fd >= 0 && ftruncate(fd, KEYSTORE_SLOTS * PLACE_BYTES) != 0)
 	{
 		int			saved_errno = errno;
 
@@ -52,7 +52,7 @@ keyvault_create(void)
  * key.
  */
 bool
-keyvault_put(int fd, uint32_t place, const uint8_t id[SIGNING_ID_BYTES],
+keystore_put(int fd, uint32_t place, const uint8_t id[SIGNING_ID_BYTES],
 			 EVP_PKEY *key)
 {
 	static const uint8_t none[SIGNING_ID_BYTES];
@@ -60,7 +60,7 @@ keyvault_put(int fd, uint32_t place, const uint8_t id[SIGNING_ID_BYTES],
 	BIO		   *text = BIO_new(BIO_s_mem());
 	bool		is_good;
 
-	Assert(place < KEYVAULT_PLACES);
+	Assert(place < KEYSTORE_SLOTS);
 	errno = ENOMEM;
 	is_good = text != NULL &&
 		PEM_write_bio_PrivateKey(text, key, NULL, NULL, 0, NULL, NULL) == 1 &&
@@ -76,12 +76,12 @@ keyvault_put(int fd, uint32_t place, const uint8_t id[SIGNING_ID_BYTES],
  * meanwhile.
  */
 EVP_PKEY *
-keyvault_get(int fd, const uint8_t id[SIGNING_ID_BYTES])
+keystore_get(int fd, const uint8_t id[SIGNING_ID_BYTES])
 {
 	char		text[TEXT_BYTES];
 	EVP_PKEY   *key = NULL;
 
-	for (int i = 0; i < KEYVAULT_PLACES && key == NULL; i++)
+	for (int i = 0; i < KEYSTORE_SLOTS && key == NULL; i++)
 	{
 		off_t		at = (off_t) i * PLACE_BYTES;
 		BIO		   *bio;

@@ -5,7 +5,7 @@
  * OpenSSL 3 finds its algorithms in providers, which are tables of functions.  This
  * provider has one kind of key and one kind of signature:
  *
- *	libssl --digest_sign()--> SigningQuestion --remotekey_set_signer()--> signer
+ *	libssl --digest_sign()--> SigningRequest --provider_set_signer()--> signer
  *
  * The kind of key wraps the public key of OpenSSL's own provider, which answers
  * all that libssl wants to know of a key: bits, curve, size of a signature.
@@ -72,7 +72,7 @@ static int	start_provider(const OSSL_CORE_HANDLE *handle,
 						   void **provider);
 
 void
-remotekey_set_signer(RemoteKeySignFn sign)
+provider_set_signer(RemoteKeySignFn sign)
 {
 	sign_remotely = sign;
 }
@@ -82,7 +82,7 @@ remotekey_set_signer(RemoteKeySignFn sign)
  * the private ones.
  */
 EVP_PKEY *
-remotekey_create(const X509 *cert)
+provider_create(const X509 *cert)
 {
 	EVP_PKEY   *public_key = X509_get0_pubkey(cert);
 	uint8_t		id[SIGNING_ID_BYTES];
@@ -162,7 +162,7 @@ key_free(void *data)
 	free(key);
 }
 
-/* From remotekey_create(), or a public key that libssl compares with ours. */
+/* From provider_create(), or a public key that libssl compares with ours. */
 static int
 key_import(void *data, int selection, const OSSL_PARAM params[])
 {
@@ -318,7 +318,7 @@ signature_sign(void *data, unsigned char *out, size_t *len, size_t size,
 			   const unsigned char *message, size_t message_bytes)
 {
 	const Signature *signature = data;
-	SigningQuestion question = {
+	SigningRequest request = {
 		.digest = signature->digest,
 		.padding = signature->padding,
 		.message = bytes_make(message, message_bytes),
@@ -329,8 +329,8 @@ signature_sign(void *data, unsigned char *out, size_t *len, size_t size,
 		*len = (size_t) EVP_PKEY_get_size(signature->key->public_key);
 		return 1;
 	}
-	memcpy(question.key_id, signature->key->id, sizeof(question.key_id));
-	*len = sign_remotely == NULL ? 0 : sign_remotely(&question, out, size);
+	memcpy(request.key_id, signature->key->id, sizeof(request.key_id));
+	*len = sign_remotely == NULL ? 0 : sign_remotely(&request, out, size);
 	if (*len == 0)
 		ERR_raise_data(ERR_LIB_USER, ERR_R_OPERATION_FAIL,
 					   "the signer gave no signature");

@@ -31,7 +31,7 @@ static const char *const digest_names[SIGNING_DIGESTS] = {
 
 static bool is_certificate_verify(Bytes message);
 static bool is_server_key_exchange(Bytes message);
-static bool fits(const EVP_PKEY *key, const SigningQuestion *question);
+static bool fits(const EVP_PKEY *key, const SigningRequest *request);
 
 bool
 signing_key_id(const X509 *cert, uint8_t id[SIGNING_ID_BYTES])
@@ -63,18 +63,18 @@ signing_digest_by_name(const char *name, SigningDigest *digest)
 }
 
 void
-signing_encode(const SigningQuestion *question, Buf *out)
+signing_encode(const SigningRequest *request, Buf *out)
 {
-	Assert(question->digest < SIGNING_DIGESTS);
-	Assert(question->padding < SIGNING_PADDINGS);
-	buf_append(out, question->key_id, sizeof(question->key_id));
-	buf_put_u8(out, (uint8_t) question->digest);
-	buf_put_u8(out, (uint8_t) question->padding);
-	buf_append(out, question->message.data, question->message.len);
+	Assert(request->digest < SIGNING_DIGESTS);
+	Assert(request->padding < SIGNING_PADDINGS);
+	buf_append(out, request->key_id, sizeof(request->key_id));
+	buf_put_u8(out, (uint8_t) request->digest);
+	buf_put_u8(out, (uint8_t) request->padding);
+	buf_append(out, request->message.data, request->message.len);
 }
 
 bool
-signing_decode(Bytes bytes, SigningQuestion *question)
+signing_decode(Bytes bytes, SigningRequest *request)
 {
 	Cursor		cursor = cursor_make(bytes);
 	Bytes		id;
@@ -85,34 +85,34 @@ signing_decode(Bytes bytes, SigningQuestion *question)
 		!cursor_get_u8(&cursor, &digest) || digest >= SIGNING_DIGESTS ||
 		!cursor_get_u8(&cursor, &padding) || padding >= SIGNING_PADDINGS)
 		return false;
-	memcpy(question->key_id, id.data, SIGNING_ID_BYTES);
-	question->digest = digest;
-	question->padding = padding;
-	question->message = bytes_make(cursor.pos, cursor_left(&cursor));
-	return is_certificate_verify(question->message) ||
-		is_server_key_exchange(question->message);
+	memcpy(request->key_id, id.data, SIGNING_ID_BYTES);
+	request->digest = digest;
+	request->padding = padding;
+	request->message = bytes_make(cursor.pos, cursor_left(&cursor));
+	return is_certificate_verify(request->message) ||
+		is_server_key_exchange(request->message);
 }
 
 size_t
-signing_sign(EVP_PKEY *key, const SigningQuestion *question,
+signing_sign(EVP_PKEY *key, const SigningRequest *request,
 			 uint8_t *signature, size_t size)
 {
-	const char *digest = question->digest == SIGNING_NO_DIGEST ? NULL :
-		digest_names[question->digest];
+	const char *digest = request->digest == SIGNING_NO_DIGEST ? NULL :
+		digest_names[request->digest];
 	EVP_MD_CTX *ctx = EVP_MD_CTX_new();
 	EVP_PKEY_CTX *key_ctx = NULL;
 	size_t		len = size;
 	bool		is_signed;
 
-	is_signed = ctx != NULL && fits(key, question) &&
+	is_signed = ctx != NULL && fits(key, request) &&
 		EVP_DigestSignInit_ex(ctx, &key_ctx, digest, NULL, NULL, key,
 							  NULL) == 1 &&
-		(question->padding != SIGNING_PSS ||
+		(request->padding != SIGNING_PSS ||
 		 (EVP_PKEY_CTX_set_rsa_padding(key_ctx, RSA_PKCS1_PSS_PADDING) > 0 &&
 		  EVP_PKEY_CTX_set_rsa_pss_saltlen(key_ctx,
 										   RSA_PSS_SALTLEN_DIGEST) > 0)) &&
-		EVP_DigestSign(ctx, signature, &len, question->message.data,
-					   question->message.len) == 1;
+		EVP_DigestSign(ctx, signature, &len, request->message.data,
+					   request->message.len) == 1;
 	EVP_MD_CTX_free(ctx);
 	ERR_clear_error();
 	return is_signed ? len : 0;
@@ -162,15 +162,15 @@ is_server_key_exchange(Bytes message)
 
 /* Does the question name digest and padding as keys of this type need them? */
 static bool
-fits(const EVP_PKEY *key, const SigningQuestion *question)
+fits(const EVP_PKEY *key, const SigningRequest *request)
 {
-	bool		has_digest = question->digest != SIGNING_NO_DIGEST;
+	bool		has_digest = request->digest != SIGNING_NO_DIGEST;
 
 	if (EVP_PKEY_is_a(key, "RSA"))
-		return has_digest && question->padding != SIGNING_NO_PADDING;
+		return has_digest && request->padding != SIGNING_NO_PADDING;
 	if (EVP_PKEY_is_a(key, "RSA-PSS"))
-		return has_digest && question->padding == SIGNING_PSS;
-	if (question->padding != SIGNING_NO_PADDING)
+		return has_digest && request->padding == SIGNING_PSS;
+	if (request->padding != SIGNING_NO_PADDING)
 		return false;
 	return EVP_PKEY_is_a(key, "EC") ? has_digest : !has_digest;
 }

@@ -499,7 +499,7 @@ load_certificate(TlsJob *job)
 static bool
 use_remote_key(TlsJob *job)
 {
-	EVP_PKEY   *key = remotekey_create(SSL_CTX_get0_certificate(job->ctx));
+	EVP_PKEY   *key = provider_create(SSL_CTX_get0_certificate(job->ctx));
 	bool		is_good = key != NULL &&
 		SSL_CTX_use_PrivateKey(job->ctx, key) == 1;
 
@@ -695,7 +695,7 @@ note_date(TlsJob *job, ValidityDate *date, const X509_NAME *subject,
 	BIO_free(text);
 	date->from_s = seconds_of(from);
 	date->until_s = seconds_of(until);
-	validity_add(job->validity, date);
+	expiry_add(job->validity, date);
 }
 
 /* Seconds since 1970; 0 if it is no valid date. */

@@ -32,7 +32,7 @@ static EVP_PKEY *private_key;
 
 static SSL *create_client(SSL_CTX *ctx);
 static SSL *create_server(TlsContext *tls);
-static size_t sign_here(const SigningQuestion *question, uint8_t *signature,
+static size_t sign_here(const SigningRequest *request, uint8_t *signature,
 						size_t size);
 static bool connect_pair(SSL *client, SSL *server);
 static void exchange(SSL *client, SSL *server);
@@ -44,14 +44,14 @@ tls_context_warm(TlsContext *tls)
 	SSL		   *client = create_client(ctx);
 	SSL		   *server = create_server(tls);
 
-	remotekey_set_signer(sign_here);
+	provider_set_signer(sign_here);
 	if (client != NULL && server != NULL && connect_pair(client, server))
 		exchange(client, server);
 	SSL_free(client);
 	SSL_free(server);
 	SSL_CTX_free(ctx);
 	ERR_clear_error();
-	remotekey_set_signer(NULL);
+	provider_set_signer(NULL);
 	EVP_PKEY_free(private_key);
 	private_key = NULL;
 }
@@ -89,7 +89,7 @@ create_server(TlsContext *tls)
 	if (server == NULL ||
 		!certmake_issue(&request, NULL, NULL, &cert, &private_key))
 		return server;
-	key = remotekey_create(cert);
+	key = provider_create(cert);
 	SSL_certs_clear(server);
 	(void) SSL_use_certificate(server, cert);
 	if (key != NULL)
@@ -100,9 +100,9 @@ create_server(TlsContext *tls)
 }
 
 static size_t
-sign_here(const SigningQuestion *question, uint8_t *signature, size_t size)
+sign_here(const SigningRequest *request, uint8_t *signature, size_t size)
 {
-	return signing_sign(private_key, question, signature, size);
+	return signing_sign(private_key, request, signature, size);
 }
 
 /* Join two TLS sessions by buffers in memory. */

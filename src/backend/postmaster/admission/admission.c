@@ -80,25 +80,25 @@ typedef enum Want
 	WANT_PERMIT					/* one of max_anonymous_uploads */
 } Want;
 
-typedef struct Gate
+typedef struct ListenerPool
 {
 	ChildKind	kind;
 	uint32_t	nplaces;
 	uint32_t	lobby_size;
-	Visitors	visitors;
+	PendingQueue	pending;
 	bool		is_open;		/* its listeners are polled */
 	int64_t		paused_until_ms;
 	int64_t		besieged_until_ms;	/* a visitor was dismissed lately */
 	int64_t		handshake_ms;	/* when one was last finished */
-} Gate;
+} ListenerPool;
 
-static Gate gates[] = {
+static ListenerPool gates[] = {
 	{.kind = CHILD_BACKEND},
 	{.kind = CHILD_METRICS,.nplaces = METRICS_CONNECTIONS},
 	{.kind = CHILD_CONSOLE,.nplaces = CONSOLE_CONNECTIONS},
 	{.kind = CHILD_LOCAL_CONSOLE,.nplaces = LOCAL_CONSOLE_CONNECTIONS},
 };
-static Gate *const client_gate = &gates[0];
+static ListenerPool *const client_gate = &gates[0];
 
 static struct
 {
@@ -109,42 +109,42 @@ static struct
 	int			bell_fd;		/* backends write it for a permit */
 	uint64_t	turn;
 	int64_t		now_ms;			/* when this turn began */
-	int64_t		next_ms;		/* see door_next_ms() */
+	int64_t		next_ms;		/* see admission_next_ms() */
 } door;
 
-static Gate *gate_of(const Listener *listener);
+static ListenerPool *gate_of(const Listener *listener);
 static int64_t files_for_clients(void);
 static uint32_t spare_files(uint32_t nslots);
 static void look_again(int64_t ms);
-static void open_gate(Gate *gate, bool open);
+static void open_gate(ListenerPool *gate, bool open);
 static void on_readable(int fd);
 static void accept_visitors(const Listener *listener);
-static Visitor *lobby_victim(const Gate *gate);
-static bool has_bytes(const Visitor *visitor);
-static void end_silence(Gate *gate, Visitor *visitor);
-static void review(Gate *gate);
-static void review_backend(Gate *gate, Visitor *visitor);
+static PendingConn *lobby_victim(const ListenerPool *gate);
+static bool has_bytes(const PendingConn *conn);
+static void end_silence(ListenerPool *gate, PendingConn *conn);
+static void review(ListenerPool *gate);
+static void review_backend(ListenerPool *gate, PendingConn *conn);
 static bool has_identity(int slot);
-static void admit_visitors(Gate *gate);
-static bool admit(Gate *gate, Visitor *visitor);
-static ChildKind choose_kind(const Gate *gate);
-static Want find_want(const Gate *gate, const Visitor *visitor, ChildKind kind);
-static void give_permits(Gate *gate);
-static Visitor *take_next(const Gate *gate, bool (*waits) (const Visitor *));
-static bool waits_for_place(const Visitor *visitor);
-static bool waits_for_permit(const Visitor *visitor);
-static bool make_room(Gate *gate, const Visitor *newcomer, Want want);
-static bool holds(const Visitor *visitor, Want want, const Visitor *newcomer);
-static uint32_t count_holders(const Gate *gate, Want want);
-static int64_t grace_ms(const Gate *gate, const Visitor *victim,
-						const Visitor *newcomer, Want want);
-static void dismiss(Gate *gate, Visitor *visitor);
-static void start_backend(Gate *gate, Visitor *visitor, ChildKind kind);
+static void admit_visitors(ListenerPool *gate);
+static bool admit(ListenerPool *gate, PendingConn *conn);
+static ChildKind choose_kind(const ListenerPool *gate);
+static Want find_want(const ListenerPool *gate, const PendingConn *conn, ChildKind kind);
+static void give_permits(ListenerPool *gate);
+static PendingConn *take_next(const ListenerPool *gate, bool (*waits) (const PendingConn *));
+static bool waits_for_place(const PendingConn *conn);
+static bool waits_for_permit(const PendingConn *conn);
+static bool make_room(ListenerPool *gate, const PendingConn *newcomer, Want want);
+static bool holds(const PendingConn *conn, Want want, const PendingConn *newcomer);
+static uint32_t count_holders(const ListenerPool *gate, Want want);
+static int64_t grace_ms(const ListenerPool *gate, const PendingConn *victim,
+						const PendingConn *newcomer, Want want);
+static void dismiss(ListenerPool *gate, PendingConn *conn);
+static void start_backend(ListenerPool *gate, PendingConn *conn, ChildKind kind);
 static pid_t fork_backend(const Listener *listener, int fd, const Child *child);
 static void warn_of_lack(void);
 
 uint32_t
-door_max_connections(void)
+admission_max_connections(void)
 {
 	int64_t		files = files_for_clients();
 
@@ -153,33 +153,33 @@ door_max_connections(void)
 }
 
 void
-door_check_files(void)
+admission_check_files(void)
 {
-	if (door_max_connections() < guc_max_connections)
+	if (admission_max_connections() < guc_max_connections)
 		elog_write(LOG_LEVEL_WARNING, "Each connection needs an open file in the "
 				   "raft worker.", "Raise the hard limit on open files (ulimit "
 				   "-Hn, or LimitNOFILE in a unit of systemd), or lower "
 				   "max_connections.", "the limit on open files allows %u "
-				   "connections instead of %lld", door_max_connections(),
+				   "connections instead of %lld", admission_max_connections(),
 				   (long long) guc_max_connections);
 }
 
 bool
-door_has_files_for_console(void)
+admission_has_files_for_console(void)
 {
 	return files_for_clients() >= guc_max_connections + CONSOLE_CONNECTIONS;
 }
 
 uint32_t
-door_count_slots(const Listener *listeners, int n)
+admission_count_slots(const Listener *listeners, int n)
 {
-	uint32_t	nslots = REFUSED_CONNECTIONS + door_max_connections() +
+	uint32_t	nslots = REFUSED_CONNECTIONS + admission_max_connections() +
 		(uint32_t) guc_reserved_connections;
 	bool		is_counted[lengthof(gates)] = {true};
 
 	for (int i = 0; i < n; i++)
 	{
-		const Gate *gate = gate_of(&listeners[i]);
+		const ListenerPool *gate = gate_of(&listeners[i]);
 
 		nslots += is_counted[gate - gates] ? 0 : gate->nplaces;
 		is_counted[gate - gates] = true;
@@ -188,9 +188,9 @@ door_count_slots(const Listener *listeners, int n)
 }
 
 void
-door_init(const Listener *listeners, int n, void (*on_new_certificates) (void))
+admission_init(const Listener *listeners, int n, void (*on_new_certificates) (void))
 {
-	uint32_t	nslots = door_count_slots(listeners, n);
+	uint32_t	nslots = admission_count_slots(listeners, n);
 
 	door.listeners = listeners;
 	door.nlisteners = n;
@@ -200,32 +200,32 @@ door_init(const Listener *listeners, int n, void (*on_new_certificates) (void))
 	if (door.bell_fd < 0)
 		elog_fatal("could not create an event descriptor: %s", strerror(errno));
 	waitset_watch(door.waitset, door.bell_fd, EPOLLIN);
-	client_gate->nplaces = door_max_connections();
-	for (Gate *gate = gates; gate < gates + lengthof(gates); gate++)
+	client_gate->nplaces = admission_max_connections();
+	for (ListenerPool *gate = gates; gate < gates + lengthof(gates); gate++)
 	{
 		size_t		size = gate == client_gate ? CLIENT_LOBBY : SIDE_LOBBY;
 
 		gate->lobby_size = (uint32_t)
 			size_max(MIN_LOBBY, size * spare_files(nslots) / ALL_LOBBIES);
-		TAILQ_INIT(&gate->visitors.list);
+		TAILQ_INIT(&gate->pending.list);
 	}
-	visitors_init(nslots + ALL_LOBBIES);
+	pendingconn_init(nslots + ALL_LOBBIES);
 }
 
 int
-door_fd(void)
+admission_fd(void)
 {
 	return door.waitset;
 }
 
 int64_t
-door_next_ms(void)
+admission_next_ms(void)
 {
 	return door.next_ms;
 }
 
 void
-door_turn(bool serves_clients)
+admission_work(bool serves_clients)
 {
 	int			ready[WAITSET_READY];
 	int			n = waitset_wait(door.waitset, 0, ready);
@@ -240,7 +240,7 @@ door_turn(bool serves_clients)
 		for (int j = 0; j < door.nlisteners; j++)
 			if (door.listeners[j].fd == ready[i])
 				accept_visitors(&door.listeners[j]);
-	for (Gate *gate = gates; gate < gates + lengthof(gates); gate++)
+	for (ListenerPool *gate = gates; gate < gates + lengthof(gates); gate++)
 	{
 		if (!serves_clients && gate->kind != CHILD_METRICS)
 		{
@@ -250,30 +250,30 @@ door_turn(bool serves_clients)
 		review(gate);
 		admit_visitors(gate);
 		open_gate(gate, door.now_ms >= gate->paused_until_ms);
-		if (!gate->is_open || gate->visitors.count[VISITOR_READY] > 0)
+		if (!gate->is_open || gate->pending.count[PENDING_READY] > 0)
 			look_again(WAITING_LOOK_MS);
 	}
 	give_permits(client_gate);
 }
 
 void
-door_on_exit(int slot)
+admission_on_exit(int slot)
 {
-	Visitor    *visitor;
+	PendingConn    *conn;
 
-	for (Gate *gate = gates; gate < gates + lengthof(gates); gate++)
+	for (ListenerPool *gate = gates; gate < gates + lengthof(gates); gate++)
 	{
-		TAILQ_FOREACH(visitor, &gate->visitors.list, link)
+		TAILQ_FOREACH(conn, &gate->pending.list, link)
 		{
-			if (visitor->child.slot != slot)
+			if (conn->child.slot != slot)
 				continue;
-			visitors_remove(&gate->visitors, visitor);
+			pendingconn_remove(&gate->pending, conn);
 			return;
 		}
 	}
 }
 
-static Gate *
+static ListenerPool *
 gate_of(const Listener *listener)
 {
 	return &gates[listener->use == LISTENER_FOR_METRICS ? 1 :
@@ -325,7 +325,7 @@ look_again(int64_t ms)
 
 /* While a gate is closed, new connections wait in the kernel's backlog. */
 static void
-open_gate(Gate *gate, bool open)
+open_gate(ListenerPool *gate, bool open)
 {
 	if (open == gate->is_open)
 		return;
@@ -339,18 +339,18 @@ open_gate(Gate *gate, bool open)
 static void
 on_readable(int fd)
 {
-	Visitor    *visitor;
+	PendingConn    *conn;
 	eventfd_t	rings;
 
 	if (fd == door.bell_fd)
 		(void) eventfd_read(fd, &rings);
-	for (Gate *gate = gates; gate < gates + lengthof(gates); gate++)
+	for (ListenerPool *gate = gates; gate < gates + lengthof(gates); gate++)
 	{
-		TAILQ_FOREACH(visitor, &gate->visitors.list, link)
+		TAILQ_FOREACH(conn, &gate->pending.list, link)
 		{
-			if (visitor->fd != fd)
+			if (conn->fd != fd)
 				continue;
-			end_silence(gate, visitor);
+			end_silence(gate, conn);
 			return;
 		}
 	}
@@ -359,19 +359,19 @@ on_readable(int fd)
 static void
 accept_visitors(const Listener *listener)
 {
-	Gate	   *gate = gate_of(listener);
-	const uint32_t *count = gate->visitors.count;
+	ListenerPool	   *gate = gate_of(listener);
+	const uint32_t *count = gate->pending.count;
 
 	for (int i = 0; i < ACCEPTS_PER_TURN; i++)
 	{
 		struct sockaddr_storage peer;
 		socklen_t	peer_len = sizeof(peer);
-		Visitor    *victim = NULL;
-		Visitor    *visitor;
+		PendingConn    *victim = NULL;
+		PendingConn    *conn;
 		HbaOrigin	origin;
 		int			fd;
 
-		if (count[VISITOR_SILENT] + count[VISITOR_READY] >= gate->lobby_size &&
+		if (count[PENDING_SILENT] + count[PENDING_READY] >= gate->lobby_size &&
 			(victim = lobby_victim(gate)) == NULL)
 		{
 			gate->paused_until_ms = door.now_ms + WAITING_LOOK_MS;
@@ -390,12 +390,12 @@ accept_visitors(const Listener *listener)
 		if (victim != NULL)
 			dismiss(gate, victim);
 		counter_add(COUNTER_CONNECTIONS, 1);
-		origin = source_origin(listener, &peer);
-		visitor = visitors_add(&gate->visitors, fd, &origin);
-		visitor->listener = listener;
-		visitor->since_ms = door.now_ms;
-		if (has_bytes(visitor))
-			visitors_advance(&gate->visitors, visitor);
+		origin = clientaddr_origin(listener, &peer);
+		conn = pendingconn_add(&gate->pending, fd, &origin);
+		conn->listener = listener;
+		conn->since_ms = door.now_ms;
+		if (has_bytes(conn))
+			pendingconn_advance(&gate->pending, conn);
 		else
 			waitset_watch(door.waitset, fd, EPOLLIN);
 	}
@@ -406,207 +406,207 @@ accept_visitors(const Listener *listener)
  * crowd gets no grace: it would fill the kernel's backlog, where no other
  * address can overtake it.
  */
-static Visitor *
-lobby_victim(const Gate *gate)
+static PendingConn *
+lobby_victim(const ListenerPool *gate)
 {
-	Visitor    *victim = NULL;
-	Visitor    *visitor;
+	PendingConn    *victim = NULL;
+	PendingConn    *conn;
 
-	TAILQ_FOREACH(visitor, &gate->visitors.list, link)
+	TAILQ_FOREACH(conn, &gate->pending.list, link)
 	{
-		if (visitor->phase > VISITOR_READY)
+		if (conn->phase > PENDING_READY)
 			continue;
-		if (victim == NULL || visitors_crowd(visitor) > visitors_crowd(victim) ||
-			(visitors_crowd(visitor) == visitors_crowd(victim) &&
-			 visitor->phase < victim->phase))
-			victim = visitor;
+		if (victim == NULL || pendingconn_count_address(conn) > pendingconn_count_address(victim) ||
+			(pendingconn_count_address(conn) == pendingconn_count_address(victim) &&
+			 conn->phase < victim->phase))
+			victim = conn;
 	}
 	Assert(victim != NULL);
-	if (visitors_crowd(victim) > 0 && door.now_ms < gate->besieged_until_ms)
+	if (pendingconn_count_address(victim) > 0 && door.now_ms < gate->besieged_until_ms)
 		return victim;
 	return door.now_ms >= victim->since_ms + guc_handshake_timeout / GRACE_PART &&
 		!has_bytes(victim) ? victim : NULL;
 }
 
 static bool
-has_bytes(const Visitor *visitor)
+has_bytes(const PendingConn *conn)
 {
 	int			n = 0;
 
-	return ioctl(visitor->fd, FIONREAD, &n) == 0 && n > 0;
+	return ioctl(conn->fd, FIONREAD, &n) == 0 && n > 0;
 }
 
 /* The visitor has sent bytes, has gone, or is out of time. */
 static void
-end_silence(Gate *gate, Visitor *visitor)
+end_silence(ListenerPool *gate, PendingConn *conn)
 {
-	Assert(visitor->phase == VISITOR_SILENT);
-	waitset_forget(door.waitset, visitor->fd);
-	if (has_bytes(visitor))
-		visitors_advance(&gate->visitors, visitor);
+	Assert(conn->phase == PENDING_SILENT);
+	waitset_forget(door.waitset, conn->fd);
+	if (has_bytes(conn))
+		pendingconn_advance(&gate->pending, conn);
 	else
-		visitors_remove(&gate->visitors, visitor);
+		pendingconn_remove(&gate->pending, conn);
 }
 
 /* ---- admission ---- */
 
 /* Take note of the progress of all visitors, and of their timeouts. */
 static void
-review(Gate *gate)
+review(ListenerPool *gate)
 {
-	Visitor    *next = TAILQ_FIRST(&gate->visitors.list);
-	Visitor    *visitor;
+	PendingConn    *next = TAILQ_FIRST(&gate->pending.list);
+	PendingConn    *conn;
 
-	while ((visitor = next) != NULL)
+	while ((conn = next) != NULL)
 	{
-		next = TAILQ_NEXT(visitor, link);
-		if (visitor->phase > VISITOR_READY)
-			review_backend(gate, visitor);
-		else if (door.now_ms < visitor->since_ms + guc_handshake_timeout)
+		next = TAILQ_NEXT(conn, link);
+		if (conn->phase > PENDING_READY)
+			review_backend(gate, conn);
+		else if (door.now_ms < conn->since_ms + guc_handshake_timeout)
 			look_again(IDLE_LOOK_MS);
-		else if (visitor->phase == VISITOR_SILENT)
-			end_silence(gate, visitor);
+		else if (conn->phase == PENDING_SILENT)
+			end_silence(gate, conn);
 		else if (door.now_ms < gate->besieged_until_ms)
-			start_backend(gate, visitor, CHILD_REFUSER);
+			start_backend(gate, conn, CHILD_DEAD_END);
 	}
 }
 
 static void
-review_backend(Gate *gate, Visitor *visitor)
+review_backend(ListenerPool *gate, PendingConn *conn)
 {
-	const ProcSlot *slot = control_slot(visitor->child.slot);
+	const ProcSlot *slot = control_slot(conn->child.slot);
 
-	if (visitor->dismissed_ms != 0)
+	if (conn->dismissed_ms != 0)
 	{
-		if (door.now_ms >= visitor->dismissed_ms + KILL_AFTER_MS)
-			children_signal_process(visitor->child.pid, SIGKILL);
+		if (door.now_ms >= conn->dismissed_ms + KILL_AFTER_MS)
+			pmchild_signal_process(conn->child.pid, SIGKILL);
 		look_again(IDLE_LOOK_MS);
 		return;
 	}
-	if (visitor->phase == VISITOR_HANDSHAKE &&
+	if (conn->phase == PENDING_HANDSHAKE &&
 		atomic_load(&slot->state) > SLOT_HANDSHAKE)
 	{
-		visitors_advance(&gate->visitors, visitor);
+		pendingconn_advance(&gate->pending, conn);
 		gate->handshake_ms = door.now_ms;
 	}
 	/* no connection for metrics keeps its place against a probe */
 	if (!atomic_load(&slot->claims_identity) || gate->kind == CHILD_METRICS ||
-		!has_identity(visitor->child.slot))
+		!has_identity(conn->child.slot))
 		return;
-	visitors_remove(&gate->visitors, visitor);
+	pendingconn_remove(&gate->pending, conn);
 }
 
 /* Does the claim of this slot's backend count? */
 static bool
 has_identity(int slot)
 {
-	return !atomic_load(&store_status()->auth_enabled) || proof_has_any(slot);
+	return !atomic_load(&store_status()->auth_enabled) || sessionauth_has_any(slot);
 }
 
 static void
-admit_visitors(Gate *gate)
+admit_visitors(ListenerPool *gate)
 {
-	uint32_t	nready = gate->visitors.count[VISITOR_READY];
+	uint32_t	nready = gate->pending.count[PENDING_READY];
 
 	for (int i = 0; i < ADMISSIONS_PER_TURN && nready > 0; i++)
 	{
-		Visitor    *visitor = take_next(gate, waits_for_place);
+		PendingConn    *conn = take_next(gate, waits_for_place);
 
-		if (visitor == NULL || !admit(gate, visitor))
+		if (conn == NULL || !admit(gate, conn))
 			return;
 	}
-	if (gate->visitors.count[VISITOR_READY] < nready)
+	if (gate->pending.count[PENDING_READY] < nready)
 		look_again(0);
 }
 
 /* Start a backend, or make room for it.  False if later visitors must wait too. */
 static bool
-admit(Gate *gate, Visitor *visitor)
+admit(ListenerPool *gate, PendingConn *conn)
 {
 	ChildKind	kind = choose_kind(gate);
-	Want		want = find_want(gate, visitor, kind);
+	Want		want = find_want(gate, conn, kind);
 
 	if (want == WANT_NOTHING)
-		start_backend(gate, visitor, kind);
-	else if (!make_room(gate, visitor, want))
+		start_backend(gate, conn, kind);
+	else if (!make_room(gate, conn, want))
 	{
 		if (want != WANT_SHARE)
 			return false;
-		visitor->party->passed_turn = door.turn;
+		conn->party->passed_turn = door.turn;
 	}
 	return true;
 }
 
 /* The best kind of place that is free, or that a visitor can be made to leave. */
 static ChildKind
-choose_kind(const Gate *gate)
+choose_kind(const ListenerPool *gate)
 {
-	if (gate != client_gate || children_count(gate->kind) < gate->nplaces ||
+	if (gate != client_gate || pmchild_count(gate->kind) < gate->nplaces ||
 		count_holders(gate, WANT_PLACE) > 0)
 		return gate->kind;
 	/* without authentication nothing tells an administrator from others */
 	if (atomic_load(&store_status()->auth_enabled) &&
-		(children_count(CHILD_RESERVED) < guc_reserved_connections ||
+		(pmchild_count(CHILD_RESERVED) < guc_reserved_connections ||
 		 count_holders(gate, WANT_RESERVED_PLACE) > 0))
 		return CHILD_RESERVED;
-	return CHILD_REFUSER;
+	return CHILD_DEAD_END;
 }
 
 static Want
-find_want(const Gate *gate, const Visitor *visitor, ChildKind kind)
+find_want(const ListenerPool *gate, const PendingConn *conn, ChildKind kind)
 {
-	if (kind == CHILD_REFUSER)
+	if (kind == CHILD_DEAD_END)
 		return WANT_NOTHING;
-	if (guc_max_anonymous_per_address > 0 && visitor->party != NULL &&
-		visitor->party->ninside >= guc_max_anonymous_per_address)
+	if (guc_max_anonymous_per_address > 0 && conn->party != NULL &&
+		conn->party->ninside >= guc_max_anonymous_per_address)
 		return WANT_SHARE;
 	if (kind == CHILD_RESERVED)
-		return children_count(kind) < guc_reserved_connections ? WANT_NOTHING :
+		return pmchild_count(kind) < guc_reserved_connections ? WANT_NOTHING :
 			WANT_RESERVED_PLACE;
-	if (children_count(kind) >= gate->nplaces)
+	if (pmchild_count(kind) >= gate->nplaces)
 		return WANT_PLACE;
 	if (gate == client_gate &&
-		gate->visitors.count[VISITOR_HANDSHAKE] >= guc_max_handshakes)
+		gate->pending.count[PENDING_HANDSHAKE] >= guc_max_handshakes)
 		return WANT_HANDSHAKE;
 	return WANT_NOTHING;
 }
 
 /* A permit lasts until its visitor is known or has ended; see session/preauth.c. */
 static void
-give_permits(Gate *gate)
+give_permits(ListenerPool *gate)
 {
 	for (int i = 0; i < ADMISSIONS_PER_TURN; i++)
 	{
-		Visitor    *visitor = take_next(gate, waits_for_permit);
+		PendingConn    *conn = take_next(gate, waits_for_permit);
 
-		if (visitor == NULL)
+		if (conn == NULL)
 			return;
 		look_again(WAITING_LOOK_MS);
 		if (count_holders(gate, WANT_PERMIT) < guc_max_anonymous_uploads)
 		{
-			visitor->has_permit = true;
-			visitor->since_ms = door.now_ms;
-			atomic_store(&control_slot(visitor->child.slot)->has_permit, true);
-			wakeup_send(visitor->child.slot);
+			conn->has_permit = true;
+			conn->since_ms = door.now_ms;
+			atomic_store(&control_slot(conn->child.slot)->has_permit, true);
+			wakeup_send(conn->child.slot);
 		}
-		else if (!make_room(gate, visitor, WANT_PERMIT))
+		else if (!make_room(gate, conn, WANT_PERMIT))
 			return;
 	}
 }
 
 /* The oldest of the smallest crowd among those that wait; each once in a turn. */
-static Visitor *
-take_next(const Gate *gate, bool (*waits) (const Visitor *))
+static PendingConn *
+take_next(const ListenerPool *gate, bool (*waits) (const PendingConn *))
 {
-	Visitor    *next = NULL;
-	Visitor    *visitor;
+	PendingConn    *next = NULL;
+	PendingConn    *conn;
 
-	TAILQ_FOREACH(visitor, &gate->visitors.list, link)
+	TAILQ_FOREACH(conn, &gate->pending.list, link)
 	{
-		if (visitor->turn != door.turn &&
-			(next == NULL || visitors_crowd(visitor) < visitors_crowd(next)) &&
-			waits(visitor))
-			next = visitor;
+		if (conn->turn != door.turn &&
+			(next == NULL || pendingconn_count_address(conn) < pendingconn_count_address(next)) &&
+			waits(conn))
+			next = conn;
 	}
 	if (next != NULL)
 		next->turn = door.turn;
@@ -614,18 +614,18 @@ take_next(const Gate *gate, bool (*waits) (const Visitor *))
 }
 
 static bool
-waits_for_place(const Visitor *visitor)
+waits_for_place(const PendingConn *conn)
 {
-	return visitor->phase == VISITOR_READY &&
-		(visitor->party == NULL || visitor->party->passed_turn != door.turn);
+	return conn->phase == PENDING_READY &&
+		(conn->party == NULL || conn->party->passed_turn != door.turn);
 }
 
 static bool
-waits_for_permit(const Visitor *visitor)
+waits_for_permit(const PendingConn *conn)
 {
-	return visitor->phase == VISITOR_SERVED && !visitor->has_permit &&
-		visitor->dismissed_ms == 0 &&
-		atomic_load(&control_slot(visitor->child.slot)->wants_permit);
+	return conn->phase == PENDING_SERVED && !conn->has_permit &&
+		conn->dismissed_ms == 0 &&
+		atomic_load(&control_slot(conn->child.slot)->wants_permit);
 }
 
 /* ---- making room ---- */
@@ -635,22 +635,22 @@ waits_for_permit(const Visitor *visitor)
  * earlier turn has dismissed.  False if none may be dismissed yet.
  */
 static bool
-make_room(Gate *gate, const Visitor *newcomer, Want want)
+make_room(ListenerPool *gate, const PendingConn *newcomer, Want want)
 {
-	Visitor    *victim = NULL;
-	Visitor    *visitor;
+	PendingConn    *victim = NULL;
+	PendingConn    *conn;
 
-	TAILQ_FOREACH(visitor, &gate->visitors.list, link)
+	TAILQ_FOREACH(conn, &gate->pending.list, link)
 	{
-		if (visitor->turn == door.turn || !holds(visitor, want, newcomer))
+		if (conn->turn == door.turn || !holds(conn, want, newcomer))
 			continue;
-		if (visitor->dismissed_ms != 0)
+		if (conn->dismissed_ms != 0)
 		{
-			visitor->turn = door.turn;
+			conn->turn = door.turn;
 			return true;
 		}
-		if (victim == NULL || visitors_crowd(visitor) > visitors_crowd(victim))
-			victim = visitor;
+		if (victim == NULL || pendingconn_count_address(conn) > pendingconn_count_address(victim))
+			victim = conn;
 	}
 	if (victim == NULL ||
 		door.now_ms < victim->since_ms + grace_ms(gate, victim, newcomer, want))
@@ -662,22 +662,22 @@ make_room(Gate *gate, const Visitor *newcomer, Want want)
 
 /* Does the visitor have what is wanted?  newcomer is for WANT_SHARE only. */
 static bool
-holds(const Visitor *visitor, Want want, const Visitor *newcomer)
+holds(const PendingConn *conn, Want want, const PendingConn *newcomer)
 {
-	if (visitor->phase <= VISITOR_READY)
+	if (conn->phase <= PENDING_READY)
 		return false;
 	switch (want)
 	{
 		case WANT_SHARE:
-			return newcomer != NULL && visitor->party == newcomer->party;
+			return newcomer != NULL && conn->party == newcomer->party;
 		case WANT_PLACE:
-			return visitor->child.kind != CHILD_RESERVED;
+			return conn->child.kind != CHILD_RESERVED;
 		case WANT_RESERVED_PLACE:
-			return visitor->child.kind == CHILD_RESERVED;
+			return conn->child.kind == CHILD_RESERVED;
 		case WANT_HANDSHAKE:
-			return visitor->phase == VISITOR_HANDSHAKE;
+			return conn->phase == PENDING_HANDSHAKE;
 		case WANT_PERMIT:
-			return visitor->has_permit;
+			return conn->has_permit;
 		case WANT_NOTHING:
 			break;
 	}
@@ -685,27 +685,27 @@ holds(const Visitor *visitor, Want want, const Visitor *newcomer)
 }
 
 static uint32_t
-count_holders(const Gate *gate, Want want)
+count_holders(const ListenerPool *gate, Want want)
 {
-	const Visitor *visitor;
+	const PendingConn *conn;
 	uint32_t	n = 0;
 
-	TAILQ_FOREACH(visitor, &gate->visitors.list, link)
-		n += holds(visitor, want, NULL);
+	TAILQ_FOREACH(conn, &gate->pending.list, link)
+		n += holds(conn, want, NULL);
 	return n;
 }
 
 /* How long the victim may keep what this newcomer wants. */
 static int64_t
-grace_ms(const Gate *gate, const Visitor *victim, const Visitor *newcomer,
+grace_ms(const ListenerPool *gate, const PendingConn *victim, const PendingConn *newcomer,
 		 Want want)
 {
 	int64_t		usual_ms = guc_handshake_timeout / GRACE_PART;
 	bool		is_full = want == WANT_PLACE || want == WANT_RESERVED_PLACE;
 
-	if (visitors_crowd(victim) == 0 && visitors_crowd(newcomer) > 0)
+	if (pendingconn_count_address(victim) == 0 && pendingconn_count_address(newcomer) > 0)
 		return guc_handshake_timeout;
-	if (visitors_crowd(victim) > 0 && visitors_crowd(newcomer) == 0 &&
+	if (pendingconn_count_address(victim) > 0 && pendingconn_count_address(newcomer) == 0 &&
 		(is_full || door.now_ms < gate->besieged_until_ms))
 		return 0;
 	/* an upload takes its time, and so do handshakes that share the processor */
@@ -717,56 +717,56 @@ grace_ms(const Gate *gate, const Visitor *victim, const Visitor *newcomer,
 
 /* A visitor in the lobby is gone at once; a backend sends GOAWAY and ends. */
 static void
-dismiss(Gate *gate, Visitor *visitor)
+dismiss(ListenerPool *gate, PendingConn *conn)
 {
-	counter_add(COUNTER_CONNECTIONS_DISMISSED, 1);
+	counter_add(COUNTER_CONNECTIONS_EVICTED, 1);
 	warn_of_lack();
 	gate->besieged_until_ms = door.now_ms + guc_handshake_timeout;
-	if (visitor->phase > VISITOR_READY)
+	if (conn->phase > PENDING_READY)
 	{
-		visitor->dismissed_ms = door.now_ms;
-		children_signal_process(visitor->child.pid, SIGINT);
+		conn->dismissed_ms = door.now_ms;
+		pmchild_signal_process(conn->child.pid, SIGINT);
 		return;
 	}
-	if (visitor->phase == VISITOR_SILENT)
-		waitset_forget(door.waitset, visitor->fd);
-	visitors_remove(&gate->visitors, visitor);
+	if (conn->phase == PENDING_SILENT)
+		waitset_forget(door.waitset, conn->fd);
+	pendingconn_remove(&gate->pending, conn);
 }
 
 /* ---- backends ---- */
 
 /*
- * A CHILD_REFUSER only tells its client that there is no room, and is no visitor.
+ * A CHILD_DEAD_END only tells its client that there is no room, and is no visitor.
  * If there are too many of them, the connection is closed.
  */
 static void
-start_backend(Gate *gate, Visitor *visitor, ChildKind kind)
+start_backend(ListenerPool *gate, PendingConn *conn, ChildKind kind)
 {
 	Child		child = {.kind = kind,.pid = -1,.slot = -1};
-	int			fd = visitor->fd;
+	int			fd = conn->fd;
 
-	Assert(visitor->phase == VISITOR_READY);
-	if (visitor->listener->is_tls && certwatch_look())
+	Assert(conn->phase == PENDING_READY);
+	if (conn->listener->is_tls && tlsreload_look())
 		door.on_new_certificates();
-	visitors_advance(&gate->visitors, visitor);
-	if (kind == CHILD_REFUSER)
+	pendingconn_advance(&gate->pending, conn);
+	if (kind == CHILD_DEAD_END)
 		counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
 	if (kind != gate->kind)
 		warn_of_lack();
-	/* door_count_slots() has as many as there may be of each kind */
-	if (kind != CHILD_REFUSER ||
-		(gate == client_gate && children_count(kind) < REFUSED_CONNECTIONS))
+	/* admission_count_slots() has as many as there may be of each kind */
+	if (kind != CHILD_DEAD_END ||
+		(gate == client_gate && pmchild_count(kind) < REFUSED_CONNECTIONS))
 		child.slot = control_claim_slot();
 	if (child.slot >= 0)
 	{
-		proof_set_origin(child.slot, &visitor->origin);
-		child.pid = fork_backend(visitor->listener, fd, &child);
+		sessionauth_set_origin(child.slot, &conn->origin);
+		child.pid = fork_backend(conn->listener, fd, &child);
 	}
 	close(fd);
-	visitor->child = child;
-	visitor->since_ms = clock_monotonic_ms();
-	if (child.pid < 0 || kind == CHILD_REFUSER)
-		visitors_remove(&gate->visitors, visitor);
+	conn->child = child;
+	conn->since_ms = clock_monotonic_ms();
+	if (child.pid < 0 || kind == CHILD_DEAD_END)
+		pendingconn_remove(&gate->pending, conn);
 }
 
 /* If the fork fails, frees the slot and returns -1. */
@@ -777,11 +777,11 @@ fork_backend(const Listener *listener, int fd, const Child *child)
 	const BackendStart start = {
 		.fd = fd,
 		.slot = child->slot,
-		.is_refused = child->kind == CHILD_REFUSER,
+		.is_refused = child->kind == CHILD_DEAD_END,
 		.is_reserved = child->kind == CHILD_RESERVED,
 		.bell_fd = door.bell_fd,
-		.death_fd = children_death_fd(),
-		.tls = listener->is_tls ? certwatch_context() : NULL,
+		.death_fd = pmchild_death_fd(),
+		.tls = listener->is_tls ? tlsreload_context() : NULL,
 		.reload_generation = control_reload_generation(),
 		.certificate_generation = control_certificate_generation(),
 		.is_plain_too = listener->is_plain_too,
@@ -791,7 +791,7 @@ fork_backend(const Listener *listener, int fd, const Child *child)
 	pid_t		pid;
 
 	heapholes_fill();
-	pid = children_fork();
+	pid = pmchild_fork();
 	if (pid == 0)
 		BackendMain(&start);
 	if (pid < 0)
@@ -800,7 +800,7 @@ fork_backend(const Listener *listener, int fd, const Child *child)
 		control_reap_slot(child->slot);
 	}
 	else
-		children_add(child->kind, pid, child->slot);
+		pmchild_add(child->kind, pid, child->slot);
 	return pid;
 }
 

@@ -27,7 +27,7 @@ static bool take_network(const char **list, Network *network);
 static bool share_prefix(const uint8_t a[16], const uint8_t b[16], unsigned bits);
 
 HbaOrigin
-source_origin(const Listener *listener, const struct sockaddr_storage *peer)
+clientaddr_origin(const Listener *listener, const struct sockaddr_storage *peer)
 {
 	HbaOrigin	origin = {
 		.is_local = listener->unix_path[0] != '\0',
@@ -46,13 +46,13 @@ source_origin(const Listener *listener, const struct sockaddr_storage *peer)
 
 /* An IPv6 host can usually choose the last 64 bits of its address. */
 bool
-source_is_same(const uint8_t a[16], const uint8_t b[16])
+clientaddr_is_same(const uint8_t a[16], const uint8_t b[16])
 {
 	return share_prefix(a, b, hba_address_is_ipv4(a) ? 128 : 64);
 }
 
 bool
-source_is_exempt(const HbaOrigin *origin)
+clientaddr_is_exempt(const HbaOrigin *origin)
 {
 	const char *list = guc_load_balancers;
 	Network		network;
@@ -66,7 +66,7 @@ source_is_exempt(const HbaOrigin *origin)
 }
 
 bool
-source_check_setting(char *error, size_t error_size)
+clientaddr_check_setting(char *error, size_t error_size)
 {
 	const char *list = guc_load_balancers;
 	Network		network;

@@ -26,21 +26,21 @@
 /* The two are used independently; there are never more parties than visitors. */
 typedef struct Cell
 {
-	Visitor		visitor;
-	Party		party;
+	PendingConn		conn;
+	AddressCount		party;
 } Cell;
 
 static Cell *cells;				/* NULL in a child */
 static uint32_t ncells;
 static uint32_t ntouched;		/* later cells were never used */
-static TAILQ_HEAD(, Visitor) free_visitors = TAILQ_HEAD_INITIALIZER(free_visitors);
-static SLIST_HEAD(, Party) free_parties;
+static TAILQ_HEAD(, PendingConn) free_visitors = TAILQ_HEAD_INITIALIZER(free_visitors);
+static SLIST_HEAD(, AddressCount) free_parties;
 
-static Party *find_party(const Visitors *visitors, const HbaOrigin *origin);
+static AddressCount *find_party(const PendingQueue *pending, const HbaOrigin *origin);
 static void forget_in_child(void);
 
 void
-visitors_init(uint32_t max)
+pendingconn_init(uint32_t max)
 {
 	ncells = max;
 	cells = mmap(NULL, ncells * sizeof(Cell), PROT_READ | PROT_WRITE,
@@ -49,81 +49,81 @@ visitors_init(uint32_t max)
 		elog_fatal("out of memory: cannot make the list of connections");
 }
 
-Visitor *
-visitors_add(Visitors *visitors, int fd, const HbaOrigin *origin)
+PendingConn *
+pendingconn_add(PendingQueue *pending, int fd, const HbaOrigin *origin)
 {
-	Visitor    *visitor = TAILQ_FIRST(&free_visitors);
+	PendingConn    *conn = TAILQ_FIRST(&free_visitors);
 
-	if (visitor != NULL)
-		TAILQ_REMOVE(&free_visitors, visitor, link);
+	if (conn != NULL)
+		TAILQ_REMOVE(&free_visitors, conn, link);
 	else
 	{
 		Assert(ntouched < ncells);
 		SLIST_INSERT_HEAD(&free_parties, &cells[ntouched].party, link);
-		visitor = &cells[ntouched++].visitor;
+		conn = &cells[ntouched++].conn;
 	}
-	*visitor = (Visitor) {.fd = fd,.origin = *origin,.child.slot = -1};
-	if (!source_is_exempt(origin))
+	*conn = (PendingConn) {.fd = fd,.origin = *origin,.child.slot = -1};
+	if (!clientaddr_is_exempt(origin))
 	{
-		visitor->party = find_party(visitors, origin);
-		visitor->party->nvisitors++;
+		conn->party = find_party(pending, origin);
+		conn->party->nvisitors++;
 	}
-	TAILQ_INSERT_TAIL(&visitors->list, visitor, link);
-	visitors->count[VISITOR_SILENT]++;
-	return visitor;
+	TAILQ_INSERT_TAIL(&pending->list, conn, link);
+	pending->count[PENDING_SILENT]++;
+	return conn;
 }
 
 void
-visitors_advance(Visitors *visitors, Visitor *visitor)
+pendingconn_advance(PendingQueue *pending, PendingConn *conn)
 {
-	Assert(visitor->phase < VISITOR_SERVED);
-	visitors->count[visitor->phase++]--;
-	visitors->count[visitor->phase]++;
-	if (visitor->phase != VISITOR_HANDSHAKE)
+	Assert(conn->phase < PENDING_SERVED);
+	pending->count[conn->phase++]--;
+	pending->count[conn->phase]++;
+	if (conn->phase != PENDING_HANDSHAKE)
 		return;
-	visitor->fd = -1;
-	if (visitor->party != NULL)
-		visitor->party->ninside++;
+	conn->fd = -1;
+	if (conn->party != NULL)
+		conn->party->ninside++;
 }
 
 /* Closes the socket of a visitor that has no backend. */
 void
-visitors_remove(Visitors *visitors, Visitor *visitor)
+pendingconn_remove(PendingQueue *pending, PendingConn *conn)
 {
-	Party	   *party = visitor->party;
+	AddressCount	   *party = conn->party;
 
-	Assert(visitors->count[visitor->phase] > 0);
-	if (visitor->fd >= 0)
-		close(visitor->fd);
+	Assert(pending->count[conn->phase] > 0);
+	if (conn->fd >= 0)
+		close(conn->fd);
 	else if (party != NULL)
 		party->ninside--;
 	if (party != NULL && --party->nvisitors == 0)
 		SLIST_INSERT_HEAD(&free_parties, party, link);
-	visitor->fd = -1;
-	visitors->count[visitor->phase]--;
-	TAILQ_REMOVE(&visitors->list, visitor, link);
-	TAILQ_INSERT_HEAD(&free_visitors, visitor, link);
+	conn->fd = -1;
+	pending->count[conn->phase]--;
+	TAILQ_REMOVE(&pending->list, conn, link);
+	TAILQ_INSERT_HEAD(&free_visitors, conn, link);
 }
 
 uint32_t
-visitors_crowd(const Visitor *visitor)
+pendingconn_count_address(const PendingConn *conn)
 {
-	const Party *party = visitor->party;
+	const AddressCount *party = conn->party;
 
 	return party != NULL && party->nvisitors > FEW_VISITORS ? party->nvisitors : 0;
 }
 
 /* An empty one if no visitor has this address. */
-static Party *
-find_party(const Visitors *visitors, const HbaOrigin *origin)
+static AddressCount *
+find_party(const PendingQueue *pending, const HbaOrigin *origin)
 {
-	Visitor    *other;
-	Party	   *party = SLIST_FIRST(&free_parties);
+	PendingConn    *other;
+	AddressCount	   *party = SLIST_FIRST(&free_parties);
 
-	TAILQ_FOREACH(other, &visitors->list, link)
+	TAILQ_FOREACH(other, &pending->list, link)
 	{
 		if (other->party != NULL &&
-			source_is_same(origin->address, other->origin.address))
+			clientaddr_is_same(origin->address, other->origin.address))
 			return other->party;
 	}
 	Assert(party != NULL && party->nvisitors == 0 && party->ninside == 0);
@@ -139,8 +139,8 @@ forget_in_child(void)
 		return;
 	for (uint32_t i = 0; i < ntouched; i++)
 	{
-		if (cells[i].visitor.fd >= 0)
-			close(cells[i].visitor.fd);
+		if (cells[i].conn.fd >= 0)
+			close(cells[i].conn.fd);
 	}
 	munmap(cells, ncells * sizeof(Cell));
 	cells = NULL;

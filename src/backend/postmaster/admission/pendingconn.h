@@ -13,32 +13,32 @@
 #include "net/listen.h"
 #include "postmaster/pmchild.h"
 
-typedef enum VisitorPhase
+typedef enum PendingPhase
 {
-	VISITOR_SILENT,				/* has sent nothing */
-	VISITOR_READY,				/* has sent bytes, and waits for a place */
-	VISITOR_HANDSHAKE,			/* has a backend, from here on */
-	VISITOR_SERVED,
-	VISITOR_PHASES
-} VisitorPhase;
+	PENDING_SILENT,				/* has sent nothing */
+	PENDING_READY,				/* has sent bytes, and waits for a place */
+	PENDING_HANDSHAKE,			/* has a backend, from here on */
+	PENDING_SERVED,
+	PENDING_PHASES
+} PendingPhase;
 
 /* the visitors of one list that come from one address */
-typedef struct Party
+typedef struct AddressCount
 {
-	SLIST_ENTRY(Party) link;	/* while it is unused */
+	SLIST_ENTRY(AddressCount) link;	/* while it is unused */
 	uint32_t	nvisitors;
 	uint32_t	ninside;		/* those with a backend */
 	uint64_t	passed_turn;	/* for admission.c: at its limit in this turn */
-} Party;
+} AddressCount;
 
-typedef struct Visitor
+typedef struct PendingConn
 {
 	/* written by pendingconn.c */
-	TAILQ_ENTRY(Visitor) link;
-	VisitorPhase phase;
+	TAILQ_ENTRY(PendingConn) link;
+	PendingPhase phase;
 	int			fd;				/* until it has a backend; then -1 */
 	HbaOrigin	origin;
-	Party	   *party;			/* NULL: its address is exempt */
+	AddressCount	   *party;			/* NULL: its address is exempt */
 
 	/* written by admission.c */
 	const Listener *listener;
@@ -47,22 +47,22 @@ typedef struct Visitor
 	int64_t		dismissed_ms;	/* 0: it was not told to end */
 	uint64_t	turn;			/* the last that has dealt with it */
 	bool		has_permit;
-} Visitor;
+} PendingConn;
 
-typedef struct Visitors
+typedef struct PendingQueue
 {
-	TAILQ_HEAD(, Visitor) list; /* oldest first */
-	uint32_t	count[VISITOR_PHASES];
-} Visitors;
+	TAILQ_HEAD(, PendingConn) list; /* oldest first */
+	uint32_t	count[PENDING_PHASES];
+} PendingQueue;
 
 /* max: of all lists together.  No Visitor exists in a child. */
-extern void visitors_init(uint32_t max);
+extern void pendingconn_init(uint32_t max);
 /* a silent one, which owns fd */
-extern Visitor *visitors_add(Visitors *visitors, int fd, const HbaOrigin *origin);
-/* to the next phase; at VISITOR_HANDSHAKE the caller takes fd over */
-extern void visitors_advance(Visitors *visitors, Visitor *visitor);
-extern void visitors_remove(Visitors *visitors, Visitor *visitor);
+extern PendingConn *pendingconn_add(PendingQueue *pending, int fd, const HbaOrigin *origin);
+/* to the next phase; at PENDING_HANDSHAKE the caller takes fd over */
+extern void pendingconn_advance(PendingQueue *pending, PendingConn *conn);
+extern void pendingconn_remove(PendingQueue *pending, PendingConn *conn);
 /* how many its address has, if that is a crowd; otherwise 0 */
-extern uint32_t visitors_crowd(const Visitor *visitor);
+extern uint32_t pendingconn_count_address(const PendingConn *conn);
 
 #endif							/* POSTMASTER_ADMISSION_PENDINGCONN_H */

@@ -40,7 +40,7 @@ static const GuardRule rules[GUARD_KINDS] = {
 static void refill(Guard *guard, int64_t now_ms);
 
 void
-guard_init(Guard *guard, int64_t now_ms)
+floodlimit_init(Guard *guard, int64_t now_ms)
 {
 	*guard = (Guard) {.refilled_ms = now_ms};
 	for (int i = 0; i < GUARD_KINDS; i++)
@@ -52,7 +52,7 @@ guard_init(Guard *guard, int64_t now_ms)
  * refill.
  */
 bool
-guard_count(Guard *guard, GuardKind kind, int64_t now_ms)
+floodlimit_count(Guard *guard, GuardKind kind, int64_t now_ms)
 {
 	Assert(kind < GUARD_KINDS);
 	if (guard->tokens[kind] <= 0)
@@ -64,7 +64,7 @@ guard_count(Guard *guard, GuardKind kind, int64_t now_ms)
 }
 
 const char *
-guard_kind_name(GuardKind kind)
+floodlimit_kind_name(GuardKind kind)
 {
 	return rules[kind].name;
 }
@@ -74,7 +74,7 @@ guard_kind_name(GuardKind kind)
  * of their own.
  */
 void
-guard_sent(Guard *guard)
+floodlimit_sent(Guard *guard)
 {
 	guard->has_sent = true;
 	for (int i = 0; i < GUARD_KINDS; i++)
@@ -88,7 +88,7 @@ guard_sent(Guard *guard)
  * strikes.
  */
 bool
-guard_ping(Guard *guard, int64_t now_ms, bool has_streams,
+floodlimit_ping(Guard *guard, int64_t now_ms, bool has_streams,
 		   int64_t min_interval_ms)
 {
 	int64_t		interval_ms = has_streams ? min_interval_ms :

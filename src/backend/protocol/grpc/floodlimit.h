@@ -35,15 +35,15 @@ typedef struct Guard
 	bool		has_sent;		/* by the server, since the last ping */
 } Guard;
 
-extern void guard_init(Guard *guard, int64_t now_ms);
+extern void floodlimit_init(Guard *guard, int64_t now_ms);
 /* false: the client sends too many frames of this kind */
-extern bool guard_count(Guard *guard, GuardKind kind, int64_t now_ms);
-extern const char *guard_kind_name(GuardKind kind);
+extern bool floodlimit_count(Guard *guard, GuardKind kind, int64_t now_ms);
+extern const char *floodlimit_kind_name(GuardKind kind);
 /* the server has sent HEADERS or DATA */
-extern void guard_sent(Guard *guard);
+extern void floodlimit_sent(Guard *guard);
 
 /* false: end the connection with "too_many_pings" */
-extern bool guard_ping(Guard *guard, int64_t now_ms, bool has_streams,
+extern bool floodlimit_ping(Guard *guard, int64_t now_ms, bool has_streams,
 					   int64_t min_interval_ms);
 
 #endif							/* PROTOCOL_GRPC_FLOODLIMIT_H */

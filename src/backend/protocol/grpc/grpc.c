@@ -26,7 +26,7 @@
 
 /* bytes that a client may have in flight on all its streams */
 #define CONNECTION_WINDOW_BYTES (4 * 1024 * 1024)
-#define STRANGER_WINDOW_BYTES (128 * 1024)
+#define PREAUTH_WINDOW_BYTES (128 * 1024)
 /*
  * grpc_session_pull() collects this much before it returns: fewer write()
  * calls
@@ -60,7 +60,7 @@ static void welcome(GrpcSession *session);
 static void drop_output_buffer(GrpcSession *session);
 static void check_output_queue(GrpcSession *session);
 static void check_keepalive(GrpcSession *session);
-static void check_answers_move(GrpcSession *session);
+static void check_responses_move(GrpcSession *session);
 static void final_goaway(GrpcSession *session);
 static void end_calmly(GrpcSession *session, const char *debug);
 static int	count_frame(GrpcSession *session, GuardKind kind);
@@ -123,7 +123,7 @@ grpc_session_create(MemContext *mcx, const GrpcOptions *options)
 	session->now_ms = clock_coarse_ms();
 	session->last_receive_ms = session->now_ms;
 	session->earliest_deadline_ms = INT64_MAX;
-	guard_init(&session->guard, session->now_ms);
+	floodlimit_init(&session->guard, session->now_ms);
 	session->h2 = h2_create(session);
 	session->stream_window = STREAM_WINDOW_BYTES;
 	submit_settings(session);
@@ -137,9 +137,9 @@ grpc_session_destroy(GrpcSession *session)
 	MemContext *mcx = session->mcx;
 
 	while (!TAILQ_EMPTY(&session->streams))
-		stream_close(TAILQ_FIRST(&session->streams));
+		grpcstream_close(TAILQ_FIRST(&session->streams));
 	nghttp2_session_del(session->h2);
-	stream_free_unused(session);
+	grpcstream_free_unused(session);
 	buf_free(&session->out);
 	mcx_destroy(mcx);
 }
@@ -169,7 +169,7 @@ grpc_session_receive(GrpcSession *session, Bytes data)
 	}
 	if (n < 0)
 		return false;
-	stream_run_waiting(session);
+	grpcstream_run_waiting(session);
 	check_output_queue(session);
 	return !grpc_session_is_over(session);
 }
@@ -192,9 +192,9 @@ grpc_session_pull(GrpcSession *session)
 		const uint8_t *frame;
 		ssize_t		n;
 
-		stream_run_waiting(session);
-		messages_run_due(session);
-		web_run_turns(session);
+		grpcstream_run_waiting(session);
+		grpcmessages_run_due(session);
+		webstream_run_turns(session);
 		n = nghttp2_session_mem_send(session->h2, &frame);
 		if (n < 0)
 			session->is_broken = true;
@@ -262,8 +262,8 @@ grpc_session_next_timer_ms(const GrpcSession *session)
 		return -1;
 	if (session->wants_turn)
 		return session->now_ms;
-	if (web_next_timer_ms(session) < next_ms)
-		next_ms = web_next_timer_ms(session);
+	if (webstream_next_timer_ms(session) < next_ms)
+		next_ms = webstream_next_timer_ms(session);
 	if (keepalive_ms < next_ms)
 		next_ms = keepalive_ms;
 	if (session->outbox.nmoving > 0 &&
@@ -282,15 +282,15 @@ grpc_session_on_timer(GrpcSession *session, int64_t now_ms)
 	if (session->is_ending || session->is_broken)
 		return;
 	session->now_ms = now_ms;
-	overtake_next_turn(session);
-	stream_expire_all(session);
-	web_on_timer(session);
+	priority_next_iteration(session);
+	grpcstream_expire_all(session);
+	webstream_on_timer(session);
 	check_keepalive(session);
-	check_answers_move(session);
+	check_responses_move(session);
 	if (session->shutdown_ms != 0 &&
 		now_ms >= session->shutdown_ms + SHUTDOWN_GRACE_MS)
 		final_goaway(session);
-	stream_run_waiting(session);
+	grpcstream_run_waiting(session);
 }
 
 bool
@@ -376,7 +376,7 @@ submit_settings(GrpcSession *session)
 								lengthof(entries)) != 0 ||
 		nghttp2_session_set_local_window_size(session->h2, NGHTTP2_FLAG_NONE, 0,
 											  session->is_stranger != NULL ?
-											  STRANGER_WINDOW_BYTES :
+											  PREAUTH_WINDOW_BYTES :
 											  CONNECTION_WINDOW_BYTES) != 0)
 		elog_fatal("nghttp2 does not take our settings");
 }
@@ -386,7 +386,7 @@ static void
 welcome(GrpcSession *session)
 {
 	session->is_stranger = NULL;
-	stream_end_narrowing(session);
+	grpcstream_end_narrowing(session);
 	if (nghttp2_session_set_local_window_size(session->h2, NGHTTP2_FLAG_NONE, 0,
 											  CONNECTION_WINDOW_BYTES) != 0)
 		session->is_broken = true;
@@ -449,7 +449,7 @@ check_keepalive(GrpcSession *session)
  * is enough, because the outbox limits the memory of all.
  */
 static void
-check_answers_move(GrpcSession *session)
+check_responses_move(GrpcSession *session)
 {
 	if (session->outbox.nmoving == 0 ||
 		session->now_ms < session->outbox.moved_ms + guc_client_send_timeout)
@@ -472,8 +472,8 @@ final_goaway(GrpcSession *session)
 	nghttp2_submit_goaway(session->h2, NGHTTP2_FLAG_NONE,
 						  nghttp2_session_get_last_proc_stream_id(session->h2),
 						  NGHTTP2_NO_ERROR, NULL, 0);
-	stream_end_endless(session);
-	web_stop_all(session);
+	grpcstream_end_endless(session);
+	webstream_stop_all(session);
 }
 
 /*
@@ -498,10 +498,10 @@ end_calmly(GrpcSession *session, const char *debug)
 static int
 count_frame(GrpcSession *session, GuardKind kind)
 {
-	if (likely(guard_count(&session->guard, kind, session->now_ms)))
+	if (likely(floodlimit_count(&session->guard, kind, session->now_ms)))
 		return 0;
 	elog_info("closing a connection: too many %s frames",
-			  guard_kind_name(kind));
+			  floodlimit_kind_name(kind));
 	end_calmly(session, "too_many_frames");
 	return NGHTTP2_ERR_CALLBACK_FAILURE;
 }
@@ -520,7 +520,7 @@ on_ping(GrpcSession *session, const nghttp2_ping *ping)
 			final_goaway(session);
 		return 0;
 	}
-	if (guard_ping(&session->guard, session->now_ms, session->nstreams > 0,
+	if (floodlimit_ping(&session->guard, session->now_ms, session->nstreams > 0,
 				   guc_grpc_keepalive_min_time))
 		return 0;
 	elog_info("closing a connection: too many pings");
@@ -603,7 +603,7 @@ on_begin_headers(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 								  NGHTTP2_REFUSED_STREAM);
 		return 0;
 	}
-	stream = stream_open(session, frame->hd.stream_id);
+	stream = grpcstream_open(session, frame->hd.stream_id);
 	nghttp2_session_set_stream_user_data(h2, stream->id, stream);
 	return 0;
 }
@@ -626,7 +626,7 @@ on_header(nghttp2_session *h2, const nghttp2_frame *frame,
 	 */
 	if (!headcheck_field(&stream->check, key, text))
 		return malformed(h2, frame->hd.stream_id);
-	stream_header(stream, key, text);
+	grpcstream_header(stream, key, text);
 	return 0;
 }
 
@@ -657,7 +657,7 @@ on_data_chunk(nghttp2_session *h2, uint8_t flags, int32_t id,
 		return 0;
 	if (!headcheck_data(&stream->check, len))
 		return malformed(h2, id);
-	stream_data(stream, bytes_make(data, len));
+	grpcstream_data(stream, bytes_make(data, len));
 	return 0;
 }
 
@@ -675,7 +675,7 @@ on_frame_recv(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 		return on_ping(session, &frame->ping);
 	if (frame->hd.type == NGHTTP2_SETTINGS &&
 		(frame->hd.flags & NGHTTP2_FLAG_ACK) != 0)
-		stream_settings_acknowledged(session);
+		grpcstream_settings_acknowledged(session);
 	if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA)
 		return 0;
 	stream = find_stream(session, frame->hd.stream_id);
@@ -689,9 +689,9 @@ on_frame_recv(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 	if (frame->hd.type == NGHTTP2_HEADERS &&
 		frame->headers.cat == NGHTTP2_HCAT_REQUEST)
 	{
-		/* set before stream_begin(): an answer then needs no reset after it */
+		/* set before grpcstream_begin(): an answer then needs no reset after it */
 		stream->is_half_closed = (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
-		stream_begin(stream);
+		grpcstream_begin(stream);
 	}
 	/* ignore streams whose headers were refused */
 	if (stream->phase == STREAM_HEADERS ||
@@ -700,7 +700,7 @@ on_frame_recv(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 	if (!headcheck_end(&stream->check))
 		(void) malformed(h2, stream->id);
 	else
-		stream_end(stream);
+		grpcstream_end(stream);
 	return 0;
 }
 
@@ -732,7 +732,7 @@ on_frame_send(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 		count_frame(session, GUARD_RESET);
 	if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA)
 		return 0;
-	guard_sent(&session->guard);
+	floodlimit_sent(&session->guard);
 	if ((frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0)
 		return 0;
 	/* the request is answered before the end of its body: refuse the rest */
@@ -750,7 +750,7 @@ on_stream_close(nghttp2_session *h2, int32_t id, uint32_t code, void *arg)
 	GrpcStream *stream = find_stream(arg, id);
 
 	if (stream != NULL)
-		stream_close(stream);
+		grpcstream_close(stream);
 	return 0;
 }
 

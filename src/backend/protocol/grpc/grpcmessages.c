@@ -14,7 +14,7 @@
  *   window closes, so `in` holds one window at most.  It counts as held
  *   (GrpcSession.held_bytes), and a message must arrive in time, as for unary
  *   calls.
- * - out.  The handler stops sending when messages_backlog() is too large, and
+ * - out.  The handler stops sending when grpcmessages_backlog() is too large, and
  *   goes on when the client has taken half of it.  net/outqueue.h also limits
  *   what all streams of the connection have unsent.
  *
@@ -33,7 +33,7 @@
 #include "request/lifecycle.h"
 #include "request/recvlimit.h"
 
-static void begin_answer(GrpcStream *stream);
+static void begin_response(GrpcStream *stream);
 static void go_on_sending(GrpcStream *stream);
 static ssize_t read_messages(nghttp2_session *h2, int32_t id, uint8_t *out,
 							 size_t size, uint32_t *flags,
@@ -49,12 +49,12 @@ static void unlink_due(GrpcStream *stream);
 
 /* RequestOps.message. Takes the message, and leaves its buffer empty. */
 void
-messages_send(Request *req, Buf *message)
+grpcmessages_send(Request *req, Buf *message)
 {
 	GrpcStream *stream = req->protocol.state;
 
 	Assert(stream->req == req && !stream->has_end);
-	messages_add(stream, message);
+	grpcmessages_add(stream, message);
 	/* a client that is only refused has not shown that it may connect */
 	if (req->auth.was_permitted)
 		stream->session->has_succeeded = true;
@@ -66,7 +66,7 @@ messages_send(Request *req, Buf *message)
  * when there is room.
  */
 size_t
-messages_backlog(const Request *req)
+grpcmessages_backlog(const Request *req)
 {
 	GrpcStream *stream = req->protocol.state;
 	size_t		backlog = outqueue_backlog(&stream->out);
@@ -78,7 +78,7 @@ messages_backlog(const Request *req)
 
 /* RequestOps.ready: the request takes messages again. */
 void
-messages_ready(Request *req)
+grpcmessages_ready(Request *req)
 {
 	make_due(req->protocol.state);
 }
@@ -87,14 +87,14 @@ messages_ready(Request *req)
 
 /* Put the five bytes of gRPC before the message, and both into the queue. */
 void
-messages_add(GrpcStream *stream, Buf *message)
+grpcmessages_add(GrpcStream *stream, Buf *message)
 {
 	uint8_t		prefix[GRPC_PREFIX_BYTES];
 
 	Assert(message->len <= UINT32_MAX);
 	grpcframe_write_prefix(prefix, (uint32_t) message->len);
 	outqueue_add(&stream->out, bytes_make(prefix, sizeof(prefix)), message);
-	overtake_rank(stream);
+	priority_rank(stream);
 }
 
 /*
@@ -102,14 +102,14 @@ messages_add(GrpcStream *stream, Buf *message)
  * answered, before this returns.
  */
 void
-messages_receive(GrpcStream *stream, Bytes data)
+grpcmessages_receive(GrpcStream *stream, Bytes data)
 {
 	if (stream->in_taken == stream->in.len)
 		feed(stream, &data);
 	if (data.len == 0 || !is_running(stream))
 		return;
 	buf_append(&stream->in, data.data, data.len);
-	stream_note_held(stream);
+	grpcstream_note_held(stream);
 }
 
 /*
@@ -117,7 +117,7 @@ messages_receive(GrpcStream *stream, Bytes data)
  * taken all messages.
  */
 void
-messages_end(GrpcStream *stream)
+grpcmessages_end(GrpcStream *stream)
 {
 	take_input(stream);
 }
@@ -129,7 +129,7 @@ messages_end(GrpcStream *stream)
  * client would see a broken stream.
  */
 void
-messages_finish(GrpcStream *stream, GrpcStatus status)
+grpcmessages_finish(GrpcStream *stream, GrpcStatus status)
 {
 	Assert(!stream->has_end);
 	stream->end = status;
@@ -140,7 +140,7 @@ messages_finish(GrpcStream *stream, GrpcStatus status)
 	{
 		buf_free(&stream->in);
 		stream->in_taken = 0;
-		stream_note_held(stream);
+		grpcstream_note_held(stream);
 	}
 	if (status.code != GRPC_OK)
 		outqueue_cut(&stream->out);
@@ -148,7 +148,7 @@ messages_finish(GrpcStream *stream, GrpcStatus status)
 }
 
 void
-messages_free(GrpcStream *stream)
+grpcmessages_free(GrpcStream *stream)
 {
 	buf_free(&stream->in);
 	outqueue_clear(&stream->out);
@@ -156,7 +156,7 @@ messages_free(GrpcStream *stream)
 }
 
 void
-messages_wake(GrpcStream *stream)
+grpcmessages_wake(GrpcStream *stream)
 {
 	if (stream->wants_room)
 		make_due(stream);
@@ -167,7 +167,7 @@ messages_wake(GrpcStream *stream)
  * closed.
  */
 void
-messages_run_due(GrpcSession *session)
+grpcmessages_run_due(GrpcSession *session)
 {
 	GrpcStream *stream;
 
@@ -191,7 +191,7 @@ messages_run_due(GrpcSession *session)
 
 /* Submit the headers of the answer; nghttp2 then calls read_messages(). */
 static void
-begin_answer(GrpcStream *stream)
+begin_response(GrpcStream *stream)
 {
 	static const nghttp2_nv nv[] = {
 		NV_LITERAL(":status", "200"),
@@ -203,7 +203,7 @@ begin_answer(GrpcStream *stream)
 	};
 
 	stream->has_begun = true;
-	stream_submitted(stream, nghttp2_submit_response(stream->session->h2,
+	grpcstream_submitted(stream, nghttp2_submit_response(stream->session->h2,
 													 stream->id, nv,
 													 lengthof(nv), &provider));
 }
@@ -213,9 +213,9 @@ static void
 go_on_sending(GrpcStream *stream)
 {
 	if (!stream->has_begun)
-		begin_answer(stream);
+		begin_response(stream);
 	else
-		stream_resume(stream);
+		grpcstream_resume(stream);
 }
 
 /* Callback of nghttp2: copy the next bytes of the answer into a DATA frame. */
@@ -258,7 +258,7 @@ submit_trailers(GrpcStream *stream)
 	/* the usual end, without a copy of the field */
 	if (likely(stream->end.code == GRPC_OK && stream->end.text == NULL))
 	{
-		stream_submitted(stream, nghttp2_submit_trailer(stream->session->h2,
+		grpcstream_submitted(stream, nghttp2_submit_trailer(stream->session->h2,
 														stream->id, ok,
 														lengthof(ok)));
 		return;
@@ -269,7 +269,7 @@ submit_trailers(GrpcStream *stream)
 									   stream->end.code);
 	nv[1].value = (uint8_t *) (uintptr_t) message.data;
 	nv[1].valuelen = message.len;
-	stream_submitted(stream, nghttp2_submit_trailer(stream->session->h2,
+	grpcstream_submitted(stream, nghttp2_submit_trailer(stream->session->h2,
 													stream->id, nv,
 													message.len > 0 ? 2 : 1));
 }
@@ -296,12 +296,12 @@ take_input(GrpcStream *stream)
 			return;
 		buf_free(&stream->in);
 		stream->in_taken = 0;
-		stream_note_held(stream);
+		grpcstream_note_held(stream);
 	}
 	if (!stream->is_half_closed || stream->has_told_end)
 		return;
 	if (stream->frame.prefix_len > 0)
-		stream_refuse(stream, (GrpcStatus) {GRPC_INTERNAL, 200,
+		grpcstream_refuse(stream, (GrpcStatus) {GRPC_INTERNAL, 200,
 					  "unexpected EOF"});
 	else if (request_takes_messages(stream->req))
 	{
@@ -330,23 +330,23 @@ feed(GrpcStream *stream, Bytes *data)
 		result = grpcframe_take(frame, data, arrival_max_bytes());
 		nghttp2_session_consume_stream(session->h2, stream->id,
 									   before - data->len);
-		stream_note_held(stream);
-		if (result == GRPC_FRAME_MORE && !stream_holds_too_much(session))
+		grpcstream_note_held(stream);
+		if (result == GRPC_FRAME_MORE && !grpcstream_holds_too_much(session))
 		{
-			if (stream_arrive_by_ms(stream) < session->earliest_deadline_ms)
-				session->earliest_deadline_ms = stream_arrive_by_ms(stream);
+			if (grpcstream_arrive_by_ms(stream) < session->earliest_deadline_ms)
+				session->earliest_deadline_ms = grpcstream_arrive_by_ms(stream);
 			return;
 		}
 		if (result == GRPC_FRAME_MORE)
-			stream_refuse(stream, status_of_error(ERR_TOO_MANY_REQUESTS));
+			grpcstream_refuse(stream, status_of_error(ERR_TOO_MANY_REQUESTS));
 		else if (result != GRPC_FRAME_COMPLETE)
-			stream_refuse_frame(stream, result);
+			grpcstream_refuse_frame(stream, result);
 		else
 			dispatch_message(stream->req, bytes_make(frame->data, frame->len));
 		if (!is_running(stream))
 			return;
 		grpcframe_reset(frame);
-		stream_note_held(stream);
+		grpcstream_note_held(stream);
 	}
 }
 

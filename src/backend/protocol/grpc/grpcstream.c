@@ -27,7 +27,7 @@
  * windows of open streams, so reserved windows are granted again.  The small
  * window stays for the rest of the connection.
  *
- * Strangers.  A client without an identity has STRANGER_MAX_BYTES and one
+ * Strangers.  A client without an identity has PREAUTH_MAX_BYTES and one
  * reservation.  An honest client may begin with many large requests, so the
  * server slows it down before it refuses: the first window shrinks to little
  * more than the length of a message, and the messages arrive one by one.  The
@@ -61,8 +61,8 @@
  * first is half of the 2 MB that a stranger may cost: the state of its streams,
  * holes in the heap and the process itself take the rest.
  */
-#define STRANGER_MAX_BYTES (1024 * 1024)
-#define STRANGER_MIN_HELD_BYTES (512 * 1024)
+#define PREAUTH_MAX_BYTES (1024 * 1024)
+#define PREAUTH_MIN_HELD_BYTES (512 * 1024)
 /* a stranger that holds more than this gets the narrow first window */
 #define NARROW_FROM_BYTES (128 * 1024)
 #define NARROW_WINDOW_BYTES 64
@@ -71,14 +71,14 @@
 #define UNUSED_MCX_BYTES 8192
 
 static void request_finished(Request *req);
-static bool has_room_for_answer(const Request *req);
+static bool has_room_for_response(const Request *req);
 
 static const RequestOps request_ops = {
 	.finished = request_finished,
-	.has_room = has_room_for_answer,
-	.message = messages_send,
-	.backlog = messages_backlog,
-	.ready = messages_ready,
+	.has_room = has_room_for_response,
+	.message = grpcmessages_send,
+	.backlog = grpcmessages_backlog,
+	.ready = grpcmessages_ready,
 };
 
 static void collect_for_web(GrpcStream *stream, Bytes name, Bytes value);
@@ -108,7 +108,7 @@ static bool refuse_quoting(GrpcStream *stream, int code, int http_status,
 
 /* A new stream, without headers yet. Reuses a closed one if there is one. */
 GrpcStream *
-stream_open(GrpcSession *session, int32_t id)
+grpcstream_open(GrpcSession *session, int32_t id)
 {
 	GrpcStream *stream = TAILQ_FIRST(&session->unused);
 
@@ -140,15 +140,15 @@ stream_open(GrpcSession *session, int32_t id)
  * are not kept, and check_head() refuses the call.
  */
 void
-stream_header(GrpcStream *stream, Bytes name, Bytes value)
+grpcstream_header(GrpcStream *stream, Bytes name, Bytes value)
 {
-	if (stream_holds_too_much(stream->session))
+	if (grpcstream_holds_too_much(stream->session))
 		stream->head.is_too_large = true;
 	else
 		metadata_add(&stream->head, stream->mcx, name, value);
 	if (stream->session->http != NULL && !stream->head.is_too_large)
 		collect_for_web(stream, name, value);
-	stream_note_held(stream);
+	grpcstream_note_held(stream);
 }
 
 /*
@@ -156,7 +156,7 @@ stream_header(GrpcStream *stream, Bytes name, Bytes value)
  * other calls wait for their message.
  */
 void
-stream_begin(GrpcStream *stream)
+grpcstream_begin(GrpcStream *stream)
 {
 	GrpcSession *session = stream->session;
 
@@ -165,13 +165,13 @@ stream_begin(GrpcStream *stream)
 	stream->begun_ms = session->now_ms;
 	if (stream->web != NULL && !metadata_is_grpc(stream->head.content_type))
 	{
-		web_begin(stream);
+		webstream_begin(stream);
 		return;
 	}
 	if (!check_head(stream) || !check_call(stream))
 		return;
-	if (stream_arrive_by_ms(stream) < session->earliest_deadline_ms)
-		session->earliest_deadline_ms = stream_arrive_by_ms(stream);
+	if (grpcstream_arrive_by_ms(stream) < session->earliest_deadline_ms)
+		session->earliest_deadline_ms = grpcstream_arrive_by_ms(stream);
 	/* the client of a bidi stream expects answers before it has sent all */
 	if (stream->rpc->kind == RPC_BIDI)
 		open_bidi(stream);
@@ -179,24 +179,24 @@ stream_begin(GrpcStream *stream)
 
 /* Bytes of the body, in pieces of any size. */
 void
-stream_data(GrpcStream *stream, Bytes data)
+grpcstream_data(GrpcStream *stream, Bytes data)
 {
 	GrpcFrameResult result;
 
 	if (stream->phase == STREAM_WEB)
-		web_data(stream, data);
+		webstream_data(stream, data);
 	if (stream->phase == STREAM_RUNNING && stream->rpc->kind == RPC_BIDI)
-		messages_receive(stream, data);
+		grpcmessages_receive(stream, data);
 	/* ignore what comes after an early answer */
 	if (stream->phase != STREAM_BODY)
 		return;
 	result = grpcframe_feed(&stream->frame, data, arrival_max_bytes());
-	stream_note_held(stream);
+	grpcstream_note_held(stream);
 	if (result != GRPC_FRAME_MORE && result != GRPC_FRAME_COMPLETE)
-		stream_refuse_frame(stream, result);
-	else if (stream_holds_too_much(stream->session) &&
+		grpcstream_refuse_frame(stream, result);
+	else if (grpcstream_holds_too_much(stream->session) &&
 			 (stream->reserved_bytes == 0 || is_stranger(stream->session)))
-		stream_refuse(stream, status_of_error(ERR_TOO_MANY_REQUESTS));
+		grpcstream_refuse(stream, status_of_error(ERR_TOO_MANY_REQUESTS));
 	else if (result == GRPC_FRAME_MORE)
 	{
 		narrow_if_due(stream->session);
@@ -209,13 +209,13 @@ stream_data(GrpcStream *stream, Bytes data)
  * its answer.
  */
 void
-stream_end(GrpcStream *stream)
+grpcstream_end(GrpcStream *stream)
 {
 	stream->is_half_closed = true;
 	if (stream->phase == STREAM_WEB)
-		web_end(stream);
+		webstream_end(stream);
 	if (stream->phase == STREAM_RUNNING && stream->rpc->kind == RPC_BIDI)
-		messages_end(stream);
+		grpcmessages_end(stream);
 	if (stream->phase != STREAM_BODY)
 		return;
 	if (grpcframe_end(&stream->frame) == GRPC_FRAME_COMPLETE)
@@ -237,15 +237,15 @@ stream_end(GrpcStream *stream)
  * request that runs, and frees the stream or keeps it for reuse.
  */
 void
-stream_close(GrpcStream *stream)
+grpcstream_close(GrpcStream *stream)
 {
 	GrpcSession *session = stream->session;
 	GrpcFrame	frame;
 	MemContext *mcx = stream->mcx;
 
 	cancel(stream);
-	messages_free(stream);
-	web_close(stream);
+	grpcmessages_free(stream);
+	webstream_close(stream);
 	release_reservation(stream);
 	session->held_bytes -= stream->held_bytes;
 	stream->held_bytes = 0;
@@ -272,7 +272,7 @@ stream_close(GrpcStream *stream)
 }
 
 void
-stream_free_unused(GrpcSession *session)
+grpcstream_free_unused(GrpcSession *session)
 {
 	GrpcStream *stream;
 
@@ -292,7 +292,7 @@ stream_free_unused(GrpcSession *session)
  * the stream afterwards.
  */
 void
-stream_refuse(GrpcStream *stream, GrpcStatus status)
+grpcstream_refuse(GrpcStream *stream, GrpcStatus status)
 {
 	GrpcSession *session = stream->session;
 	char		http[8];
@@ -316,15 +316,15 @@ stream_refuse(GrpcStream *stream, GrpcStatus status)
 	stream->wants_window = false;
 	grpcframe_reset(&stream->frame);
 	release_reservation(stream);
-	stream_note_held(stream);
+	grpcstream_note_held(stream);
 	if (stream->has_begun)
 	{
-		messages_finish(stream, status);
+		grpcmessages_finish(stream, status);
 		return;
 	}
 	nv[3].value = (uint8_t *) (uintptr_t) message.data;
 	nv[3].valuelen = message.len;
-	stream_submitted(stream, nghttp2_submit_response(session->h2, stream->id, nv,
+	grpcstream_submitted(stream, nghttp2_submit_response(session->h2, stream->id, nv,
 													 message.len > 0 ? 4 : 3,
 													 NULL));
 }
@@ -334,7 +334,7 @@ stream_refuse(GrpcStream *stream, GrpcStatus status)
  * arrive in time.  Also computes when to look next.
  */
 void
-stream_expire_all(GrpcSession *session)
+grpcstream_expire_all(GrpcSession *session)
 {
 	int64_t		earliest_ms = INT64_MAX;
 	GrpcStream *stream;
@@ -343,15 +343,15 @@ stream_expire_all(GrpcSession *session)
 		return;
 	TAILQ_FOREACH(stream, &session->streams, link)
 	{
-		int64_t		arrive_ms = stream_arrive_by_ms(stream);
+		int64_t		arrive_ms = grpcstream_arrive_by_ms(stream);
 
 		if (stream->phase == STREAM_ANSWERED || stream->phase == STREAM_WEB)
 			continue;
 		if (stream->deadline_ms != 0 &&
 			stream->deadline_ms <= session->now_ms)
-			stream_refuse(stream, status_of_interruption(stream->req, ERR_DEADLINE_EXCEEDED));
+			grpcstream_refuse(stream, status_of_interruption(stream->req, ERR_DEADLINE_EXCEEDED));
 		else if (arrive_ms <= session->now_ms)
-			stream_refuse(stream, status_of_error(ERR_TIMEOUT));
+			grpcstream_refuse(stream, status_of_error(ERR_TIMEOUT));
 		else
 		{
 			if (stream->deadline_ms != 0 && stream->deadline_ms < earliest_ms)
@@ -365,14 +365,14 @@ stream_expire_all(GrpcSession *session)
 
 /* Called when the server stops. */
 void
-stream_end_endless(GrpcSession *session)
+grpcstream_end_endless(GrpcSession *session)
 {
 	GrpcStream *stream;
 
 	TAILQ_FOREACH(stream, &session->streams, link)
 		if (stream->phase != STREAM_ANSWERED && stream->rpc != NULL &&
 			(stream->rpc->flags & RPC_FLAG_ENDLESS) != 0)
-			stream_refuse(stream, status_of_interruption(stream->req, ERR_STOPPED));
+			grpcstream_refuse(stream, status_of_interruption(stream->req, ERR_STOPPED));
 }
 
 /*
@@ -381,7 +381,7 @@ stream_end_endless(GrpcSession *session)
  * streams, and not in here.
  */
 void
-stream_run_waiting(GrpcSession *session)
+grpcstream_run_waiting(GrpcSession *session)
 {
 	GrpcStream *stream;
 
@@ -390,8 +390,8 @@ stream_run_waiting(GrpcSession *session)
 		session->has_room = true;
 		TAILQ_FOREACH(stream, &session->streams, link)
 		{
-			messages_wake(stream);
-			web_wake(stream);
+			grpcmessages_wake(stream);
+			webstream_wake(stream);
 		}
 	}
 	while (session->has_room)
@@ -418,13 +418,13 @@ collect_for_web(GrpcStream *stream, Bytes name, Bytes value)
 	if (name.len > 0 && name.data[0] != ':')
 	{
 		if (stream->web != NULL)
-			web_header(stream, name, value);
+			webstream_header(stream, name, value);
 	}
 	else if (bytes_equal_cstr(name, ":authority"))
 		stream->authority = mcx_bytes_dup(stream->mcx, value);
-	else if (bytes_equal_cstr(name, ":path") && !web_is_rpc_path(value))
+	else if (bytes_equal_cstr(name, ":path") && !webstream_is_rpc_path(value))
 		/* a request without any further field is one, too */
-		web_header(stream, BYTES_EMPTY, BYTES_EMPTY);
+		webstream_header(stream, BYTES_EMPTY, BYTES_EMPTY);
 }
 
 /* ---- checks of the headers; false: refused ---- */
@@ -459,7 +459,7 @@ check_call(GrpcStream *stream)
 
 	if (stream->session->refuse_with != ERR_NONE)
 	{
-		stream_refuse(stream, status_of_error(stream->session->refuse_with));
+		grpcstream_refuse(stream, status_of_error(stream->session->refuse_with));
 		return false;
 	}
 	if (!find_rpc(stream))
@@ -516,7 +516,7 @@ take_deadline(GrpcStream *stream)
 	stream->deadline_ms = clock_monotonic_ms() + 1 + timeout_ms;
 	if (timeout_ms == 0)
 	{
-		stream_refuse(stream, status_of_error(ERR_DEADLINE_EXCEEDED));
+		grpcstream_refuse(stream, status_of_error(ERR_DEADLINE_EXCEEDED));
 		return false;
 	}
 	if (stream->deadline_ms < session->earliest_deadline_ms)
@@ -531,7 +531,7 @@ take_deadline(GrpcStream *stream)
  * CROWD_MAX_BYTES, within limits.
  */
 uint32_t
-stream_crowded_window(uint32_t nstreams)
+grpcstream_crowded_window(uint32_t nstreams)
 {
 	size_t		share;
 
@@ -552,7 +552,7 @@ announce_window(GrpcSession *session)
 		NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE,
 		session->is_narrowed ? NARROW_WINDOW_BYTES :
 		!session->is_crowded ? STREAM_WINDOW_BYTES :
-		stream_crowded_window((uint32_t) guc_max_concurrent_streams)
+		grpcstream_crowded_window((uint32_t) guc_max_concurrent_streams)
 	};
 
 	if (nghttp2_submit_settings(session->h2, NGHTTP2_FLAG_NONE, &entry, 1) != 0)
@@ -570,7 +570,7 @@ narrow_if_due(GrpcSession *session)
 }
 
 void
-stream_end_narrowing(GrpcSession *session)
+grpcstream_end_narrowing(GrpcSession *session)
 {
 	session->has_room = true;
 	if (!session->is_narrowed)
@@ -590,7 +590,7 @@ is_stranger(const GrpcSession *session)
  * changed, open streams need their reserved windows again.
  */
 void
-stream_settings_acknowledged(GrpcSession *session)
+grpcstream_settings_acknowledged(GrpcSession *session)
 {
 	GrpcStream *stream;
 
@@ -612,12 +612,12 @@ stream_settings_acknowledged(GrpcSession *session)
 }
 
 bool
-stream_holds_too_much(const GrpcSession *session)
+grpcstream_holds_too_much(const GrpcSession *session)
 {
 	/* a single message has its own limit, which is higher for JSON */
 	if (is_stranger(session) && session->nstreams > 1)
-		return session->held_bytes > STRANGER_MIN_HELD_BYTES &&
-			session->held_bytes + session->reserved_bytes > STRANGER_MAX_BYTES;
+		return session->held_bytes > PREAUTH_MIN_HELD_BYTES &&
+			session->held_bytes + session->reserved_bytes > PREAUTH_MAX_BYTES;
 	return session->held_bytes > HELD_MAX_BYTES;
 }
 
@@ -626,10 +626,10 @@ stream_holds_too_much(const GrpcSession *session)
  * memory.
  */
 void
-stream_note_held(GrpcStream *stream)
+grpcstream_note_held(GrpcStream *stream)
 {
 	size_t		held = stream->head.bytes + stream->in.cap +
-		web_held_bytes(stream);
+		webstream_held_bytes(stream);
 
 	if (stream->reserved_bytes == 0)
 		held += stream->frame.cap;
@@ -643,7 +643,7 @@ stream_note_held(GrpcStream *stream)
  * cause.
  */
 int64_t
-stream_arrive_by_ms(const GrpcStream *stream)
+grpcstream_arrive_by_ms(const GrpcStream *stream)
 {
 	bool		is_partial = stream->phase == STREAM_RUNNING &&
 		stream->rpc->kind == RPC_BIDI && stream->frame.prefix_len > 0;
@@ -655,7 +655,7 @@ stream_arrive_by_ms(const GrpcStream *stream)
 
 /* Refuse a call for its body. The texts are those of grpc-go. */
 void
-stream_refuse_frame(GrpcStream *stream, GrpcFrameResult result)
+grpcstream_refuse_frame(GrpcStream *stream, GrpcFrameResult result)
 {
 	MemContext *mcx = stream->mcx;
 
@@ -716,9 +716,9 @@ grant_window(GrpcStream *stream)
 	stream->reserved_bytes = bytes;
 	stream->wants_window = false;
 	stream->begun_ms = session->now_ms;
-	if (stream_arrive_by_ms(stream) < session->earliest_deadline_ms)
-		session->earliest_deadline_ms = stream_arrive_by_ms(stream);
-	stream_note_held(stream);
+	if (grpcstream_arrive_by_ms(stream) < session->earliest_deadline_ms)
+		session->earliest_deadline_ms = grpcstream_arrive_by_ms(stream);
+	grpcstream_note_held(stream);
 	widen_window(stream);
 	return true;
 }
@@ -730,7 +730,7 @@ grant_window(GrpcStream *stream)
 static void
 widen_window(GrpcStream *stream)
 {
-	stream_submitted(stream, nghttp2_session_set_local_window_size(
+	grpcstream_submitted(stream, nghttp2_session_set_local_window_size(
 		stream->session->h2, 0, stream->id, (int32_t) stream->reserved_bytes));
 }
 
@@ -750,12 +750,12 @@ release_reservation(GrpcStream *stream)
 
 /*
  * Run the request, unless it has to wait for room or for its turn.  If so,
- * stream_run_waiting() tries again.
+ * grpcstream_run_waiting() tries again.
  */
 static void
 start_if_room(GrpcStream *stream)
 {
-	if (overtake_may_start(stream))
+	if (priority_may_start(stream))
 		start(stream, bytes_make(stream->frame.data, stream->frame.len));
 }
 
@@ -769,7 +769,7 @@ start(GrpcStream *stream, Bytes message)
 	/* the message may hold a password */
 	wipe(bytes_make(stream->frame.data, stream->frame.len));
 	grpcframe_reset(&stream->frame);
-	stream_note_held(stream);
+	grpcstream_note_held(stream);
 }
 
 static void
@@ -821,7 +821,7 @@ cancel(GrpcStream *stream)
 
 /* RequestOps.has_room. */
 static bool
-has_room_for_answer(const Request *req)
+has_room_for_response(const Request *req)
 {
 	const GrpcStream *stream = req->protocol.state;
 
@@ -846,7 +846,7 @@ request_finished(Request *req)
 		status = (GrpcStatus) {GRPC_RESOURCE_EXHAUSTED, 200,
 			mcx_printf(stream->mcx, "grpc: trying to send message larger than max (%zu vs. %d)",
 					   req->response.encoded.len, INT32_MAX)};
-	/* the request is over: stream_refuse() must not cancel it */
+	/* the request is over: grpcstream_refuse() must not cancel it */
 	stream->phase = STREAM_BODY;
 	stream->req = NULL;
 	if (status.code == GRPC_OK)
@@ -858,13 +858,13 @@ request_finished(Request *req)
 		{
 			stream->out.must_move = true;
 			session->turn_bytes += req->response.encoded.len;
-			messages_add(stream, &req->response.encoded);
-			stream_check_outbox(session);
+			grpcmessages_add(stream, &req->response.encoded);
+			grpcstream_check_outbox(session);
 		}
-		messages_finish(stream, status);
+		grpcmessages_finish(stream, status);
 	}
 	else
-		stream_refuse(stream, status);
+		grpcstream_refuse(stream, status);
 	request_destroy(req);
 }
 
@@ -874,7 +874,7 @@ request_finished(Request *req)
  * can be said on that stream, and it is reset.
  */
 void
-stream_submitted(GrpcStream *stream, int rc)
+grpcstream_submitted(GrpcStream *stream, int rc)
 {
 	if (likely(rc == 0))
 		return;
@@ -889,18 +889,18 @@ stream_submitted(GrpcStream *stream, int rc)
  * more, or that the answer has ended.
  */
 void
-stream_resume(GrpcStream *stream)
+grpcstream_resume(GrpcStream *stream)
 {
 	if (!stream->is_deferred)
 		return;
 	stream->is_deferred = false;
-	stream_submitted(stream, nghttp2_session_resume_data(stream->session->h2,
+	grpcstream_submitted(stream, nghttp2_session_resume_data(stream->session->h2,
 														 stream->id));
 }
 
 /* Close the connection if its client has far too much to read. */
 void
-stream_check_outbox(GrpcSession *session)
+grpcstream_check_outbox(GrpcSession *session)
 {
 	if (likely(!outbox_is_over(&session->outbox)))
 		return;
@@ -915,7 +915,7 @@ stream_check_outbox(GrpcSession *session)
 static bool
 refuse_with_text(GrpcStream *stream, int code, int http_status, const char *text)
 {
-	stream_refuse(stream, (GrpcStatus) {code, http_status, text});
+	grpcstream_refuse(stream, (GrpcStatus) {code, http_status, text});
 	return false;
 }
 

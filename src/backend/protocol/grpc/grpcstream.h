@@ -82,7 +82,7 @@ typedef struct GrpcStream
 	size_t		in_taken;
 	bool		has_told_end;	/* the request knows of is_half_closed */
 	bool		has_begun;		/* the headers of the answer are submitted */
-	bool		is_deferred;	/* nghttp2 waits for stream_resume() */
+	bool		is_deferred;	/* nghttp2 waits for grpcstream_resume() */
 	bool		wants_room;		/* the handler waits until less is unsent */
 	bool		has_end;		/* end is known: trailers after out */
 	GrpcStatus	end;
@@ -152,73 +152,73 @@ struct GrpcSession
 	bool		is_broken;		/* not even that */
 };
 
-extern GrpcStream *stream_open(GrpcSession *session, int32_t id);
+extern GrpcStream *grpcstream_open(GrpcSession *session, int32_t id);
 /* one field of the headers */
-extern void stream_header(GrpcStream *stream, Bytes name, Bytes value);
+extern void grpcstream_header(GrpcStream *stream, Bytes name, Bytes value);
 /* all headers are there */
-extern void stream_begin(GrpcStream *stream);
-extern void stream_data(GrpcStream *stream, Bytes data);
+extern void grpcstream_begin(GrpcStream *stream);
+extern void grpcstream_data(GrpcStream *stream, Bytes data);
 /* END_STREAM */
-extern void stream_end(GrpcStream *stream);
+extern void grpcstream_end(GrpcStream *stream);
 /* nghttp2 has forgotten it: cancels what runs, frees */
-extern void stream_close(GrpcStream *stream);
+extern void grpcstream_close(GrpcStream *stream);
 
 /* answer with an error in any phase before ANSWERED; cancels the request */
-extern void stream_refuse(GrpcStream *stream, GrpcStatus status);
+extern void grpcstream_refuse(GrpcStream *stream, GrpcStatus status);
 /* refuse calls whose deadline has passed or whose message is late */
-extern void stream_expire_all(GrpcSession *session);
+extern void grpcstream_expire_all(GrpcSession *session);
 /* end the streams that would never end by themselves */
-extern void stream_end_endless(GrpcSession *session);
+extern void grpcstream_end_endless(GrpcSession *session);
 /* the client has acknowledged SETTINGS, perhaps with a new first window */
-extern void stream_settings_acknowledged(GrpcSession *session);
+extern void grpcstream_settings_acknowledged(GrpcSession *session);
 /* the first window when many streams are open and nstreams are allowed */
-extern uint32_t stream_crowded_window(uint32_t nstreams);
+extern uint32_t grpcstream_crowded_window(uint32_t nstreams);
 /* the client has proved an identity: give it the usual first window */
-extern void stream_end_narrowing(GrpcSession *session);
+extern void grpcstream_end_narrowing(GrpcSession *session);
 /* let streams go on that wait for room */
-extern void stream_run_waiting(GrpcSession *session);
+extern void grpcstream_run_waiting(GrpcSession *session);
 /* give the memory of closed streams back */
-extern void stream_free_unused(GrpcSession *session);
+extern void grpcstream_free_unused(GrpcSession *session);
 
 /* ---- between grpcstream.c and grpcmessages.c ---- */
 
 /* is held_bytes over its limit? */
-extern bool stream_holds_too_much(const GrpcSession *session);
-extern void stream_note_held(GrpcStream *stream);
+extern bool grpcstream_holds_too_much(const GrpcSession *session);
+extern void grpcstream_note_held(GrpcStream *stream);
 /* when the message on its way must be complete; INT64_MAX: no limit */
-extern int64_t stream_arrive_by_ms(const GrpcStream *stream);
-extern void stream_refuse_frame(GrpcStream *stream, GrpcFrameResult result);
+extern int64_t grpcstream_arrive_by_ms(const GrpcStream *stream);
+extern void grpcstream_refuse_frame(GrpcStream *stream, GrpcFrameResult result);
 /* check the result of an nghttp2 submission */
-extern void stream_submitted(GrpcStream *stream, int rc);
+extern void grpcstream_submitted(GrpcStream *stream, int rc);
 /* the answer has more bytes, or has ended: let nghttp2 ask for them */
-extern void stream_resume(GrpcStream *stream);
+extern void grpcstream_resume(GrpcStream *stream);
 /* close the connection if its client has far too much to read */
-extern void stream_check_outbox(GrpcSession *session);
+extern void grpcstream_check_outbox(GrpcSession *session);
 
 /* RequestOps of calls with many messages */
-extern void messages_send(Request *req, Buf *message);
-extern size_t messages_backlog(const Request *req);
-extern void messages_ready(Request *req);
+extern void grpcmessages_send(Request *req, Buf *message);
+extern size_t grpcmessages_backlog(const Request *req);
+extern void grpcmessages_ready(Request *req);
 /* DATA and END_STREAM of a bidi stream that runs */
-extern void messages_receive(GrpcStream *stream, Bytes data);
-extern void messages_end(GrpcStream *stream);
+extern void grpcmessages_receive(GrpcStream *stream, Bytes data);
+extern void grpcmessages_end(GrpcStream *stream);
 /* add a message to the answer; empties its buffer */
-extern void messages_add(GrpcStream *stream, Buf *message);
+extern void grpcmessages_add(GrpcStream *stream, Buf *message);
 /* end the answer with this status; an error drops messages not yet begun */
-extern void messages_finish(GrpcStream *stream, GrpcStatus status);
-extern void messages_free(GrpcStream *stream);
+extern void grpcmessages_finish(GrpcStream *stream, GrpcStatus status);
+extern void grpcmessages_free(GrpcStream *stream);
 /*
  * the connection has room again: a stream that waits for it may ask once more
  */
-extern void messages_wake(GrpcStream *stream);
+extern void grpcmessages_wake(GrpcStream *stream);
 /* run the handlers that can go on; may answer requests, closes no stream */
-extern void messages_run_due(GrpcSession *session);
+extern void grpcmessages_run_due(GrpcSession *session);
 
 /* ---- priority.c ---- */
 
-extern void overtake_rank(GrpcStream *stream);
-extern bool overtake_may_start(const GrpcStream *stream);
-extern void overtake_next_turn(GrpcSession *session);
+extern void priority_rank(GrpcStream *stream);
+extern bool priority_may_start(const GrpcStream *stream);
+extern void priority_next_iteration(GrpcSession *session);
 
 #define NV_STATIC (NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE)
 /* nghttp2 takes pointers without const but does not write */

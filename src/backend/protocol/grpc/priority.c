@@ -41,7 +41,7 @@ static Forecast forecast(const GrpcStream *stream);
 
 /* After bytes were added to the answer: give the stream its urgency. */
 void
-overtake_rank(GrpcStream *stream)
+priority_rank(GrpcStream *stream)
 {
 	bool		is_long = stream->out.bytes > SHORT_BYTES;
 	nghttp2_extpri priority = {
@@ -57,9 +57,9 @@ overtake_rank(GrpcStream *stream)
 														 stream->id, &priority, 1);
 }
 
-/* May a READY stream start?  If not, stream_run_waiting() will ask again. */
+/* May a READY stream start?  If not, grpcstream_run_waiting() will ask again. */
 bool
-overtake_may_start(const GrpcStream *stream)
+priority_may_start(const GrpcStream *stream)
 {
 	GrpcSession *session = stream->session;
 
@@ -77,7 +77,7 @@ overtake_may_start(const GrpcStream *stream)
 
 /* A turn of the event loop has ended. */
 void
-overtake_next_turn(GrpcSession *session)
+priority_next_iteration(GrpcSession *session)
 {
 	session->has_room |= session->wants_turn;
 	session->wants_turn = false;

@@ -9,7 +9,7 @@
  * with the same limits.  A body must arrive at 8 kB/s, as over HTTP/1.1.
  *
  * As in grpcmessages.c, the handler is never called while nghttp2 writes
- * frames.  read_out() asks for a turn, which web_run_turns() gives.
+ * frames.  read_out() asks for a turn, which webstream_run_turns() gives.
  */
 #include "server.h"
 
@@ -32,7 +32,7 @@
 
 struct WebStream
 {
-	HttpCarrier carrier;		/* first: callbacks come with its address */
+	HttpTransport transport;		/* first: callbacks come with its address */
 	GrpcStream *stream;
 	HttpHead	head;
 	uint32_t	fields_size;
@@ -48,16 +48,16 @@ struct WebStream
 	bool		is_due;			/* for a turn */
 };
 
-static void respond(HttpCarrier *carrier, int status, const HttpField *fields,
+static void respond(HttpTransport *transport, int status, const HttpField *fields,
 					uint32_t nfields, int64_t body_bytes);
-static void write_body(HttpCarrier *carrier, Bytes data);
-static void end_answer(HttpCarrier *carrier);
-static void abort_answer(HttpCarrier *carrier);
-static size_t backlog(const HttpCarrier *carrier);
-static void wake(HttpCarrier *carrier);
+static void write_body(HttpTransport *transport, Bytes data);
+static void end_response(HttpTransport *transport);
+static void abort_response(HttpTransport *transport);
+static size_t backlog(const HttpTransport *transport);
+static void wake(HttpTransport *transport);
 
-static const HttpCarrierOps carrier_ops = {
-	respond, write_body, end_answer, abort_answer, backlog, wake
+static const HttpTransportOps transport_ops = {
+	respond, write_body, end_response, abort_response, backlog, wake
 };
 
 static WebStream *web_create(GrpcStream *stream);
@@ -75,7 +75,7 @@ static nghttp2_nv nv_of(Bytes name, Bytes value);
 
 /* Is the path of the form "/package.Service/Method"? */
 bool
-web_is_rpc_path(Bytes path)
+webstream_is_rpc_path(Bytes path)
 {
 	const uint8_t *slash = path.len < 2 ? NULL :
 		memchr(path.data + 1, '/', path.len - 1);
@@ -87,7 +87,7 @@ web_is_rpc_path(Bytes path)
 
 /* Keep a field for the handler. An empty name only creates stream->web. */
 void
-web_header(GrpcStream *stream, Bytes name, Bytes value)
+webstream_header(GrpcStream *stream, Bytes name, Bytes value)
 {
 	WebStream  *web = stream->web != NULL ? stream->web : web_create(stream);
 	HttpHead   *head = &web->head;
@@ -122,7 +122,7 @@ web_header(GrpcStream *stream, Bytes name, Bytes value)
  * stream.
  */
 void
-web_begin(GrpcStream *stream)
+webstream_begin(GrpcStream *stream)
 {
 	GrpcSession *session = stream->session;
 	WebStream  *web = stream->web;
@@ -141,16 +141,16 @@ web_begin(GrpcStream *stream)
 	}
 	stream->out.must_move = true;
 	web->has_no_body = bytes_equal_cstr(web->head.method, "HEAD");
-	web->carrier = (HttpCarrier) {&carrier_ops, &session->conn,
+	web->transport = (HttpTransport) {&transport_ops, &session->conn,
 		session->requests_mcx};
 	session->nwebs++;
-	web->exchange = session->http->create(&web->carrier, &web->head);
+	web->exchange = session->http->create(&web->transport, &web->head);
 	session->http->start(web->exchange);
 }
 
 /* Bytes of the body, for the handler or for `in`. */
 void
-web_data(GrpcStream *stream, Bytes data)
+webstream_data(GrpcStream *stream, Bytes data)
 {
 	WebStream  *web = stream->web;
 
@@ -166,13 +166,13 @@ web_data(GrpcStream *stream, Bytes data)
 		give(web, data);
 	else
 		buf_append(&web->in, data.data, data.len);
-	stream_note_held(stream);
-	if (stream_holds_too_much(stream->session))
+	grpcstream_note_held(stream);
+	if (grpcstream_holds_too_much(stream->session))
 		reset(stream, NGHTTP2_ENHANCE_YOUR_CALM);
 }
 
 void
-web_end(GrpcStream *stream)
+webstream_end(GrpcStream *stream)
 {
 	if (stream->web->exchange != NULL)
 		take_body(stream->web);
@@ -180,7 +180,7 @@ web_end(GrpcStream *stream)
 
 /* Fields may hold a token, so they are wiped. */
 void
-web_close(GrpcStream *stream)
+webstream_close(GrpcStream *stream)
 {
 	WebStream  *web = stream->web;
 
@@ -199,14 +199,14 @@ web_close(GrpcStream *stream)
 }
 
 void
-web_wake(GrpcStream *stream)
+webstream_wake(GrpcStream *stream)
 {
 	if (stream->web != NULL && stream->web->exchange != NULL)
-		wake(&stream->web->carrier);
+		wake(&stream->web->transport);
 }
 
 size_t
-web_held_bytes(const GrpcStream *stream)
+webstream_held_bytes(const GrpcStream *stream)
 {
 	const WebStream *web = stream->web;
 
@@ -222,7 +222,7 @@ web_held_bytes(const GrpcStream *stream)
  * stream is closed in here.
  */
 void
-web_run_turns(GrpcSession *session)
+webstream_run_turns(GrpcSession *session)
 {
 	GrpcStream *stream;
 
@@ -247,7 +247,7 @@ web_run_turns(GrpcSession *session)
 
 /* The server stops: handlers end the answers that would never end. */
 void
-web_stop_all(GrpcSession *session)
+webstream_stop_all(GrpcSession *session)
 {
 	GrpcStream *stream;
 
@@ -260,7 +260,7 @@ web_stop_all(GrpcSession *session)
 }
 
 int64_t
-web_next_timer_ms(const GrpcSession *session)
+webstream_next_timer_ms(const GrpcSession *session)
 {
 	int64_t		next_ms = INT64_MAX;
 	GrpcStream *stream;
@@ -290,7 +290,7 @@ web_next_timer_ms(const GrpcSession *session)
  * the others.
  */
 void
-web_on_timer(GrpcSession *session)
+webstream_on_timer(GrpcSession *session)
 {
 	GrpcStream *stream;
 
@@ -387,13 +387,13 @@ take_body(WebStream *web)
 			return;
 		give(web, buf_bytes(&web->in));
 		buf_free(&web->in);
-		stream_note_held(stream);
+		grpcstream_note_held(stream);
 	}
 	if (!stream->is_half_closed || web->has_told_end || web->is_answered)
 		return;
 	web->has_told_end = true;
 	http->end_of_body(web->exchange);
-	stream_note_held(stream);
+	grpcstream_note_held(stream);
 }
 
 /*
@@ -417,10 +417,10 @@ give(WebStream *web, Bytes data)
  * known.
  */
 static void
-respond(HttpCarrier *carrier, int status, const HttpField *fields,
+respond(HttpTransport *transport, int status, const HttpField *fields,
 		uint32_t nfields, int64_t body_bytes)
 {
-	WebStream  *web = (WebStream *) carrier;
+	WebStream  *web = (WebStream *) transport;
 	GrpcStream *stream = web->stream;
 	nghttp2_data_provider provider = {
 		.source.ptr = web,
@@ -443,54 +443,54 @@ respond(HttpCarrier *carrier, int status, const HttpField *fields,
 	if (body_bytes >= 0)
 		nv[n++] = nv_of(BYTES_LITERAL("content-length"),
 						bytes_from_cstr(length_text));
-	stream_submitted(stream, nghttp2_submit_response(stream->session->h2,
+	grpcstream_submitted(stream, nghttp2_submit_response(stream->session->h2,
 													 stream->id, nv, n,
 													 &provider));
 }
 
 static void
-write_body(HttpCarrier *carrier, Bytes data)
+write_body(HttpTransport *transport, Bytes data)
 {
-	WebStream  *web = (WebStream *) carrier;
+	WebStream  *web = (WebStream *) transport;
 
 	Assert(web->is_responded && !web->is_answered);
 	if (web->has_no_body || data.len == 0)
 		return;
 	outqueue_write(&web->stream->out, data);
-	overtake_rank(web->stream);
-	stream_check_outbox(web->stream->session);
-	stream_resume(web->stream);
+	priority_rank(web->stream);
+	grpcstream_check_outbox(web->stream->session);
+	grpcstream_resume(web->stream);
 }
 
 static void
-end_answer(HttpCarrier *carrier)
+end_response(HttpTransport *transport)
 {
-	WebStream  *web = (WebStream *) carrier;
+	WebStream  *web = (WebStream *) transport;
 
 	Assert(web->is_responded && !web->is_answered);
 	web->is_answered = true;
-	stream_resume(web->stream);
+	grpcstream_resume(web->stream);
 }
 
 static void
-abort_answer(HttpCarrier *carrier)
+abort_response(HttpTransport *transport)
 {
-	WebStream  *web = (WebStream *) carrier;
+	WebStream  *web = (WebStream *) transport;
 
 	web->is_answered = true;
 	reset(web->stream, NGHTTP2_INTERNAL_ERROR);
 }
 
 static size_t
-backlog(const HttpCarrier *carrier)
+backlog(const HttpTransport *transport)
 {
-	return outqueue_backlog(&((const WebStream *) carrier)->stream->out);
+	return outqueue_backlog(&((const WebStream *) transport)->stream->out);
 }
 
 static void
-wake(HttpCarrier *carrier)
+wake(HttpTransport *transport)
 {
-	WebStream  *web = (WebStream *) carrier;
+	WebStream  *web = (WebStream *) transport;
 
 	web->is_due = true;
 	web->stream->session->has_web_due = true;
@@ -508,7 +508,7 @@ read_out(nghttp2_session *h2, int32_t id, uint8_t *out, size_t size,
 
 	/* there is room: the handler may have waited for it */
 	if (is_empty && !web->is_answered)
-		wake(&web->carrier);
+		wake(&web->transport);
 	if (is_empty && web->is_answered)
 		*flags |= NGHTTP2_DATA_FLAG_EOF;
 	else if (n == 0)

@@ -22,18 +22,18 @@ exchange_add_field(HttpExchange *x, const char *name, Bytes value)
 
 /* The whole answer in one piece; content_type NULL means no such field. */
 void
-exchange_answer(HttpExchange *x, int status, const char *content_type,
+exchange_response(HttpExchange *x, int status, const char *content_type,
 				Bytes body)
 {
-	HttpCarrier *carrier = x->carrier;
+	HttpTransport *transport = x->transport;
 
 	Assert(!x->has_begun);
 	if (content_type != NULL)
 		exchange_add_field(x, "content-type", bytes_from_cstr(content_type));
 	x->has_begun = true;
-	carrier->ops->respond(carrier, status, x->fields, x->nfields,
+	transport->ops->respond(transport, status, x->fields, x->nfields,
 						  (int64_t) body.len);
-	carrier->ops->write(carrier, body);
+	transport->ops->write(transport, body);
 	exchange_end(x);
 }
 
@@ -43,7 +43,7 @@ exchange_begin(HttpExchange *x, int status, const char *content_type)
 	Assert(!x->has_begun);
 	exchange_add_field(x, "content-type", bytes_from_cstr(content_type));
 	x->has_begun = true;
-	x->carrier->ops->respond(x->carrier, status, x->fields, x->nfields, -1);
+	x->transport->ops->respond(x->transport, status, x->fields, x->nfields, -1);
 }
 
 void
@@ -51,14 +51,14 @@ exchange_begin_websocket(HttpExchange *x)
 {
 	Assert(!x->has_begun && x->head->is_websocket);
 	x->has_begun = true;
-	x->carrier->ops->respond(x->carrier, 101, NULL, 0, -1);
+	x->transport->ops->respond(x->transport, 101, NULL, 0, -1);
 }
 
 void
 exchange_write(HttpExchange *x, Bytes data)
 {
 	Assert(x->has_begun && !x->is_answered);
-	x->carrier->ops->write(x->carrier, data);
+	x->transport->ops->write(x->transport, data);
 }
 
 void
@@ -66,7 +66,7 @@ exchange_end(HttpExchange *x)
 {
 	Assert(x->has_begun && !x->is_answered);
 	x->is_answered = true;
-	x->carrier->ops->end(x->carrier);
+	x->transport->ops->end(x->transport);
 }
 
 /*
@@ -80,7 +80,7 @@ exchange_is_read(HttpExchange *x)
 		bytes_equal_cstr(x->head->method, "HEAD"))
 		return true;
 	exchange_add_field(x, "allow", BYTES_LITERAL("GET"));
-	exchange_answer(x, 405, CONTENT_TEXT, BYTES_LITERAL("Method Not Allowed\n"));
+	exchange_response(x, 405, CONTENT_TEXT, BYTES_LITERAL("Method Not Allowed\n"));
 	return false;
 }
 

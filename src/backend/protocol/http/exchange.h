@@ -2,7 +2,7 @@
  * exchange.h
  *	  One HTTP request and its answer, for the files of gateway/ that answer.
  *
- * An answer is given in one piece, with exchange_answer(); or in several, with
+ * An answer is given in one piece, with exchange_response(); or in several, with
  * exchange_begin(), exchange_write() as often as needed, and exchange_end().
  */
 #ifndef PROTOCOL_HTTP_EXCHANGE_H
@@ -27,7 +27,7 @@ typedef struct HealthRun HealthRun;
 struct HttpExchange
 {
 	MemContext *mcx;			/* of the exchange; its Request may live longer */
-	HttpCarrier *carrier;
+	HttpTransport *transport;
 	const HttpHead *head;
 	Bytes		path;			/* "/v3beta/" has become "/v3/" */
 	Bytes		query;			/* behind the '?' */
@@ -44,7 +44,7 @@ struct HttpExchange
 /* add a header field to the answer, before it begins; copies value, not name */
 extern void exchange_add_field(HttpExchange *x, const char *name, Bytes value);
 /* the whole answer; content_type NULL: no such field */
-extern void exchange_answer(HttpExchange *x, int status,
+extern void exchange_response(HttpExchange *x, int status,
 							const char *content_type, Bytes body);
 
 /* begin an answer whose length is not known */

@@ -103,7 +103,7 @@ static void wipe_and_free(Buf *buf);
  * body.
  */
 void
-call_start(HttpExchange *x, const RpcInfo *rpc)
+gateway_start(HttpExchange *x, const RpcInfo *rpc)
 {
 	GatewayCall *call = mcx_alloc0(x->mcx, sizeof(*call));
 
@@ -127,7 +127,7 @@ call_start(HttpExchange *x, const RpcInfo *rpc)
 
 /* Bytes that came while the request took no message must go first. */
 bool
-call_wants_body(const GatewayCall *call)
+gateway_wants_body(const GatewayCall *call)
 {
 	return call->rest.len == 0;
 }
@@ -137,7 +137,7 @@ call_wants_body(const GatewayCall *call)
  * returns.
  */
 void
-call_body(GatewayCall *call, Bytes data)
+gateway_body(GatewayCall *call, Bytes data)
 {
 	Cursor		input = cursor_make(data);
 
@@ -157,7 +157,7 @@ call_body(GatewayCall *call, Bytes data)
 
 /* The body is complete; for a WebSocket, the client has closed. */
 void
-call_end_of_body(GatewayCall *call)
+gateway_end_of_body(GatewayCall *call)
 {
 	bool		was_complete = call->body_is_complete;
 
@@ -178,12 +178,12 @@ call_end_of_body(GatewayCall *call)
  * the client.
  */
 void
-call_turn(GatewayCall *call)
+gateway_turn(GatewayCall *call)
 {
 	if (call->is_untellable)
 		refuse_call(call, ERR_INTERNAL, -1, NULL);
 	if (call->wants_room && call->req != NULL &&
-		call->x->carrier->ops->backlog(call->x->carrier) <
+		call->x->transport->ops->backlog(call->x->transport) <
 		REQUEST_BACKLOG_BYTES / 2)
 	{
 		call->wants_room = false;
@@ -194,7 +194,7 @@ call_turn(GatewayCall *call)
 }
 
 void
-call_stop(GatewayCall *call)
+gateway_stop(GatewayCall *call)
 {
 	bool		has_begun = call->body_is_complete || call->req != NULL;
 
@@ -205,26 +205,26 @@ call_stop(GatewayCall *call)
 }
 
 int64_t
-call_next_timer_ms(const GatewayCall *call)
+gateway_next_timer_ms(const GatewayCall *call)
 {
 	return call->deadline_ms == 0 ? -1 : call->deadline_ms;
 }
 
 void
-call_on_timer(GatewayCall *call, int64_t now_ms)
+gateway_on_timer(GatewayCall *call, int64_t now_ms)
 {
 	if (call->deadline_ms != 0 && now_ms >= call->deadline_ms)
 		refuse_call(call, ERR_DEADLINE_EXCEEDED, -1, NULL);
 }
 
 size_t
-call_held_bytes(const GatewayCall *call)
+gateway_held_bytes(const GatewayCall *call)
 {
 	return call->split.value.cap + call->rest.cap;
 }
 
 void
-call_destroy(GatewayCall *call)
+gateway_destroy(GatewayCall *call)
 {
 	cancel_request(call);
 	jsonsplit_free(&call->split);
@@ -238,13 +238,13 @@ call_destroy(GatewayCall *call)
 }
 
 void
-call_answer_error(HttpExchange *x, int http_status, int code, const char *text)
+gateway_answer_error(HttpExchange *x, int http_status, int code, const char *text)
 {
 	Buf			out;
 
 	buf_init(&out, x->mcx);
 	put_error(&out, code, text);
-	exchange_answer(x, http_status, CONTENT_JSON, buf_bytes(&out));
+	exchange_response(x, http_status, CONTENT_JSON, buf_bytes(&out));
 }
 
 /* ---- from HTTP to the request ---- */
@@ -319,12 +319,12 @@ ends_with_client(const GatewayCall *call)
 static void
 make_request(GatewayCall *call)
 {
-	HttpCarrier *carrier = call->x->carrier;
-	Request    *req = request_create(carrier->mcx, call->rpc, &request_ops,
+	HttpTransport *transport = call->x->transport;
+	Request    *req = request_create(transport->mcx, call->rpc, &request_ops,
 									 call);
 
 	Assert(call->req == NULL);
-	metadata_fill_request(&call->meta, carrier->conn->common_name, req);
+	metadata_fill_request(&call->meta, transport->conn->common_name, req);
 	req->protocol.deadline_ms = call->deadline_ms;
 	call->req = req;
 	(void) INJECTION_POINT("gateway-request-made");
@@ -438,7 +438,7 @@ value_to_wire(GatewayCall *call, Bytes value, Buf *wire)
 
 	/* room for all: a buffer that grows would leave unwiped copies behind */
 	buf_reserve(wire, value.len + 64);
-	if (!json_to_wire(call->rpc->request, value, wire, error, sizeof(error)))
+	if (!jsonin_to_wire(call->rpc->request, value, wire, error, sizeof(error)))
 	{
 		refuse_call(call, ERR_NONE, GRPC_INVALID_ARGUMENT, error);
 		return false;
@@ -524,7 +524,7 @@ stream_message(Request *req, Buf *message)
 
 	buf_init(&line, NULL);
 	buf_printf(&line, "{\"result\":");
-	if (json_from_wire(call->rpc->response, buf_bytes(message), &line))
+	if (jsonout_from_wire(call->rpc->response, buf_bytes(message), &line))
 	{
 		buf_append(&line, "}\n", 2);
 		if (!call->x->has_begun)
@@ -538,22 +538,22 @@ stream_message(Request *req, Buf *message)
 				   call->rpc->method);
 		/* the handler is running: refuse the call in the next turn */
 		call->is_untellable = true;
-		call->x->carrier->ops->wake(call->x->carrier);
+		call->x->transport->ops->wake(call->x->transport);
 	}
 	buf_free(&line);
 	message->len = 0;
 }
 
 /*
- * RequestOps.backlog.  If the answer stops the handler, call_turn() calls it
+ * RequestOps.backlog.  If the answer stops the handler, gateway_turn() calls it
  * again.
  */
 static size_t
 stream_backlog(const Request *req)
 {
 	GatewayCall *call = req->protocol.state;
-	HttpCarrier *carrier = call->x->carrier;
-	size_t		backlog = carrier->ops->backlog(carrier);
+	HttpTransport *transport = call->x->transport;
+	size_t		backlog = transport->ops->backlog(transport);
 
 	if (backlog >= REQUEST_BACKLOG_BYTES)
 		call->wants_room = true;
@@ -565,7 +565,7 @@ stream_ready(Request *req)
 {
 	GatewayCall *call = req->protocol.state;
 
-	call->x->carrier->ops->wake(call->x->carrier);
+	call->x->transport->ops->wake(call->x->transport);
 }
 
 static void
@@ -601,9 +601,9 @@ static void
 put_error(Buf *out, int code, const char *text)
 {
 	buf_printf(out, "{\"error\":");
-	json_put_string(out, bytes_from_cstr(text));
+	jsontext_put_string(out, bytes_from_cstr(text));
 	buf_printf(out, ",\"code\":%d,\"message\":", code);
-	json_put_string(out, bytes_from_cstr(text));
+	jsontext_put_string(out, bytes_from_cstr(text));
 	buf_put_u8(out, '}');
 }
 
@@ -612,9 +612,9 @@ put_stream_error(Buf *out, int http_status, int code, const char *text)
 {
 	buf_printf(out, "{\"error\":{\"grpc_code\":%d,\"http_code\":%d,\"message\":",
 			   code, http_status);
-	json_put_string(out, bytes_from_cstr(text));
+	jsontext_put_string(out, bytes_from_cstr(text));
 	buf_printf(out, ",\"http_status\":");
-	json_put_string(out, bytes_from_cstr(httptext_reason(http_status)));
+	jsontext_put_string(out, bytes_from_cstr(httptext_reason(http_status)));
 	buf_printf(out, ",\"code\":%d}}", code);
 }
 
@@ -626,7 +626,7 @@ answer_message(GatewayCall *call, Bytes message)
 
 	(void) INJECTION_POINT("gateway-before-answer");
 	buf_init(&out, NULL);
-	if (json_from_wire(call->rpc->response, message, &out))
+	if (jsonout_from_wire(call->rpc->response, message, &out))
 	{
 		add_field(call, "grpc-metadata-content-type",
 				  BYTES_LITERAL("application/grpc"));
@@ -662,7 +662,7 @@ answer(GatewayCall *call, int http_status, Bytes body)
 	HttpExchange *x = call->x;
 
 	if (!x->has_begun)
-		exchange_answer(x, http_status, CONTENT_JSON, body);
+		exchange_response(x, http_status, CONTENT_JSON, body);
 	else
 	{
 		exchange_write(x, body);

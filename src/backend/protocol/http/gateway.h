@@ -11,27 +11,27 @@
 #include "exchange.h"
 
 /* begin the call and set x->call; may answer the exchange at once */
-extern void call_start(HttpExchange *x, const RpcInfo *rpc);
+extern void gateway_start(HttpExchange *x, const RpcInfo *rpc);
 /* frees what is not in the memory of the exchange; cancels a running request */
-extern void call_destroy(GatewayCall *call);
+extern void gateway_destroy(GatewayCall *call);
 
-/* only if this is true may call_body() be called */
-extern bool call_wants_body(const GatewayCall *call);
-extern void call_body(GatewayCall *call, Bytes data);
-extern void call_end_of_body(GatewayCall *call);
+/* only if this is true may gateway_body() be called */
+extern bool gateway_wants_body(const GatewayCall *call);
+extern void gateway_body(GatewayCall *call, Bytes data);
+extern void gateway_end_of_body(GatewayCall *call);
 /* the client may have taken some of the answer, or the call asked for a turn */
-extern void call_turn(GatewayCall *call);
+extern void gateway_turn(GatewayCall *call);
 /* the server stops: end a call that would never end by itself */
-extern void call_stop(GatewayCall *call);
+extern void gateway_stop(GatewayCall *call);
 
 /* the client's deadline (CLOCK_MONOTONIC ms), -1: none */
-extern int64_t call_next_timer_ms(const GatewayCall *call);
-extern void call_on_timer(GatewayCall *call, int64_t now_ms);
+extern int64_t gateway_next_timer_ms(const GatewayCall *call);
+extern void gateway_on_timer(GatewayCall *call, int64_t now_ms);
 /* memory for parts of the body that are not yet passed to a request */
-extern size_t call_held_bytes(const GatewayCall *call);
+extern size_t gateway_held_bytes(const GatewayCall *call);
 
 /* answer with the JSON of an error, where there is no call: code is gRPC's */
-extern void call_answer_error(HttpExchange *x, int http_status, int code,
+extern void gateway_answer_error(HttpExchange *x, int http_status, int code,
 							  const char *text);
 
 #endif							/* PROTOCOL_HTTP_GATEWAY_H */

@@ -101,7 +101,7 @@ static void answer_health(HealthRun *run, const char *reason);
 static void answer_checks(HealthRun *run);
 
 bool
-health_is_path(Bytes path)
+healthz_is_path(Bytes path)
 {
 	HealthPage	page;
 	Bytes		check;
@@ -110,7 +110,7 @@ health_is_path(Bytes path)
 }
 
 void
-health_start(HttpExchange *x)
+healthz_start(HttpExchange *x)
 {
 	HealthRun  *run;
 	Bytes		only;
@@ -128,7 +128,7 @@ health_start(HttpExchange *x)
 }
 
 void
-health_destroy(HealthRun *run)
+healthz_destroy(HealthRun *run)
 {
 	Request    *req = run->req;
 
@@ -185,7 +185,7 @@ run_health(HealthRun *run)
 	while (exchange_query_next(x, "serializable", &at, &value))
 		is_local |= bytes_equal_cstr(value, "true");
 	if (reason == NULL && !is_local &&
-		atomic_load(&store_raft_status()->leader_id) == 0)
+		atomic_load(&raftstatus_get()->leader_id) == 0)
 		reason = "RAFT NO LEADER";
 	if (reason == NULL && is_local)
 	{
@@ -215,9 +215,9 @@ answer_health(HealthRun *run, const char *reason)
 	buf_init(&out, x->mcx);
 	buf_printf(&out, "{\"health\":\"%s\",\"reason\":",
 			   reason == NULL ? "true" : "false");
-	json_put_string(&out, bytes_from_cstr(reason == NULL ? "" : reason));
+	jsontext_put_string(&out, bytes_from_cstr(reason == NULL ? "" : reason));
 	buf_printf(&out, reason == NULL ? "}" : "}\n");
-	exchange_answer(x, reason == NULL ? 200 : 503,
+	exchange_response(x, reason == NULL ? 200 : 503,
 					reason == NULL ? CONTENT_JSON : CONTENT_TEXT,
 					buf_bytes(&out));
 }
@@ -231,7 +231,7 @@ answer_health(HealthRun *run, const char *reason)
 static void
 run_checks(HealthRun *run, Bytes only)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 
 	run->checks = wanted_checks(run, only);
 	if (run->checks & BIT(CHECK_DATA_CORRUPTION) &&
@@ -290,7 +290,7 @@ answer_checks(HealthRun *run)
 	if (!has_failed)
 		buf_printf(&out, "ok\n");
 	exchange_add_field(x, "x-content-type-options", BYTES_LITERAL("nosniff"));
-	exchange_answer(x, has_failed ? 503 : 200, CONTENT_TEXT, buf_bytes(&out));
+	exchange_response(x, has_failed ? 503 : 200, CONTENT_TEXT, buf_bytes(&out));
 }
 
 /* Does the query have exclude=NAME? */
@@ -325,7 +325,7 @@ has_alarm(AlarmType type)
 static const char *
 read_locally(HealthPage page)
 {
-	if (page != PAGE_LIVEZ && !atomic_load(&store_raft_status()->is_ready))
+	if (page != PAGE_LIVEZ && !atomic_load(&raftstatus_get()->is_ready))
 		return "the member waits for its cluster";
 	if (control_worker_is_stalled())
 		return "the raft worker makes no progress";
@@ -341,7 +341,7 @@ read_locally(HealthPage page)
 static void
 read_linearizably(HealthRun *run)
 {
-	Request    *req = request_create(run->x->carrier->mcx, &read_rpc,
+	Request    *req = request_create(run->x->transport->mcx, &read_rpc,
 									 &read_ops, run);
 
 	req->protocol.deadline_ms = clock_monotonic_ms() + READ_TIMEOUT_MS;

@@ -7,10 +7,10 @@
 
 #include "exchange.h"
 
-extern bool health_is_path(Bytes path);
+extern bool healthz_is_path(Bytes path);
 /* set x->health and answer, at once or when a linearizable read has succeeded */
-extern void health_start(HttpExchange *x);
+extern void healthz_start(HttpExchange *x);
 /* cancels a read that runs */
-extern void health_destroy(HealthRun *run);
+extern void healthz_destroy(HealthRun *run);
 
 #endif							/* PROTOCOL_HTTP_HEALTHZ_H */

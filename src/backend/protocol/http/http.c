@@ -55,7 +55,7 @@ typedef enum SessionPhase
 {
 	PHASE_HEAD,
 	PHASE_BODY,
-	PHASE_ANSWER,
+	PHASE_RESPONSE,
 	PHASE_WEBSOCKET,
 	PHASE_LINGER,
 	PHASE_OVER
@@ -63,7 +63,7 @@ typedef enum SessionPhase
 
 struct HttpSession
 {
-	HttpCarrier carrier;		/* first: callbacks come with its address */
+	HttpTransport transport;		/* first: callbacks come with its address */
 	HttpConn	conn;
 	const HttpHandlerOps *handler;
 	MemContext *mcx;
@@ -100,16 +100,16 @@ struct HttpSession
 	bool		head_has_begun;
 };
 
-static void respond(HttpCarrier *carrier, int status, const HttpField *fields,
+static void respond(HttpTransport *transport, int status, const HttpField *fields,
 					uint32_t nfields, int64_t body_bytes);
-static void write_body(HttpCarrier *carrier, Bytes data);
-static void end_answer(HttpCarrier *carrier);
-static void abort_answer(HttpCarrier *carrier);
-static size_t backlog(const HttpCarrier *carrier);
-static void wake(HttpCarrier *carrier);
+static void write_body(HttpTransport *transport, Bytes data);
+static void end_response(HttpTransport *transport);
+static void abort_response(HttpTransport *transport);
+static size_t backlog(const HttpTransport *transport);
+static void wake(HttpTransport *transport);
 
-static const HttpCarrierOps carrier_ops = {
-	respond, write_body, end_answer, abort_answer, backlog, wake
+static const HttpTransportOps transport_ops = {
+	respond, write_body, end_response, abort_response, backlog, wake
 };
 
 static void advance(HttpSession *session);
@@ -117,7 +117,7 @@ static bool advance_head(HttpSession *session);
 static void skip_empty_lines(HttpSession *session);
 static bool begin_request(HttpSession *session, Bytes head);
 static bool advance_body(HttpSession *session);
-static bool advance_answer(HttpSession *session);
+static bool advance_response(HttpSession *session);
 static bool advance_websocket(HttpSession *session);
 static bool take_messages(HttpSession *session);
 static void end_exchange(HttpSession *session);
@@ -130,7 +130,7 @@ static Bytes unread(const HttpSession *session);
 static bool rest_of_body_is_small(const HttpSession *session);
 static int64_t phase_limit_ms(const HttpSession *session);
 static bool is_held(const HttpSession *session);
-static HttpSession *session_of(HttpCarrier *carrier);
+static HttpSession *session_of(HttpTransport *transport);
 
 /* Could these first bytes of a connection begin an HTTP/1.1 request? */
 bool
@@ -161,7 +161,7 @@ http_session_create(MemContext *mcx, const HttpConn *conn,
 	session->handler = handler;
 	session->conn = *conn;
 	session->conn.common_name = mcx_bytes_dup(own, conn->common_name);
-	session->carrier = (HttpCarrier) {&carrier_ops, &session->conn, mcx};
+	session->transport = (HttpTransport) {&transport_ops, &session->conn, mcx};
 	session->head_mcx = mcx_create(own, "http head");
 	buf_init(&session->in, NULL);
 	outqueue_init(&session->out, &session->outbox);
@@ -334,8 +334,8 @@ advance(HttpSession *session)
 			case PHASE_BODY:
 				moves = advance_body(session);
 				break;
-			case PHASE_ANSWER:
-				moves = advance_answer(session);
+			case PHASE_RESPONSE:
+				moves = advance_response(session);
 				break;
 			case PHASE_WEBSOCKET:
 				moves = advance_websocket(session);
@@ -421,7 +421,7 @@ begin_request(HttpSession *session, Bytes head)
 	session->closes = session->head.wants_close || session->is_stopping ||
 		session->conn.refuse_with != ERR_NONE;
 	enter(session, PHASE_BODY);
-	session->exchange = session->handler->create(&session->carrier,
+	session->exchange = session->handler->create(&session->transport,
 												 &session->head.head);
 	session->handler->start(session->exchange);
 	/*
@@ -478,7 +478,7 @@ advance_body(HttpSession *session)
 	}
 	if (session->body.state != HTTPBODY_END)
 		return piece.len > 0;
-	enter(session, PHASE_ANSWER);
+	enter(session, PHASE_RESPONSE);
 	session->handler->end_of_body(session->exchange);
 	return true;
 }
@@ -488,7 +488,7 @@ advance_body(HttpSession *session)
  * connection.  Returns false if the session must wait.
  */
 static bool
-advance_answer(HttpSession *session)
+advance_response(HttpSession *session)
 {
 	if (!session->is_answered)
 		return false;
@@ -717,9 +717,9 @@ is_held(const HttpSession *session)
 /* ---- the answer: what the handler calls ---- */
 
 static HttpSession *
-session_of(HttpCarrier *carrier)
+session_of(HttpTransport *transport)
 {
-	return (HttpSession *) carrier;
+	return (HttpSession *) transport;
 }
 
 /*
@@ -727,10 +727,10 @@ session_of(HttpCarrier *carrier)
  * length is not known.  Status 101 turns the connection into a WebSocket.
  */
 static void
-respond(HttpCarrier *carrier, int status, const HttpField *fields,
+respond(HttpTransport *transport, int status, const HttpField *fields,
 		uint32_t nfields, int64_t body_bytes)
 {
-	HttpSession *session = session_of(carrier);
+	HttpSession *session = session_of(transport);
 	Buf			head;
 
 	Assert(!session->is_responded);
@@ -776,9 +776,9 @@ respond(HttpCarrier *carrier, int status, const HttpField *fields,
 
 /* Queue a piece of the body: plain, as a chunk, or as a WebSocket message. */
 static void
-write_body(HttpCarrier *carrier, Bytes data)
+write_body(HttpTransport *transport, Bytes data)
 {
-	HttpSession *session = session_of(carrier);
+	HttpSession *session = session_of(transport);
 	char		size[24];
 
 	Assert(session->is_responded && !session->is_answered);
@@ -803,9 +803,9 @@ write_body(HttpCarrier *carrier, Bytes data)
 }
 
 static void
-end_answer(HttpCarrier *carrier)
+end_response(HttpTransport *transport)
 {
-	HttpSession *session = session_of(carrier);
+	HttpSession *session = session_of(transport);
 
 	Assert(session->is_responded && !session->is_answered);
 	if (session->is_chunked)
@@ -815,9 +815,9 @@ end_answer(HttpCarrier *carrier)
 
 /* Without its last chunk the client can see that the answer is incomplete. */
 static void
-abort_answer(HttpCarrier *carrier)
+abort_response(HttpTransport *transport)
 {
-	HttpSession *session = session_of(carrier);
+	HttpSession *session = session_of(transport);
 
 	session->is_aborted = true;
 	session->is_answered = true;
@@ -825,9 +825,9 @@ abort_answer(HttpCarrier *carrier)
 }
 
 static size_t
-backlog(const HttpCarrier *carrier)
+backlog(const HttpTransport *transport)
 {
-	return outqueue_backlog(&((const HttpSession *) carrier)->out);
+	return outqueue_backlog(&((const HttpSession *) transport)->out);
 }
 
 /*
@@ -835,6 +835,6 @@ backlog(const HttpCarrier *carrier)
  * event, and that calls the handler.
  */
 static void
-wake(HttpCarrier *carrier)
+wake(HttpTransport *transport)
 {
 }

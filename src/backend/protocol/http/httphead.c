@@ -41,8 +41,8 @@ static int	on_field(http_parser *parser, const char *at, size_t len);
 static int	on_value(http_parser *parser, const char *at, size_t len);
 static int	on_complete(http_parser *parser);
 static int	refuse_head(HeadParse *parse, int status, const char *why);
-static bool has_sound_lines(Bytes data, HeadParse *parse);
-static bool is_sound_line(Bytes line);
+static bool has_valid_lines(Bytes data, HeadParse *parse);
+static bool is_valid_line(Bytes line);
 static bool check_version(HeadParse *parse, const http_parser *parser);
 static bool check_target(HeadParse *parse);
 static bool take_fields(HeadParse *parse);
@@ -81,7 +81,7 @@ httphead_parse(Bytes data, MemContext *mcx, HttpHead1 *head, const char **why)
 	parse->mcx = mcx;
 	http_parser_init(&parser, HTTP_REQUEST);
 	parser.data = parse;
-	if (has_sound_lines(data, parse))
+	if (has_valid_lines(data, parse))
 	{
 		http_parser_execute(&parser, &settings, (const char *) data.data,
 							data.len);
@@ -194,7 +194,7 @@ refuse_head(HeadParse *parse, int status, const char *why)
 
 /* Do all lines end in CR LF, without control characters or folding? */
 static bool
-has_sound_lines(Bytes data, HeadParse *parse)
+has_valid_lines(Bytes data, HeadParse *parse)
 {
 	size_t		at = 0;
 	bool		is_first = true;
@@ -208,7 +208,7 @@ has_sound_lines(Bytes data, HeadParse *parse)
 			return refuse_head(parse, 400, "malformed line") == 0;
 		line = bytes_make(data.data + at, (size_t) (end - data.data) - at - 1);
 		/* a line that begins with a blank would continue the line before */
-		if (!is_sound_line(line) ||
+		if (!is_valid_line(line) ||
 			(line.len > 0 && (line.data[0] == ' ' || line.data[0] == '\t')))
 			return refuse_head(parse, 400, "malformed line") == 0;
 		is_first = false;
@@ -218,7 +218,7 @@ has_sound_lines(Bytes data, HeadParse *parse)
 }
 
 static bool
-is_sound_line(Bytes line)
+is_valid_line(Bytes line)
 {
 	for (size_t i = 0; i < line.len; i++)
 		if ((line.data[i] < 0x20 && line.data[i] != '\t') ||

@@ -18,14 +18,14 @@
 #include "lib/buf.h"
 #include "lib/bytes.h"
 
-/* Set up jansson, once in a process.  json_to_wire() calls this itself. */
-extern void json_init(void);
+/* Set up jansson, once in a process.  jsonin_to_wire() calls this itself. */
+extern void jsonin_init(void);
 
 /*
  * Append the message that text describes, an object, to wire.  False and one
  * line in error if it does not; wire then holds part of it.
  */
-extern bool json_to_wire(const ProtobufCMessageDescriptor *type, Bytes text,
+extern bool jsonin_to_wire(const ProtobufCMessageDescriptor *type, Bytes text,
 						 Buf *wire, char *error, size_t error_size);
 
 /*
@@ -33,7 +33,7 @@ extern bool json_to_wire(const ProtobufCMessageDescriptor *type, Bytes text,
  * the order of their numbers, defaults left out.  False if wire is not such a
  * message; out then holds part of it.
  */
-extern bool json_from_wire(const ProtobufCMessageDescriptor *type, Bytes wire,
+extern bool jsonout_from_wire(const ProtobufCMessageDescriptor *type, Bytes wire,
 						   Buf *out);
 
 #endif							/* PROTOCOL_HTTP_JSON_H */

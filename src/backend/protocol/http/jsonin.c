@@ -86,7 +86,7 @@ static bool decode_base64(const char *text, size_t len, Buf *out);
 
 /* Done at the first use, because it costs the process a private page. */
 void
-json_init(void)
+jsonin_init(void)
 {
 	static bool is_done;
 	uint32_t	seed;
@@ -105,7 +105,7 @@ json_init(void)
 }
 
 bool
-json_to_wire(const ProtobufCMessageDescriptor *type, Bytes text, Buf *wire,
+jsonin_to_wire(const ProtobufCMessageDescriptor *type, Bytes text, Buf *wire,
 			 char *error, size_t error_size)
 {
 	JsonIn		in = {error, error_size, wire};
@@ -113,7 +113,7 @@ json_to_wire(const ProtobufCMessageDescriptor *type, Bytes text, Buf *wire,
 	json_t	   *root;
 	bool		ok;
 
-	json_init();
+	jsonin_init();
 	root = json_loadb((const char *) text.data, text.len,
 					  JSON_REJECT_DUPLICATES, &why);
 	if (root == NULL)

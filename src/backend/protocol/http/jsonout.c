@@ -61,7 +61,7 @@ static void put_base64(Buf *out, Bytes bytes);
 static bool expects_bytes(const ProtobufCFieldDescriptor *field);
 
 bool
-json_from_wire(const ProtobufCMessageDescriptor *type, Bytes wire, Buf *out)
+jsonout_from_wire(const ProtobufCMessageDescriptor *type, Bytes wire, Buf *out)
 {
 	return put_message(type, wire, 1, out);
 }
@@ -100,7 +100,7 @@ put_message(const ProtobufCMessageDescriptor *type, Bytes wire, unsigned depth,
 		}
 		buf_put_u8(out, (uint8_t) separator);
 		separator = ',';
-		json_put_string(out, bytes_from_cstr(field->name));
+		jsontext_put_string(out, bytes_from_cstr(field->name));
 		buf_put_u8(out, ':');
 		if (!(is_repeated ? put_array(field, &places[i], end, depth, out) :
 			  put_value(field, &value, depth, out)))
@@ -260,7 +260,7 @@ put_value(const ProtobufCFieldDescriptor *field, const WireField *value,
 			put_base64(out, value->bytes);
 			return true;
 		case PROTOBUF_C_TYPE_STRING:
-			json_put_string(out, value->bytes);
+			jsontext_put_string(out, value->bytes);
 			return true;
 		case PROTOBUF_C_TYPE_BOOL:
 			buf_printf(out, "%s", value->number != 0 ? "true" : "false");
@@ -294,7 +294,7 @@ put_enum(const ProtobufCEnumDescriptor *type, int value, Buf *out)
 		protobuf_c_enum_descriptor_get_value(type, value);
 
 	if (named != NULL)
-		json_put_string(out, bytes_from_cstr(named->name));
+		jsontext_put_string(out, bytes_from_cstr(named->name));
 	else
 		buf_printf(out, "%d", value);
 }

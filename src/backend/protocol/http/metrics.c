@@ -68,19 +68,19 @@ GAUGE_GET(get_applied, s->v->applied_index)
 GAUGE_GET(get_quota, guc_effective_quota())
 GAUGE_GET(get_tables_bytes, atomic_load(&s->status->db_size_bytes))
 GAUGE_GET(get_bytes_in_use, store_bytes_in_use(s->v))
-GAUGE_GET(get_claimed, meter_store_claimed(s->v))
+GAUGE_GET(get_claimed, prefixusage_store_claimed(s->v))
 GAUGE_GET(get_disk, atomic_load(&s->status->usage.disk_bytes))
 GAUGE_GET(get_disk_free, atomic_load(&s->status->usage.disk_free_bytes))
 GAUGE_GET(get_store_limit, atomic_load(&s->status->store_data_limit_bytes))
 GAUGE_GET(get_store_used, atomic_load(&store_status()->used_bytes))
 GAUGE_GET(get_store_retired, atomic_load(&store_status()->retired_bytes))
-GAUGE_GET(get_store_answers, atomic_load(&s->status->store_answer_bytes))
+GAUGE_GET(get_store_responses, atomic_load(&s->status->store_response_bytes))
 GAUGE_GET(get_store_full, atomic_load(&s->status->store_is_full))
 GAUGE_GET(get_revision, s->v->kv_revision)
 GAUGE_GET(get_compacted, s->v->compacted_revision)
 GAUGE_GET(get_auth_revision, s->v->auth_revision)
 GAUGE_GET(get_keys, s->v->keys.nitems)
-GAUGE_GET(get_live_keys, cowtree_living(&s->v->keys))
+GAUGE_GET(get_live_keys, cowtree_live(&s->v->keys))
 GAUGE_GET(get_auth_enabled, s->v->auth_enabled)
 GAUGE_GET(get_users, s->v->users.nitems)
 GAUGE_GET(get_roles, s->v->roles.nitems)
@@ -143,7 +143,7 @@ static const Gauge gauges[] = {
 	{"etcd_debugging_mvcc_keys_total", "Keys, without those that were deleted.", get_live_keys},
 	{"claviger_store_used_bytes", "Bytes of shared memory that hold keys, trees, users and roles, and what waits for readers.", get_store_used},
 	{"claviger_store_retired_bytes", "Bytes of it that nobody can reach any more, but readers that began earlier.", get_store_retired},
-	{"claviger_store_answer_bytes", "Bytes of it in answers that their backends have not taken.", get_store_answers},
+	{"claviger_store_answer_bytes", "Bytes of it in answers that their backends have not taken.", get_store_responses},
 	{"claviger_store_data_limit_bytes", "Used bytes, without retired ones and answers, at which this member refuses writes.", get_store_limit},
 	{"claviger_store_full", "1 while this member refuses writes for lack of memory.", get_store_full},
 	{"claviger_store_keys", "Keys in the index; deleted ones until they are compacted.", get_keys},
@@ -179,7 +179,7 @@ static void put_rpc_handled(Buf *out);
 void
 metrics_write(Buf *out)
 {
-	Sight		s = {.v = store_pin(), .status = store_raft_status()};
+	Sight		s = {.v = store_pin(), .status = raftstatus_get()};
 
 	look(&s);
 	put_gauges(out, &s);

@@ -16,7 +16,7 @@ static void put(Buf *out, const char *name, const char *type, const char *help, 
 void
 metrics_write_archive(Buf *out)
 {
-	const ArchiveStatus *status = &store_raft_status()->archive;
+	const ArchiveStatus *status = &raftstatus_get()->archive;
 	int64_t		since_ms = status->pending_since_ms;
 
 	if (status->timeline == 0)

@@ -21,7 +21,7 @@ metrics_write_certificates(Buf *out)
 {
 	static Validity validity LARGE_VARIABLE;
 
-	validity_read(&validity);
+	expiry_read(&validity);
 	if (validity.n == 0)
 		return;
 	put_certificates(out, &validity);

@@ -33,7 +33,7 @@ static void put_traffic(Buf *out, const RaftStatus *status, const TrafficCounter
 void
 metrics_write_peers(Buf *out)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	const PeerStatus *peers = &status->peers;
 
 	put_value(out, "claviger_peer_failed_handshakes_total", "counter",

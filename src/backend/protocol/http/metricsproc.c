@@ -24,7 +24,7 @@ static void put_number(Buf *out, const char *name, const char *help,
 void
 metrics_write_process(Buf *out)
 {
-	const ProcessUsage *usage = &store_raft_status()->usage;
+	const ProcessUsage *usage = &raftstatus_get()->usage;
 	int64_t		boot_ms = clock_realtime_ms() - clock_ms(CLOCK_BOOTTIME);
 	uint64_t	nfds = atomic_load(&usage->open_fds);
 	uint64_t	max_fds = atomic_load(&usage->max_fds);

@@ -55,7 +55,7 @@ static const struct
 #undef ROUTE
 };
 
-static HttpExchange *route_create(HttpCarrier *carrier,
+static HttpExchange *route_create(HttpTransport *transport,
 								  const HttpHead *head);
 static void route_start(HttpExchange *x);
 static void route_body(HttpExchange *x, Bytes data);
@@ -104,13 +104,13 @@ static Bytes host_name(Bytes host);
 /* ---- what the carrier calls ---- */
 
 static HttpExchange *
-route_create(HttpCarrier *carrier, const HttpHead *head)
+route_create(HttpTransport *transport, const HttpHead *head)
 {
-	MemContext *mcx = mcx_create(carrier->mcx, "http exchange");
+	MemContext *mcx = mcx_create(transport->mcx, "http exchange");
 	HttpExchange *x = mcx_alloc0(mcx, sizeof(*x));
 
 	x->mcx = mcx;
-	x->carrier = carrier;
+	x->transport = transport;
 	x->head = head;
 	return x;
 }
@@ -122,7 +122,7 @@ route_create(HttpCarrier *carrier, const HttpHead *head)
 static void
 route_start(HttpExchange *x)
 {
-	ErrCode		refuse_with = x->carrier->conn->refuse_with;
+	ErrCode		refuse_with = x->transport->conn->refuse_with;
 
 	counter_add(COUNTER_HTTP_REQUESTS, 1);
 	split_target(x);
@@ -130,11 +130,11 @@ route_start(HttpExchange *x)
 		return;
 	add_cors_fields(x);
 	if (refuse_with != ERR_NONE)
-		call_answer_error(x, err_info(refuse_with)->http_status,
+		gateway_answer_error(x, err_info(refuse_with)->http_status,
 						  err_info(refuse_with)->grpc_code,
 						  err_info(refuse_with)->text);
 	else if (bytes_equal_cstr(x->head->method, "OPTIONS"))
-		exchange_answer(x, 200, NULL, BYTES_EMPTY);
+		exchange_response(x, 200, NULL, BYTES_EMPTY);
 	else
 		route(x);
 }
@@ -143,62 +143,62 @@ static void
 route_body(HttpExchange *x, Bytes data)
 {
 	if (x->call != NULL && !x->is_answered)
-		call_body(x->call, data);
+		gateway_body(x->call, data);
 }
 
 static void
 route_end_of_body(HttpExchange *x)
 {
 	if (x->call != NULL && !x->is_answered)
-		call_end_of_body(x->call);
+		gateway_end_of_body(x->call);
 }
 
 static bool
 route_wants_body(const HttpExchange *x)
 {
-	return x->call == NULL || x->is_answered || call_wants_body(x->call);
+	return x->call == NULL || x->is_answered || gateway_wants_body(x->call);
 }
 
 static void
 route_turn(HttpExchange *x)
 {
 	if (x->call != NULL && !x->is_answered)
-		call_turn(x->call);
+		gateway_turn(x->call);
 }
 
 static void
 route_stop(HttpExchange *x)
 {
 	if (x->call != NULL && !x->is_answered)
-		call_stop(x->call);
+		gateway_stop(x->call);
 }
 
 static int64_t
 route_next_timer_ms(const HttpExchange *x)
 {
-	return x->call == NULL ? -1 : call_next_timer_ms(x->call);
+	return x->call == NULL ? -1 : gateway_next_timer_ms(x->call);
 }
 
 static void
 route_on_timer(HttpExchange *x, int64_t now_ms)
 {
 	if (x->call != NULL && !x->is_answered)
-		call_on_timer(x->call, now_ms);
+		gateway_on_timer(x->call, now_ms);
 }
 
 static size_t
 route_held_bytes(const HttpExchange *x)
 {
-	return x->call == NULL ? 0 : call_held_bytes(x->call);
+	return x->call == NULL ? 0 : gateway_held_bytes(x->call);
 }
 
 static void
 route_destroy(HttpExchange *x)
 {
 	if (x->call != NULL)
-		call_destroy(x->call);
+		gateway_destroy(x->call);
 	if (x->health != NULL)
-		health_destroy(x->health);
+		healthz_destroy(x->health);
 	mcx_destroy(x->mcx);
 }
 
@@ -236,9 +236,9 @@ check_host(HttpExchange *x)
 		"claviger: this Host is not in host_whitelist; a web page may be trying "
 		"to reach the server under a name of its own (DNS rebinding)\n";
 
-	if (is_allowed_host(x->carrier->conn, host_name(x->head->host)))
+	if (is_allowed_host(x->transport->conn, host_name(x->head->host)))
 		return true;
-	exchange_answer(x, 421, CONTENT_TEXT, BYTES_LITERAL(text));
+	exchange_response(x, 421, CONTENT_TEXT, BYTES_LITERAL(text));
 	return false;
 }
 
@@ -317,7 +317,7 @@ add_cors_fields(HttpExchange *x)
 static bool
 is_of_foreign_page(const HttpExchange *x)
 {
-	const HttpConn *conn = x->carrier->conn;
+	const HttpConn *conn = x->transport->conn;
 	const char *scheme = conn->is_tls ? "https://" : "http://";
 	Bytes		origin = find_field(x->head, "origin");
 	size_t		n = strlen(scheme);
@@ -335,11 +335,11 @@ is_of_foreign_page(const HttpExchange *x)
 static void
 route(HttpExchange *x)
 {
-	if (health_is_path(x->path))
-		health_start(x);
+	if (healthz_is_path(x->path))
+		healthz_start(x);
 	else if (bytes_equal_cstr(x->path, "/metrics"))
 		answer_metrics(x);
-	else if (x->carrier->conn->is_for_metrics)
+	else if (x->transport->conn->is_for_metrics)
 		answer_not_found(x);
 	else if (bytes_equal_cstr(x->path, "/debug/vars"))
 		answer_written(x, VARS_CONTENT, vars_write);
@@ -358,23 +358,23 @@ route_call(HttpExchange *x)
 	const RpcInfo *rpc = find_route(x->path);
 
 	if (rpc == NULL)
-		call_answer_error(x, 404, 5, "Not Found");
+		gateway_answer_error(x, 404, 5, "Not Found");
 	else if (!bytes_equal_cstr(x->head->method, "POST") &&
 			 !x->head->is_websocket)
 	{
 		exchange_add_field(x, "allow", BYTES_LITERAL("POST"));
-		call_answer_error(x, 405, GRPC_UNIMPLEMENTED, "Method Not Allowed");
+		gateway_answer_error(x, 405, GRPC_UNIMPLEMENTED, "Method Not Allowed");
 	}
 	else if (is_of_foreign_page(x))
-		call_answer_error(x, 403, GRPC_PERMISSION_DENIED,
-						  x->carrier->conn->has_certificate ?
+		gateway_answer_error(x, 403, GRPC_PERMISSION_DENIED,
+						  x->transport->conn->has_certificate ?
 						  "claviger: a page of another origin may not use the "
 						  "client certificate; if it shall, name its origin in "
 						  "cors" :
 						  "claviger: a page of an origin that cors does not "
 						  "name may not use the API");
 	else
-		call_start(x, rpc);
+		gateway_start(x, rpc);
 }
 
 /* NULL: no RPC has this path */
@@ -394,9 +394,9 @@ find_route(Bytes path)
 static void
 answer_metrics(HttpExchange *x)
 {
-	if (x->carrier->conn->is_for_metrics &&
-		!atomic_load(&store_raft_status()->is_ready))
-		exchange_answer(x, 503, CONTENT_TEXT,
+	if (x->transport->conn->is_for_metrics &&
+		!atomic_load(&raftstatus_get()->is_ready))
+		exchange_response(x, 503, CONTENT_TEXT,
 						BYTES_LITERAL("the member waits for its cluster\n"));
 	else
 		answer_written(x, METRICS_CONTENT, metrics_write);
@@ -410,7 +410,7 @@ answer_version(HttpExchange *x)
 		ETCD_CLUSTER_VERSION "\",\"storage\":\"" ETCD_CLUSTER_VERSION "\"}";
 
 	if (exchange_is_read(x))
-		exchange_answer(x, 200, CONTENT_JSON, BYTES_LITERAL(text));
+		exchange_response(x, 200, CONTENT_JSON, BYTES_LITERAL(text));
 }
 
 /* Answer with the text that write() appends to its buffer. */
@@ -424,7 +424,7 @@ answer_written(HttpExchange *x, const char *content_type,
 		return;
 	buf_init(&out, NULL);
 	write(&out);
-	exchange_answer(x, 200, content_type, buf_bytes(&out));
+	exchange_response(x, 200, content_type, buf_bytes(&out));
 	buf_free(&out);
 }
 
@@ -432,7 +432,7 @@ static void
 answer_not_found(HttpExchange *x)
 {
 	exchange_add_field(x, "x-content-type-options", BYTES_LITERAL("nosniff"));
-	exchange_answer(x, 404, CONTENT_TEXT, BYTES_LITERAL("404 page not found\n"));
+	exchange_response(x, 404, CONTENT_TEXT, BYTES_LITERAL("404 page not found\n"));
 }
 
 /* ---- small things ---- */

@@ -18,7 +18,7 @@ static void put_raft_status(Buf *out);
 void
 vars_write(Buf *out)
 {
-	uint64_t	max_fds = atomic_load(&store_raft_status()->usage.max_fds);
+	uint64_t	max_fds = atomic_load(&raftstatus_get()->usage.max_fds);
 
 	buf_printf(out, "{\n");
 	if (max_fds > 0)
@@ -32,7 +32,7 @@ vars_write(Buf *out)
 static void
 put_raft_status(Buf *out)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	uint64_t	member = atomic_load(&status->member_id);
 	uint64_t	leader = atomic_load(&status->leader_id);
 	uint64_t	applied = store_pin()->applied_index;

@@ -57,7 +57,7 @@ archiver_start(const PersistMeta *meta)
 {
 	if (guc_archive_directory[0] == '\0')
 		return;
-	status = &store_raft_status()->archive;
+	status = &raftstatus_get()->archive;
 	/* copies, because a reload may replace the strings of settings */
 	if (asprintf(&spool_dir, "%s/" SPOOL_DIR, guc_data_dir) < 0 ||
 		(archive_dir = strdup(guc_archive_directory)) == NULL)

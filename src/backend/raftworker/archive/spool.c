@@ -90,7 +90,7 @@ spool_open(const char *dir, const ArchiveHeader *header)
 		elog_fatal("could not read directory \"%s\": %s", dir, strerror(rc));
 	spool.dir = dir;
 	spool.header = *header;
-	spool.status = &store_raft_status()->archive;
+	spool.status = &raftstatus_get()->archive;
 	spool.max_bytes = (uint64_t) guc_archive_max_pending_bytes;
 	spool.max_file_bytes = size_min((size_t) guc_raft_log_segment_bytes, spool.max_bytes / 4);
 	spool.timeout_ms = guc_archive_timeout;
@@ -143,7 +143,7 @@ spool_add(const LogEntry *entry, const ApplyResult *result)
 	archive_put_record(spool.header.timeline, &(ArchiveRecord) {
 		.entry = *entry,
 		.time_ms = clock_realtime_ms(),
-		.is_refused = result->error != ERR_NONE && result->error != ERR_ANSWER_DROPPED,
+		.is_refused = result->error != ERR_NONE && result->error != ERR_RESPONSE_DROPPED,
 		.revision = store_draft()->kv_revision,
 		.auth_revision = store_draft()->auth_revision,
 	}, &spool.batch);
@@ -159,7 +159,7 @@ spool_end_batch(void)
 	if (likely(spool.batch.len == 0))
 		return;
 	/* The tables wait for the spool, so a stall here counts as theirs. */
-	atomic_fetch_add(&store_raft_status()->table_waits, 1);
+	atomic_fetch_add(&raftstatus_get()->table_waits, 1);
 	if (!has_room())
 		lose_batch("archive_max_pending_bytes is reached");
 	else if ((rc = write_batch()) != 0)
@@ -173,7 +173,7 @@ spool_end_batch(void)
 		elog_write(LOG_LEVEL_WARNING, NULL, SPOOL_GAP_HINT, "entries are kept for the archive "
 				   "again from index %" PRIu64, spool.header.first_index);
 	}
-	atomic_fetch_add(&store_raft_status()->table_waits, 1);
+	atomic_fetch_add(&raftstatus_get()->table_waits, 1);
 	spool.batch.len = 0;
 }
 

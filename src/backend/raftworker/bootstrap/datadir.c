@@ -52,7 +52,7 @@ static void check_contents(const char *data_dir);
  * failure is FATAL.
  */
 bool
-raft_create_data_dir(const char *data_dir)
+datadir_create(const char *data_dir)
 {
 	char		path[PATH_MAX];
 
@@ -75,7 +75,7 @@ raft_create_data_dir(const char *data_dir)
  * system refuses access by itself.
  */
 void
-raft_check_data_dir_owner(const char *data_dir)
+datadir_check_owner(const char *data_dir)
 {
 	char		path[PATH_MAX];
 	struct stat st;
@@ -108,14 +108,14 @@ raft_check_data_dir_owner(const char *data_dir)
  * another server has the lock.
  */
 void
-raft_lock_data_dir(const char *data_dir)
+datadir_lock(const char *data_dir)
 {
 	char		path[PATH_MAX];
 	char		text[32] = "";
 	pid_t		holder;
 	int			n;
 
-	raft_check_data_dir_owner(data_dir);
+	datadir_check_owner(data_dir);
 	datadir_path(path, data_dir, LOCK_FILE);
 	lock_fd = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
 	if (lock_fd < 0)
@@ -141,7 +141,7 @@ raft_lock_data_dir(const char *data_dir)
  * neither used nor initialised.
  */
 bool
-raft_data_dir_is_initialised(const char *data_dir)
+datadir_is_initialised(const char *data_dir)
 {
 	check_makers(data_dir);
 	if (datadir_has(data_dir, MARKER_FILE))
@@ -160,7 +160,7 @@ raft_data_dir_is_initialised(const char *data_dir)
 }
 
 bool
-raft_data_dir_ignores(const char *name)
+datadir_ignores(const char *name)
 {
 	return name[0] == '.' || strcmp(name, "lost+found") == 0;
 }
@@ -233,7 +233,7 @@ datadir_clear(const char *path, const char *kept)
 	{
 		if ((kept == NULL || strcmp(e->d_name, kept) != 0) &&
 			unlinkat(dirfd(dir), e->d_name, 0) != 0 &&
-			!raft_data_dir_ignores(e->d_name))
+			!datadir_ignores(e->d_name))
 			rc = errno;
 	}
 	closedir(dir);
@@ -304,7 +304,7 @@ check_makers(const char *data_dir)
 		return;
 	while ((e = readdir(dir)) != NULL)
 	{
-		if (!raft_data_dir_ignores(e->d_name) &&
+		if (!datadir_ignores(e->d_name) &&
 			foreign_entry(data_dir, e->d_name, &owner))
 			elog_fatal_hint("Other users can write into the directory, and may "
 							"have prepared it.", "If the data is the server's, "
@@ -340,7 +340,7 @@ close_to_others(const char *data_dir)
 static bool
 is_expected(const char *name)
 {
-	return raft_data_dir_ignores(name) ||
+	return datadir_ignores(name) ||
 		strncmp(name, "claviger.", strlen("claviger.")) == 0 ||
 		strncmp(name, "claviger_", strlen("claviger_")) == 0 ||
 		strcmp(name, "tls") == 0;

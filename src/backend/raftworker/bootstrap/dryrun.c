@@ -22,7 +22,7 @@
 
 typedef struct Replay
 {
-	Rehearsal  *rehearsal;
+	DryRun  *rehearsal;
 	RaftNode   *node;
 	ApplyState *apply;
 	MemContext *scratch;
@@ -34,7 +34,7 @@ static bool is_decodable(const LogEntry *entry, MemContext *scratch);
 static void start_engine(const char *log_dir, const Replay *replay);
 
 void
-rehearsal_load_tables(const char *data_dir, Rehearsal *rehearsal)
+dryrun_load_tables(const char *data_dir, DryRun *rehearsal)
 {
 	char		dir[PATH_MAX];
 	PersistOptions options = {
@@ -44,8 +44,8 @@ rehearsal_load_tables(const char *data_dir, Rehearsal *rehearsal)
 	};
 
 	datadir_path(dir, data_dir, "tables");
-	swap_tables(data_dir);
-	*rehearsal = (Rehearsal) {
+	snapshot_install_tables(data_dir);
+	*rehearsal = (DryRun) {
 		.has_differed = datadir_has(dir, DIFFERS_FILE),
 		.is_forced = datadir_has(data_dir, FORCE_FILE),
 	};
@@ -54,7 +54,7 @@ rehearsal_load_tables(const char *data_dir, Rehearsal *rehearsal)
 }
 
 void
-rehearsal_replay_log(const char *data_dir, Rehearsal *rehearsal)
+dryrun_replay_log(const char *data_dir, DryRun *rehearsal)
 {
 	const PersistMeta *meta = &rehearsal->meta;
 	char		dir[PATH_MAX];
@@ -73,7 +73,7 @@ rehearsal_replay_log(const char *data_dir, Rehearsal *rehearsal)
 	RaftLog    *log;
 
 	datadir_path(dir, data_dir, "log");
-	swap_fit_log(data_dir, &options, meta);
+	snapshot_install_fit_log(data_dir, &options, meta);
 	log = log_load(&options, meta->applied_index, take_entry, &replay, error,
 				   sizeof(error));
 	if (log == NULL)
@@ -132,7 +132,7 @@ is_decodable(const LogEntry *entry, MemContext *scratch)
 static void
 start_engine(const char *log_dir, const Replay *replay)
 {
-	Rehearsal  *rehearsal = replay->rehearsal;
+	DryRun  *rehearsal = replay->rehearsal;
 	NodeStart	start = {
 		.engine = worker_engine_start(log_dir, &rehearsal->meta,
 									  rehearsal->last_index),

@@ -37,7 +37,7 @@ static void write_member(const MemberInfo *info);
 static void submit(void);
 
 void
-raft_force_new_cluster(const char *data_dir)
+bootstrap_force_new_cluster(const char *data_dir)
 {
 	int			rc = datadir_touch(data_dir, FORCE_FILE);
 

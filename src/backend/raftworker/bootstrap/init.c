@@ -47,7 +47,7 @@
 
 typedef struct NewCluster
 {
-	const FirstMembers *members;
+	const InitialCluster *members;
 	const RaftFirstState *state;
 } NewCluster;
 
@@ -59,7 +59,7 @@ static void begin_data_dir(const char *data_dir, const char *progress_file);
 static void end_data_dir(const char *data_dir, const char *progress_file);
 static void make_first_state(const char *data_dir, NewCluster *cluster);
 static int	fill_tables(void *arg, const TableOps *ops, TableEnv *env);
-static int	put_member(const FirstMember *member, const TableOps *ops,
+static int	put_member(const InitialMember *member, const TableOps *ops,
 					   TableEnv *env);
 static void make_log(const char *data_dir, uint64_t cluster_id);
 
@@ -68,11 +68,11 @@ static void make_log(const char *data_dir, uint64_t cluster_id);
  * an existing one.
  */
 void
-raft_initialise_data_dir(const char *data_dir)
+bootstrap_initialise(const char *data_dir)
 {
 	MemContext *mcx = mcx_create(NULL, "first members");
 	RaftFirstState empty = {.kv_revision = 1};
-	NewCluster	cluster = {firstmembers_read(mcx), &empty};
+	NewCluster	cluster = {initial_cluster_read(mcx), &empty};
 	bool		is_new = strcmp(guc_initial_cluster_state, "new") == 0;
 
 	if (is_new)
@@ -87,10 +87,10 @@ raft_initialise_data_dir(const char *data_dir)
 }
 
 void
-raft_restore_data_dir(const char *data_dir, const RaftFirstState *first)
+bootstrap_restore(const char *data_dir, const RaftFirstState *first)
 {
 	MemContext *mcx = mcx_create(NULL, "first members");
-	NewCluster	cluster = {firstmembers_read(mcx), first};
+	NewCluster	cluster = {initial_cluster_read(mcx), first};
 
 	begin_data_dir(data_dir, RESTORE_FILE);
 	make_first_state(data_dir, &cluster);
@@ -109,7 +109,7 @@ begin_data_dir(const char *data_dir, const char *progress_file)
 	sync_dir(data_dir);
 	(void) INJECTION_POINT("init-announced");
 	/* a state that an interrupted join has left goes with the tables */
-	swap_tables(data_dir);
+	snapshot_install_tables(data_dir);
 	make_empty_dir(data_dir, "tables");
 	make_empty_dir(data_dir, "log");
 	(void) INJECTION_POINT("init-dirs-made");
@@ -192,11 +192,11 @@ make_empty_dir(const char *data_dir, const char *name)
 static void
 make_first_state(const char *data_dir, NewCluster *cluster)
 {
-	const FirstMembers *first = cluster->members;
+	const InitialCluster *first = cluster->members;
 	EngineMember voters[ENGINE_MAX_MEMBERS] = {0};
 	PersistMeta meta = {
 		/* a single member cannot disagree with others, and keeps etcd's id */
-		.cluster_id = firstmembers_cluster_id(first, first->n == 1 ? BYTES_EMPTY :
+		.cluster_id = initial_cluster_cluster_id(first, first->n == 1 ? BYTES_EMPTY :
 											  cluster->state->origin),
 		.member_id = first->own->id,
 		.applied_index = FIRST_INDEX,
@@ -243,7 +243,7 @@ fill_tables(void *arg, const TableOps *ops, TableEnv *env)
 
 /* The member publishes its client URLs itself, when it has started. */
 static int
-put_member(const FirstMember *member, const TableOps *ops, TableEnv *env)
+put_member(const InitialMember *member, const TableOps *ops, TableEnv *env)
 {
 	MemberInfo	info = {
 		.id = member->id,

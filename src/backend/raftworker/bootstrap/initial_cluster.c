@@ -33,10 +33,10 @@ typedef struct List
 	uint32_t	n;
 } List;
 
-static void read_pairs(MemContext *mcx, FirstMembers *first);
-static void add_url(MemContext *mcx, FirstMembers *first, const char *name,
+static void read_pairs(MemContext *mcx, InitialCluster *first);
+static void add_url(MemContext *mcx, InitialCluster *first, const char *name,
 					const char *url);
-static FirstMember *find_by_name(FirstMembers *first, const char *name);
+static InitialMember *find_by_name(InitialCluster *first, const char *name);
 static void check_url(const char *setting, const char *url);
 static uint64_t sha1_prefix(const Buf *input);
 static List split_sorted(MemContext *mcx, Bytes text, const char *separators);
@@ -45,10 +45,10 @@ static int	compare_ids(const void *a, const void *b);
 static int	compare_members(const void *a, const void *b);
 
 /* An empty initial_cluster lists this member alone.  The result is in mcx. */
-const FirstMembers *
-firstmembers_read(MemContext *mcx)
+const InitialCluster *
+initial_cluster_read(MemContext *mcx)
 {
-	FirstMembers *first = mcx_alloc0(mcx, sizeof(*first));
+	InitialCluster *first = mcx_alloc0(mcx, sizeof(*first));
 	Bytes		advertised = bytes_from_cstr(guc_initial_advertise_peer_urls);
 	List		own = split_sorted(mcx, advertised, ", ");
 	Buf			normal = {.mcx = mcx};
@@ -61,9 +61,9 @@ firstmembers_read(MemContext *mcx)
 	}
 	read_pairs(mcx, first);
 	for (uint32_t i = 0; i < first->n; i++)
-		first->members[i].id = raft_member_id(first->members[i].peer_urls,
+		first->members[i].id = bootstrap_member_id(first->members[i].peer_urls,
 											  guc_initial_cluster_token);
-	qsort(first->members, first->n, sizeof(FirstMember), compare_members);
+	qsort(first->members, first->n, sizeof(InitialMember), compare_members);
 
 	first->own = find_by_name(first, guc_name);
 	if (first->own == NULL)
@@ -81,7 +81,7 @@ firstmembers_read(MemContext *mcx)
 
 /* Derive one id from the ids of the members, in any order, and from origin. */
 uint64_t
-firstmembers_cluster_id(const FirstMembers *first, Bytes origin)
+initial_cluster_cluster_id(const InitialCluster *first, Bytes origin)
 {
 	uint64_t	sorted[ENGINE_MAX_MEMBERS];
 	uint32_t	n = first->n;
@@ -103,7 +103,7 @@ firstmembers_cluster_id(const FirstMembers *first, Bytes origin)
 
 /* Derive a member's id from its sorted peer URLs and the cluster token. */
 uint64_t
-raft_member_id(const char *peer_urls, const char *token)
+bootstrap_member_id(const char *peer_urls, const char *token)
 {
 	MemContext *mcx = mcx_create(NULL, "member id");
 	List		urls = split_sorted(mcx, bytes_from_cstr(peer_urls), ", ");
@@ -120,7 +120,7 @@ raft_member_id(const char *peer_urls, const char *token)
 }
 
 bool
-raft_names_other_members(void)
+bootstrap_names_other_members(void)
 {
 	for (const char *pair = guc_initial_cluster; *pair != '\0'; pair += *pair == ',')
 	{
@@ -133,7 +133,7 @@ raft_names_other_members(void)
 
 /* The pairs are sorted, so the URLs of each member come in order. */
 static void
-read_pairs(MemContext *mcx, FirstMembers *first)
+read_pairs(MemContext *mcx, InitialCluster *first)
 {
 	List		pairs = split_sorted(mcx, bytes_from_cstr(guc_initial_cluster),
 									 ",");
@@ -160,14 +160,14 @@ read_pairs(MemContext *mcx, FirstMembers *first)
 
 /* Add a URL to the member of this name, which is created if it is new. */
 static void
-add_url(MemContext *mcx, FirstMembers *first, const char *name, const char *url)
+add_url(MemContext *mcx, InitialCluster *first, const char *name, const char *url)
 {
-	FirstMember *member = find_by_name(first, name);
+	InitialMember *member = find_by_name(first, name);
 
 	if (member != NULL)
 		member->peer_urls = mcx_printf(mcx, "%s,%s", member->peer_urls, url);
 	else if (first->n < ENGINE_MAX_MEMBERS)
-		first->members[first->n++] = (FirstMember) {
+		first->members[first->n++] = (InitialMember) {
 			.name = name,
 			.peer_urls = url,
 		};
@@ -176,8 +176,8 @@ add_url(MemContext *mcx, FirstMembers *first, const char *name, const char *url)
 				   ENGINE_MAX_MEMBERS);
 }
 
-static FirstMember *
-find_by_name(FirstMembers *first, const char *name)
+static InitialMember *
+find_by_name(InitialCluster *first, const char *name)
 {
 	for (uint32_t i = 0; i < first->n; i++)
 	{
@@ -249,6 +249,6 @@ compare_ids(const void *a, const void *b)
 static int
 compare_members(const void *a, const void *b)
 {
-	return compare_ids(&((const FirstMember *) a)->id,
-					   &((const FirstMember *) b)->id);
+	return compare_ids(&((const InitialMember *) a)->id,
+					   &((const InitialMember *) b)->id);
 }

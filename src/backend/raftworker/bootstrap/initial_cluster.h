@@ -11,25 +11,25 @@
 #include "raft/engine.h"
 #include "utils/mmgr.h"
 
-typedef struct FirstMember
+typedef struct InitialMember
 {
 	uint64_t	id;				/* in a new cluster */
 	const char *name;
 	const char *peer_urls;		/* sorted, separated by commas */
-} FirstMember;
+} InitialMember;
 
-typedef struct FirstMembers
+typedef struct InitialCluster
 {
-	FirstMember members[ENGINE_MAX_MEMBERS];	/* sorted by id */
+	InitialMember members[ENGINE_MAX_MEMBERS];	/* sorted by id */
 	uint32_t	n;
-	const FirstMember *own;
-} FirstMembers;
+	const InitialMember *own;
+} InitialCluster;
 
 /* FATAL with etcd's texts if the settings do not agree. */
-extern const FirstMembers *firstmembers_read(MemContext *mcx);
+extern const InitialCluster *initial_cluster_read(MemContext *mcx);
 
 /* etcd's id if origin is empty; see RaftFirstState */
-extern uint64_t firstmembers_cluster_id(const FirstMembers *first,
+extern uint64_t initial_cluster_cluster_id(const InitialCluster *first,
 										Bytes origin);
 
 #endif							/* RAFTWORKER_BOOTSTRAP_INITIAL_CLUSTER_H */

@@ -58,21 +58,21 @@ typedef struct Survey
 	char		error[1024];	/* of the last call that failed */
 } Survey;
 
-static const View *find_view(const FirstMembers *first, MemContext *mcx,
+static const View *find_view(const InitialCluster *first, MemContext *mcx,
 							 Survey *survey);
-static const char *mismatch(const FirstMembers *first, const View *view,
+static const char *mismatch(const InitialCluster *first, const View *view,
 							MemContext *mcx);
 static const char *why_not_new(const Survey *survey, uint64_t id);
 static void refuse_if_used(const Survey *survey, uint64_t id);
 static bool is_from_leader(const View *view);
 static const MemberInfo *find_by_urls(const View *view, const char *urls);
 static bool has_urls(const MemberInfo *member, const char *urls);
-static void ask_all(const FirstMembers *first, MemContext *mcx, Survey *survey);
+static void ask_all(const InitialCluster *first, MemContext *mcx, Survey *survey);
 static void ask(const char *urls, MemContext *mcx, Survey *survey);
 static bool read_view(Bytes encoded, MemContext *mcx, View *view);
 
 void
-join_check_new(const FirstMembers *first, MemContext *mcx)
+join_check_new(const InitialCluster *first, MemContext *mcx)
 {
 	Survey		survey;
 
@@ -82,11 +82,11 @@ join_check_new(const FirstMembers *first, MemContext *mcx)
 
 /* The leader comes first, because it keeps its log for the state that it sends. */
 uint64_t
-join_existing(const char *data_dir, const FirstMembers *first, MemContext *mcx)
+join_existing(const char *data_dir, const InitialCluster *first, MemContext *mcx)
 {
 	Survey		survey;
 	const View *view = find_view(first, mcx, &survey);
-	TransferSource source = {
+	SnapshotSource source = {
 		.urls = bytes_from_cstr(view->urls),
 		.cluster_id = view->cluster_id,
 		.own_id = find_by_urls(view, first->own->peer_urls)->id,
@@ -94,12 +94,12 @@ join_existing(const char *data_dir, const FirstMembers *first, MemContext *mcx)
 
 	elog_info("joining cluster %" PRIx64 " as member %" PRIx64,
 			  source.cluster_id, source.own_id);
-	if (transfer_fetch_from(data_dir, &source))
+	if (snapshot_receive_from(data_dir, &source))
 		return source.cluster_id;
 	for (uint32_t i = 0; i < survey.n; i++)
 	{
 		source.urls = bytes_from_cstr(survey.views[i].urls);
-		if (&survey.views[i] != view && transfer_fetch_from(data_dir, &source))
+		if (&survey.views[i] != view && snapshot_receive_from(data_dir, &source))
 			return source.cluster_id;
 	}
 	elog_fatal("could not fetch the state from any member");
@@ -110,7 +110,7 @@ join_existing(const char *data_dir, const FirstMembers *first, MemContext *mcx)
  * member.  A member that lags may still list an earlier one with these URLs.
  */
 static const View *
-find_view(const FirstMembers *first, MemContext *mcx, Survey *survey)
+find_view(const InitialCluster *first, MemContext *mcx, Survey *survey)
 {
 	int64_t		until_ms = clock_monotonic_ms() +
 		PATIENCE_ELECTIONS * guc_election_timeout;
@@ -146,7 +146,7 @@ find_view(const FirstMembers *first, MemContext *mcx, Survey *survey)
 
 /* NULL if the view has the members of initial_cluster; else etcd's text. */
 static const char *
-mismatch(const FirstMembers *first, const View *view, MemContext *mcx)
+mismatch(const InitialCluster *first, const View *view, MemContext *mcx)
 {
 	const MemberInfo *unlisted = NULL;
 	uint32_t	n = 0;
@@ -237,7 +237,7 @@ has_urls(const MemberInfo *member, const char *urls)
 
 /* If the leader has answered, its view is the first. */
 static void
-ask_all(const FirstMembers *first, MemContext *mcx, Survey *survey)
+ask_all(const InitialCluster *first, MemContext *mcx, Survey *survey)
 {
 	*survey = (Survey) {.error = "initial-cluster lists no other member"};
 	for (uint32_t i = 0; i < first->n; i++)
@@ -263,7 +263,7 @@ ask_all(const FirstMembers *first, MemContext *mcx, Survey *survey)
 static void
 ask(const char *urls, MemContext *mcx, Survey *survey)
 {
-	PeerCall   *call = peer_call_open(bytes_from_cstr(urls), 0, 0,
+	PeerCall   *call = peercall_open(bytes_from_cstr(urls), 0, 0,
 									  CALL_TIMEOUT_MS + (int) guc_election_timeout,
 									  survey->error, sizeof(survey->error));
 	View		view = {.urls = urls};
@@ -272,17 +272,17 @@ ask(const char *urls, MemContext *mcx, Survey *survey)
 	if (call == NULL)
 		return;
 	statewire_begin(&(StateFrame) {.kind = STATE_ASK_MEMBERS}, &frame);
-	if (!peer_call_send(call, statewire_end(&frame)) ||
-		!peer_call_receive(call, &frame))
+	if (!peercall_send(call, statewire_end(&frame)) ||
+		!peercall_receive(call, &frame))
 		snprintf(survey->error, sizeof(survey->error), "%s: %s", urls,
-				 peer_call_error(call));
+				 peercall_error(call));
 	else if (!read_view(mcx_bytes_dup(mcx, buf_bytes(&frame)), mcx, &view))
 		snprintf(survey->error, sizeof(survey->error),
 				 "%s: the answer makes no sense", urls);
 	else
 		survey->views[survey->n++] = view;
 	buf_free(&frame);
-	peer_call_close(call);
+	peercall_close(call);
 }
 
 /* The view borrows from encoded. */

@@ -12,13 +12,13 @@
 #include "initial_cluster.h"
 
 /* For a new cluster: do the others know that this member has run before? */
-extern void join_check_new(const FirstMembers *first, MemContext *mcx);
+extern void join_check_new(const InitialCluster *first, MemContext *mcx);
 
 /*
  * For an existing cluster: find this member's id, and fetch its first state, for
- * swap_tables().  Returns the id of the cluster.
+ * snapshot_install_tables().  Returns the id of the cluster.
  */
-extern uint64_t join_existing(const char *data_dir, const FirstMembers *first,
+extern uint64_t join_existing(const char *data_dir, const InitialCluster *first,
 							  MemContext *mcx);
 
 #endif							/* RAFTWORKER_BOOTSTRAP_JOIN_H */

@@ -46,7 +46,7 @@ static void step(int rc, const char *dir);
 
 /* A commit whose last sync has failed may have left NEW_DIR; it is whole. */
 int
-swap_begin(const char *data_dir, char *dir)
+snapshot_install_begin(const char *data_dir, char *dir)
 {
 	int			rc = remove_dir(data_dir, PART_DIR);
 
@@ -59,7 +59,7 @@ swap_begin(const char *data_dir, char *dir)
 }
 
 int
-swap_commit(const char *data_dir)
+snapshot_install_commit(const char *data_dir)
 {
 	char		dir[PATH_MAX];
 	int			rc;
@@ -73,7 +73,7 @@ swap_commit(const char *data_dir)
 
 /* After an error the next start removes what is left. */
 void
-swap_abandon(const char *data_dir)
+snapshot_install_abandon(const char *data_dir)
 {
 	(void) remove_dir(data_dir, PART_DIR);
 }
@@ -83,9 +83,9 @@ swap_abandon(const char *data_dir)
  * are opened, and completes a swap that a crash has interrupted.
  */
 void
-swap_tables(const char *data_dir)
+snapshot_install_tables(const char *data_dir)
 {
-	swap_abandon(data_dir);
+	snapshot_install_abandon(data_dir);
 	if (datadir_has(data_dir, NEW_DIR))
 	{
 		elog_info("replacing the tables with the state that was fetched");
@@ -106,7 +106,7 @@ swap_tables(const char *data_dir)
 
 /* The decision is stored first: a half-removed log looks like a damaged one. */
 void
-swap_fit_log(const char *data_dir, const LogOptions *options,
+snapshot_install_fit_log(const char *data_dir, const LogOptions *options,
 			 const PersistMeta *meta)
 {
 	char		dir[PATH_MAX];

@@ -76,7 +76,7 @@ static void propose(LogOp *op, int64_t now_ms);
  * Thread: consensus.
  */
 void
-comparison_turn(void)
+corrupt_check_work(void)
 {
 	int64_t		now_ms;
 	bool		needs_alarm;
@@ -86,7 +86,7 @@ comparison_turn(void)
 	now_ms = clock_coarse_ms();
 	take_round(now_ms);
 	needs_alarm = lacks_alarm() && consensus->role == ENGINE_LEADER;
-	if (consensus->is_stopping || !atomic_load(&store_raft_status()->is_ready))
+	if (consensus->is_stopping || !atomic_load(&raftstatus_get()->is_ready))
 		return;
 	if (start_index == 0)
 		start_index = applythread_applied();
@@ -99,7 +99,7 @@ comparison_turn(void)
 }
 
 bool
-comparison_on_frame(uint64_t from, Bytes frame)
+corrupt_check_on_frame(uint64_t from, Bytes frame)
 {
 	RoundNews	news = round_receive(&current.round, from, frame);
 
@@ -109,7 +109,7 @@ comparison_on_frame(uint64_t from, Bytes frame)
 }
 
 void
-comparison_on_connected(void)
+corrupt_check_on_connected(void)
 {
 	send_round();
 }
@@ -146,7 +146,7 @@ spread_news(void)
 	send_round();
 	log_members(STANDING_DIFFERS);
 	count_round();
-	findings_publish(&current.round);
+	corrupt_status_publish(&current.round);
 }
 
 /* Send the current round to its other members. */
@@ -196,7 +196,7 @@ log_members(Standing standing)
 		if (round->members[i].standing != standing || current.logged[i] == standing)
 			continue;
 		current.logged[i] = standing;
-		explain_difference(store_pin(), round, &round->members[i]);
+		corrupt_report_difference(store_pin(), round, &round->members[i]);
 		store_unpin();
 	}
 }
@@ -210,7 +210,7 @@ log_members(Standing standing)
 static bool
 lacks_alarm(void)
 {
-	Verdict		verdict = current.round.verdict;
+	CheckResult		verdict = current.round.verdict;
 
 	if ((verdict != VERDICT_DISPUTED && verdict != VERDICT_SPLIT) || current.has_seen_alarm)
 		return false;

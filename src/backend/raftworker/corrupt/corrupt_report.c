@@ -15,7 +15,7 @@
 #include "state/membership/member.h"
 
 void
-explain_difference(const StoreVersion *v, const Round *round,
+corrupt_report_difference(const StoreVersion *v, const Round *round,
 				   const RoundMember *member)
 {
 	const Digest *majority = round_majority(round);

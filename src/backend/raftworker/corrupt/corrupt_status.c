@@ -16,24 +16,24 @@ typedef struct SharedFindings
 {
 	/* atomic: copies[generation % 2] is current; consensus writes both */
 	_Atomic uint64_t generation;
-	Findings	copies[2];
+	CorruptStatus	copies[2];
 } SharedFindings;
 
 void
-findings_init(void)
+corrupt_status_init(void)
 {
 	SharedFindings *shared = store_alloc(sizeof(*shared));
 
 	memset(shared, 0, sizeof(*shared));
-	atomic_store(&store_raft_status()->findings, shared);
+	atomic_store(&raftstatus_get()->findings, shared);
 }
 
 void
-findings_publish(const Round *round)
+corrupt_status_publish(const Round *round)
 {
-	SharedFindings *shared = atomic_load(&store_raft_status()->findings);
+	SharedFindings *shared = atomic_load(&raftstatus_get()->findings);
 	uint64_t	generation = atomic_load(&shared->generation);
-	Findings   *next = &shared->copies[(generation + 1) % 2];
+	CorruptStatus   *next = &shared->copies[(generation + 1) % 2];
 
 	next->latest = *round;
 	next->difference = round_has_difference(round) ?
@@ -42,9 +42,9 @@ findings_publish(const Round *round)
 }
 
 void
-findings_read(Findings *copy)
+corrupt_status_read(CorruptStatus *copy)
 {
-	SharedFindings *shared = atomic_load(&store_raft_status()->findings);
+	SharedFindings *shared = atomic_load(&raftstatus_get()->findings);
 	uint64_t	generation;
 
 	if (shared == NULL)

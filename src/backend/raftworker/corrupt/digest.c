@@ -102,7 +102,7 @@ add_logins(uint64_t *hash, const StoreVersion *v)
 	Buf			record;
 
 	buf_init(&record, NULL);
-	while (login_walk_next(&walk, v, &key, &record))
+	while (simpletoken_walk_next(&walk, v, &key, &record))
 	{
 		add_record(hash, key, buf_bytes(&record));
 		record.len = 0;

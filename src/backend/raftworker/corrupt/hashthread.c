@@ -159,7 +159,7 @@ hash_version(const StoreVersion *v)
 		return;
 	begin_round(&round, v);
 	/* a member that has just joined may not be in this configuration yet */
-	if (!round_report(&round, atomic_load(&store_raft_status()->member_id), &digest))
+	if (!round_report(&round, atomic_load(&raftstatus_get()->member_id), &digest))
 		return;
 	pthread_mutex_lock(&lock);
 	result = round;
@@ -192,7 +192,7 @@ may_go_on(void)
 	uint64_t	retired = atomic_load(&store_status()->retired_bytes);
 	bool		is_wanted;
 
-	if (store_hold_is_recalled(hashed))
+	if (store_hold_is_too_old(hashed))
 	{
 		elog_warning("this member leaves out a comparison: %" PRIu64
 					 " bytes of memory wait to be freed", retired);

@@ -76,7 +76,7 @@ repair_if_marked(void)
 			   "when it has fetched the state of another member");
 	(void) INJECTION_POINT("repair-before-fetch");
 	/* the state is never older than the tables, so the log reaches back to it */
-	while (!transfer_fetch_now(mark.sources[attempt % mark.nsources], 0) &&
+	while (!snapshot_receive_now(mark.sources[attempt % mark.nsources], 0) &&
 		   pause_unless_stopped())
 		attempt++;
 	worker_start_over();
@@ -91,7 +91,7 @@ repair_mark(const Round *round)
 	Assert(round->verdict == VERDICT_MINORITY);
 	if (atomic_exchange(&is_marked, true))
 		return;
-	atomic_store(&store_raft_status()->is_ready, false);
+	atomic_store(&raftstatus_get()->is_ready, false);
 	if ((rc = write_mark(round)) == 0)
 		return;
 	/* without the mark, the next worker would serve this state again */
@@ -170,7 +170,7 @@ add_other_members(Mark *mark)
 	{
 		uint64_t	id = container_of(item, MemberEntry, item)->id;
 
-		if (id != atomic_load(&store_raft_status()->member_id))
+		if (id != atomic_load(&raftstatus_get()->member_id))
 			mark->sources[mark->nsources++] = id;
 	}
 	store_unpin();

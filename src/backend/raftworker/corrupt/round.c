@@ -23,8 +23,8 @@
 static RoundMember *find(Round *round, uint64_t id);
 static bool take_reports(Round *round, Cursor *cur);
 static bool note_other_release(Round *round, uint64_t id);
-static Verdict judge(Round *round);
-static Verdict hold_against(Round *round, const Digest *majority);
+static CheckResult judge(Round *round);
+static CheckResult hold_against(Round *round, const Digest *majority);
 static uint32_t count_votes(const Round *round, const Digest *digest);
 static bool is_same(const Digest *a, const Digest *b);
 
@@ -186,7 +186,7 @@ note_other_release(Round *round, uint64_t id)
 }
 
 /* Also sets the standings, if there is a majority. */
-static Verdict
+static CheckResult
 judge(Round *round)
 {
 	const Digest *best = NULL;
@@ -217,10 +217,10 @@ judge(Round *round)
 	return nbest + nmissing > nvoters / 2 ? VERDICT_DISPUTED : VERDICT_SPLIT;
 }
 
-static Verdict
+static CheckResult
 hold_against(Round *round, const Digest *majority)
 {
-	Verdict		verdict = VERDICT_EQUAL;
+	CheckResult		verdict = VERDICT_EQUAL;
 
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{

@@ -87,7 +87,7 @@ run(void *arg)
 		}
 		credentials_refresh();
 		publish_rules();
-		trouble_expire();
+		peererror_expire();
 	}
 	for (Place *place = me.places; place < me.places + MAX_VISITORS; place++)
 	{
@@ -99,7 +99,7 @@ run(void *arg)
 static void
 publish_rules(void)
 {
-	PeerStatus *status = &store_raft_status()->peers;
+	PeerStatus *status = &raftstatus_get()->peers;
 	PeerRules	rules = credentials_rules();
 
 	status->has_tls = rules.has_tls;
@@ -160,7 +160,7 @@ accept_one(const Listener *listener)
 	{
 		if (errno == EAGAIN || errno == ECONNABORTED)
 			return;
-		trouble_report(TROUBLE_UNREACHABLE, "could not accept a peer connection",
+		peererror_report(PEERERROR_UNREACHABLE, "could not accept a peer connection",
 					   strerror(errno));
 		(void) poll(NULL, 0, ACCEPT_PAUSE_MS);
 		return;

@@ -80,7 +80,7 @@ static WireVerdict judge_member(uint64_t id, const Channel *from, bool needs_pro
 static Claim check_claim(uint64_t id, const Conn *conn);
 static void warn_if_unbound(uint64_t id, const Conn *conn);
 static const KnownMember *find_member(uint64_t id);
-static bool send_answer(Visitor *visitor, WireVerdict verdict);
+static bool send_response(Visitor *visitor, WireVerdict verdict);
 static void pass_on(Visitor *visitor);
 
 void
@@ -156,7 +156,7 @@ admit_dismiss(Visitor *visitor, const char *reason)
 	{
 		resolve_format(&visitor->address, host);
 		snprintf(what, sizeof(what), "refused a peer connection from %s", host);
-		trouble_report(TROUBLE_STRANGER, what, reason);
+		peererror_report(PEERERROR_NOT_A_MEMBER, what, reason);
 	}
 	channel_destroy(visitor->channel);
 	free(visitor);
@@ -175,7 +175,7 @@ serve(void *arg)
 	if (verdict == WIRE_ACCEPTED && !is_call)
 		warn_if_unbound(visitor->hello.from, visitor->channel->conn);
 	if (channel_is_still_trusted(visitor->channel) &&
-		send_answer(visitor, verdict) && verdict == WIRE_ACCEPTED)
+		send_response(visitor, verdict) && verdict == WIRE_ACCEPTED)
 		pass_on(visitor);
 	admit_dismiss(visitor, NULL);
 	if (is_call)
@@ -204,7 +204,7 @@ judge(const Visitor *visitor)
 	if (hello->from == me.own_id || (!hello->is_call && hello->to != me.own_id))
 		return WIRE_WRONG_MEMBER;
 	return judge_member(hello->from, visitor->channel,
-						atomic_load(&store_raft_status()->leader_id) != 0 &&
+						atomic_load(&raftstatus_get()->leader_id) != 0 &&
 						binding_has_peer_uri(visitor->channel->conn));
 }
 
@@ -272,7 +272,7 @@ warn_if_unbound(uint64_t id, const Conn *conn)
 	}
 	pthread_mutex_unlock(&lock);
 	if (reason[0] != '\0')
-		trouble_report_unbound(id, reason);
+		peererror_report_unbound(id, reason);
 }
 
 /* Needs lock. */
@@ -289,10 +289,10 @@ find_member(uint64_t id)
 
 /* Also reports a refusal.  False if the answer could not be sent. */
 static bool
-send_answer(Visitor *visitor, WireVerdict verdict)
+send_response(Visitor *visitor, WireVerdict verdict)
 {
 	const WireHello *hello = &visitor->hello;
-	WireAnswer	answer = {
+	WireResponse	answer = {
 		.verdict = verdict,
 		.version = (uint16_t) size_min(hello->newest_version, WIRE_NEWEST_VERSION),
 		.cluster_id = me.cluster_id,
@@ -309,9 +309,9 @@ send_answer(Visitor *visitor, WireVerdict verdict)
 		else
 			snprintf(what, sizeof(what), "refused member %" PRIx64 " (%.255s) from %s",
 					 hello->from, hello->urls, host);
-		trouble_report_refusal(TROUBLE_HAS_REFUSED, what, hello, &answer);
+		peererror_report_refusal(PEERERROR_HAS_REFUSED, what, hello, &answer);
 	}
-	wire_put_answer(&visitor->channel->out, &answer);
+	wire_put_response(&visitor->channel->out, &answer);
 	return channel_flush_until(visitor->channel, visitor->deadline_ms);
 }
 
@@ -321,11 +321,11 @@ pass_on(Visitor *visitor)
 {
 	if (visitor->hello.is_call)
 	{
-		PeerCall   *call = call_create(visitor->channel, CALL_STEP_MS);
+		PeerCall   *call = peercall_create(visitor->channel, CALL_STEP_MS);
 
 		if (me.ops->on_call != NULL)
 			me.ops->on_call(call, visitor->hello.from);
-		peer_call_close(call);
+		peercall_close(call);
 	}
 	else
 		handover_put(&(Handover) {

@@ -160,9 +160,9 @@ credentials_refresh(void)
 	}
 	if (in_force.rules.has_tls && wants_warnings)
 	{
-		validity_warn(tls_context_validity(in_force.accepting), time(NULL));
+		expiry_warn(tls_context_validity(in_force.accepting), time(NULL));
 		if (is_set(now.client_cert_file))
-			validity_warn(tls_context_validity(in_force.dialling), time(NULL));
+			expiry_warn(tls_context_validity(in_force.dialling), time(NULL));
 	}
 	pthread_mutex_unlock(&load_lock);
 }

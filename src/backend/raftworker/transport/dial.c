@@ -28,7 +28,7 @@ static Channel *try_address(Dial *dial, const ListenUrl *url,
 							const HostAddress *address);
 static int	open_socket(const HostAddress *address, int timeout_ms);
 static bool say_hello(Dial *dial, const ListenUrl *url, Channel *channel);
-static void note_failure(Dial *dial, const char *url, TroubleKind trouble,
+static void note_failure(Dial *dial, const char *url, PeerErrorKind trouble,
 						 const char *reason);
 
 /*
@@ -54,7 +54,7 @@ dial_run(Dial *dial)
 		next += len + (next[len] == ',');
 	}
 	if (channel == NULL)
-		note_failure(dial, dial->urls, TROUBLE_UNREACHABLE, "there is no valid URL");
+		note_failure(dial, dial->urls, PEERERROR_UNREACHABLE, "there is no valid URL");
 	return channel;
 }
 
@@ -77,7 +77,7 @@ try_url(Dial *dial, const ListenUrl *url)
 	if (!resolve_host(url->host, url->port, clock_monotonic_ms() + dial->handshake_ms,
 					  &found))
 	{
-		note_failure(dial, url->text, TROUBLE_UNREACHABLE, gai_strerror(found.error));
+		note_failure(dial, url->text, PEERERROR_UNREACHABLE, gai_strerror(found.error));
 		return NULL;
 	}
 	for (uint32_t i = 0; i < found.naddresses && channel == NULL; i++)
@@ -99,20 +99,20 @@ try_address(Dial *dial, const ListenUrl *url, const HostAddress *address)
 	if (!(url->is_tls && rules.has_ca) && !resolve_is_local(address) &&
 		!rules.allows_unauthenticated)
 	{
-		note_failure(dial, url->text, TROUBLE_HANDSHAKE,
+		note_failure(dial, url->text, PEERERROR_HANDSHAKE,
 					 "the member would not be authenticated; use https with peer_trusted_ca_file, or set peer_allow_unauthenticated");
 		return NULL;
 	}
 	fd = open_socket(address, dial->connect_ms);
 	if (fd < 0)
 	{
-		note_failure(dial, url->text, TROUBLE_UNREACHABLE, strerror(errno));
+		note_failure(dial, url->text, PEERERROR_UNREACHABLE, strerror(errno));
 		return NULL;
 	}
 	channel = channel_create(fd, url->is_tls, TLS_DIALS_PEERS);
 	if (channel == NULL)
 	{
-		note_failure(dial, url->text, TROUBLE_HANDSHAKE,
+		note_failure(dial, url->text, PEERERROR_HANDSHAKE,
 					 "TLS needs peer_cert_file and peer_key_file, or peer_auto_tls");
 		return NULL;
 	}
@@ -160,7 +160,7 @@ say_hello(Dial *dial, const ListenUrl *url, Channel *channel)
 {
 	int64_t		deadline_ms = clock_monotonic_ms() + dial->handshake_ms;
 	WireFrame	frame;
-	WireAnswer	answer;
+	WireResponse	answer;
 	char		reason[sizeof(dial->reason)];
 
 	wire_put_hello(&channel->out, &dial->hello);
@@ -168,33 +168,33 @@ say_hello(Dial *dial, const ListenUrl *url, Channel *channel)
 		!channel_read_until(channel, &frame, deadline_ms) ||
 		!channel_is_still_trusted(channel))
 	{
-		note_failure(dial, url->text, TROUBLE_HANDSHAKE, channel->error);
+		note_failure(dial, url->text, PEERERROR_HANDSHAKE, channel->error);
 		return false;
 	}
 	/* TLS has compared the host, which several members may share */
 	if (binding_has_peer_uri(channel->conn) && !binding_names_member(channel->conn, url->text))
 	{
-		note_failure(dial, url->text, TROUBLE_HANDSHAKE,
+		note_failure(dial, url->text, PEERERROR_HANDSHAKE,
 					 "the certificate there is for another peer URL");
 		return false;
 	}
-	if (!wire_get_answer(&frame, &answer))
+	if (!wire_get_response(&frame, &answer))
 	{
-		note_failure(dial, url->text, TROUBLE_HANDSHAKE, "the answer is not valid");
+		note_failure(dial, url->text, PEERERROR_HANDSHAKE, "the answer is not valid");
 		return false;
 	}
 	if (answer.verdict == WIRE_ACCEPTED)
 		return true;
-	if (dial->trouble != TROUBLE_WAS_REFUSED)
+	if (dial->trouble != PEERERROR_WAS_REFUSED)
 		dial->answer = answer;
-	trouble_explain(&dial->hello, &answer, reason, sizeof(reason));
-	note_failure(dial, url->text, TROUBLE_WAS_REFUSED, reason);
+	peererror_explain(&dial->hello, &answer, reason, sizeof(reason));
+	note_failure(dial, url->text, PEERERROR_WAS_REFUSED, reason);
 	return false;
 }
 
 /* Keeps the first of the failures that came furthest. */
 static void
-note_failure(Dial *dial, const char *url, TroubleKind trouble, const char *reason)
+note_failure(Dial *dial, const char *url, PeerErrorKind trouble, const char *reason)
 {
 	if (dial->reason[0] != '\0' && trouble <= dial->trouble)
 		return;

@@ -428,7 +428,7 @@ run_attempt(void *arg)
 	handover.channel = dial_run(&attempt->dial);
 	if (handover.channel == NULL && !task_is_stopping())
 		handover.failure = report_failure(&attempt->dial);
-	handover.was_reached = attempt->dial.trouble != TROUBLE_UNREACHABLE;
+	handover.was_reached = attempt->dial.trouble != PEERERROR_UNREACHABLE;
 	handover_put(&handover);
 	free(attempt);
 }
@@ -441,12 +441,12 @@ report_failure(const Dial *dial)
 
 	snprintf(what, sizeof(what), "could not connect to member %" PRIx64 " at %s",
 			 dial->hello.to, dial->url);
-	if (dial->trouble != TROUBLE_WAS_REFUSED)
+	if (dial->trouble != PEERERROR_WAS_REFUSED)
 	{
-		trouble_report(dial->trouble, what, dial->reason);
+		peererror_report(dial->trouble, what, dial->reason);
 		return PEER_UNREACHABLE;
 	}
-	trouble_report_refusal(dial->trouble, what, &dial->hello, &dial->answer);
+	peererror_report_refusal(dial->trouble, what, &dial->hello, &dial->answer);
 	if (dial->answer.verdict == WIRE_OTHER_CLUSTER)
 		return PEER_OTHER_CLUSTER;
 	return dial->answer.verdict == WIRE_REMOVED ? PEER_SAYS_REMOVED : PEER_UNREACHABLE;
@@ -477,13 +477,13 @@ add_link(uint64_t id)
 		i++;
 	if (i == lengthof(links))
 	{
-		trouble_report(TROUBLE_UNREACHABLE, "could not connect to a member",
+		peererror_report(PEERERROR_UNREACHABLE, "could not connect to a member",
 					   "there are too many members");
 		return NULL;
 	}
 	if (i == me.nlinks)
 		me.nlinks++;
-	traffic = &store_raft_status()->peers.traffic[i];
+	traffic = &raftstatus_get()->peers.traffic[i];
 	memset(traffic, 0, sizeof(*traffic));
 	traffic->id = id;
 	links[i] = (Link) {

@@ -56,7 +56,7 @@ peer_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops)
 bool
 peer_start(bool has_peers, char *error, size_t error_size)
 {
-	PeerStatus *status = &store_raft_status()->peers;
+	PeerStatus *status = &raftstatus_get()->peers;
 
 	if (status->has_peers)
 		return true;
@@ -64,7 +64,7 @@ peer_start(bool has_peers, char *error, size_t error_size)
 	{
 		if (nlisteners == 0 && guc_listen_peer_urls[0] != '\0' &&
 			!start_listening(false, error, error_size))
-			trouble_report(TROUBLE_UNREACHABLE, "this member cannot accept other members",
+			peererror_report(PEERERROR_UNREACHABLE, "this member cannot accept other members",
 						   error);
 		return true;
 	}
@@ -86,7 +86,7 @@ peer_stop(void)
 	nlisteners = 0;
 	links_stop();
 	credentials_forget();
-	store_raft_status()->peers.has_peers = false;
+	raftstatus_get()->peers.has_peers = false;
 }
 
 /* The acceptor reads the files, and each stream checks itself at its next tick. */
@@ -122,7 +122,7 @@ peer_check(bool has_peers, char *error, size_t error_size)
 bool
 peer_check_reload(char *error, size_t error_size)
 {
-	const PeerStatus *status = &store_raft_status()->peers;
+	const PeerStatus *status = &raftstatus_get()->peers;
 	PeerRules	in_force = {.has_tls = status->has_tls, .has_ca = status->has_ca};
 
 	credentials_take_settings();

@@ -25,7 +25,7 @@ struct PeerCall
 static bool is_usable(PeerCall *call);
 
 PeerCall *
-call_create(Channel *channel, int timeout_ms)
+peercall_create(Channel *channel, int timeout_ms)
 {
 	PeerCall   *call = xmalloc(sizeof(*call));
 
@@ -39,7 +39,7 @@ call_create(Channel *channel, int timeout_ms)
  * NULL with a text in `error` on failure.
  */
 PeerCall *
-peer_call_open(Bytes urls, uint64_t cluster_id, uint64_t own_id, int timeout_ms,
+peercall_open(Bytes urls, uint64_t cluster_id, uint64_t own_id, int timeout_ms,
 			   char *error, size_t error_size)
 {
 	Dial		dial = {
@@ -55,13 +55,13 @@ peer_call_open(Bytes urls, uint64_t cluster_id, uint64_t own_id, int timeout_ms,
 	wire_copy_urls(dial.urls, urls);
 	channel = dial_run(&dial);
 	if (channel != NULL)
-		return call_create(channel, timeout_ms);
+		return peercall_create(channel, timeout_ms);
 	snprintf(error, error_size, "%s: %s", dial.url, dial.reason);
 	return NULL;
 }
 
 bool
-peer_call_send(PeerCall *call, Bytes frame)
+peercall_send(PeerCall *call, Bytes frame)
 {
 	if (!is_usable(call))
 		return false;
@@ -73,7 +73,7 @@ peer_call_send(PeerCall *call, Bytes frame)
 
 /* Wait for the next frame, up to the call's timeout, and copy it to *frame. */
 bool
-peer_call_receive(PeerCall *call, Buf *frame)
+peercall_receive(PeerCall *call, Buf *frame)
 {
 	WireFrame	next;
 
@@ -88,13 +88,13 @@ peer_call_receive(PeerCall *call, Buf *frame)
 }
 
 const char *
-peer_call_error(const PeerCall *call)
+peercall_error(const PeerCall *call)
 {
 	return call->channel->error;
 }
 
 void
-peer_call_close(PeerCall *call)
+peercall_close(PeerCall *call)
 {
 	if (call == NULL)
 		return;

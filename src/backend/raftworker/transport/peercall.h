@@ -9,6 +9,6 @@
 #include "raftworker/transport/peer.h"
 
 /* Takes over a channel whose hello was accepted. */
-extern PeerCall *call_create(Channel *channel, int timeout_ms);
+extern PeerCall *peercall_create(Channel *channel, int timeout_ms);
 
 #endif							/* RAFTWORKER_TRANSPORT_PEERCALL_H */

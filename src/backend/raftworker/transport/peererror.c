@@ -58,61 +58,61 @@ static const struct
 };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static LoggedLine logged[TROUBLE_KINDS][LINES_OF_A_KIND];	/* under lock */
+static LoggedLine logged[PEERERROR_KINDS][LINES_OF_A_KIND];	/* under lock */
 static _Atomic int64_t other_cluster_ms;
 
-static void write_line(TroubleKind kind, const char *what, const char *reason,
+static void write_line(PeerErrorKind kind, const char *what, const char *reason,
 					   const char *hint);
-static bool is_news(TroubleKind kind, const char *text);
+static bool is_news(PeerErrorKind kind, const char *text);
 
 void
-trouble_report(TroubleKind kind, const char *what, const char *reason)
+peererror_report(PeerErrorKind kind, const char *what, const char *reason)
 {
-	if (kind != TROUBLE_UNREACHABLE)
-		store_raft_status()->peers.failed_handshakes++;
-	write_line(kind, what, reason, kind == TROUBLE_UNREACHABLE ? NULL : HANDSHAKE_HINT);
+	if (kind != PEERERROR_UNREACHABLE)
+		raftstatus_get()->peers.failed_handshakes++;
+	write_line(kind, what, reason, kind == PEERERROR_UNREACHABLE ? NULL : HANDSHAKE_HINT);
 }
 
 /* Count and log a hello that this member or the other one has refused. */
 void
-trouble_report_refusal(TroubleKind kind, const char *what, const WireHello *hello,
-					   const WireAnswer *answer)
+peererror_report_refusal(PeerErrorKind kind, const char *what, const WireHello *hello,
+					   const WireResponse *answer)
 {
-	PeerStatus *status = &store_raft_status()->peers;
+	PeerStatus *status = &raftstatus_get()->peers;
 	char		reason[256];
 
 	status->refused_hellos++;
 	if (answer->verdict == WIRE_OTHER_CLUSTER)
 	{
 		other_cluster_ms = clock_monotonic_ms();
-		status->other_cluster_id = kind == TROUBLE_HAS_REFUSED ?
+		status->other_cluster_id = kind == PEERERROR_HAS_REFUSED ?
 			hello->cluster_id : answer->cluster_id;
 	}
-	trouble_explain(hello, answer, reason, sizeof(reason));
+	peererror_explain(hello, answer, reason, sizeof(reason));
 	write_line(kind, what, reason, refusals[answer->verdict].hint);
 }
 
 void
-trouble_report_unbound(uint64_t id, const char *reason)
+peererror_report_unbound(uint64_t id, const char *reason)
 {
 	char		what[128];
 
 	snprintf(what, sizeof(what), "the certificate of member %" PRIx64 " is not bound to it", id);
-	write_line(TROUBLE_UNBOUND, what, reason,
+	write_line(PEERERROR_UNBOUND, what, reason,
 			   "A removed member with such a certificate can pass for another member until the certificate is revoked.  See \"Members\" in doc/certificates.md.");
 }
 
 /* A report at the same moment may be lost; the next one follows in a second. */
 void
-trouble_expire(void)
+peererror_expire(void)
 {
 	if (clock_monotonic_ms() - other_cluster_ms > OTHER_CLUSTER_MS)
-		store_raft_status()->peers.other_cluster_id = 0;
+		raftstatus_get()->peers.other_cluster_id = 0;
 }
 
 /* Write the reason for a refused hello, with the ids that differ. */
 void
-trouble_explain(const WireHello *hello, const WireAnswer *answer, char *text,
+peererror_explain(const WireHello *hello, const WireResponse *answer, char *text,
 				size_t size)
 {
 	const char *reason = refusals[answer->verdict].reason;
@@ -129,9 +129,9 @@ trouble_explain(const WireHello *hello, const WireAnswer *answer, char *text,
 }
 
 static void
-write_line(TroubleKind kind, const char *what, const char *reason, const char *hint)
+write_line(PeerErrorKind kind, const char *what, const char *reason, const char *hint)
 {
-	bool		is_mismatch = kind == TROUBLE_WAS_REFUSED || kind == TROUBLE_HAS_REFUSED;
+	bool		is_mismatch = kind == PEERERROR_WAS_REFUSED || kind == PEERERROR_HAS_REFUSED;
 	char		text[LINE_BYTES];
 
 	snprintf(text, sizeof(text), "%s: %s", what, reason);
@@ -142,7 +142,7 @@ write_line(TroubleKind kind, const char *what, const char *reason, const char *h
 
 /* Remembers the line if it is to be logged. */
 static bool
-is_news(TroubleKind kind, const char *text)
+is_news(PeerErrorKind kind, const char *text)
 {
 	int64_t		now_ms = clock_monotonic_ms();
 	LoggedLine *place = NULL;

@@ -166,7 +166,7 @@ peerstream_tick(PeerStream *stream)
 	else if (channel_unsent_bytes(channel) == 0)
 	{
 		channel_shrink(channel);
-		wire_put_frame(&channel->out, WIRE_PULSE, BYTES_EMPTY);
+		wire_put_frame(&channel->out, WIRE_KEEPALIVE, BYTES_EMPTY);
 		write_out(stream);
 	}
 }
@@ -218,7 +218,7 @@ deliver(PeerStream *stream)
 
 		if (result == CONN_WANT_READ)
 			return true;
-		if (result == CONN_OK && frame.kind == WIRE_PULSE)
+		if (result == CONN_OK && frame.kind == WIRE_KEEPALIVE)
 			continue;
 		if (result != CONN_OK || stream->is_outgoing || frame.kind >= WIRE_HELLO ||
 			!me.ops->on_frame(stream->member_id, frame.kind, frame.body))

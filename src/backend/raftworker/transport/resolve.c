@@ -30,7 +30,7 @@ typedef struct Lookup
 	int			answer_fd;
 } Lookup;
 
-static bool ask(const Lookup *question, int64_t deadline_ms, Resolved *found);
+static bool ask(const Lookup *request, int64_t deadline_ms, Resolved *found);
 static void *look_up(void *arg);
 static int	add_addresses(const char *host, const char *port, int flags,
 						  Resolved *found);
@@ -43,7 +43,7 @@ bool
 resolve_host(const char *host, const char *port, int64_t deadline_ms,
 			 Resolved *found)
 {
-	Lookup		question = {0};
+	Lookup		request = {0};
 
 	memset(found, 0, sizeof(*found));
 	/* as in net/listen.c, localhost does not depend on /etc/hosts */
@@ -56,9 +56,9 @@ resolve_host(const char *host, const char *port, int64_t deadline_ms,
 		(void) add_addresses(host, port, AI_NUMERICHOST, found);
 	if (found->naddresses > 0)
 		return true;
-	snprintf(question.host, sizeof(question.host), "%s", host);
-	snprintf(question.port, sizeof(question.port), "%s", port);
-	return ask(&question, deadline_ms, found);
+	snprintf(request.host, sizeof(request.host), "%s", host);
+	snprintf(request.port, sizeof(request.port), "%s", port);
+	return ask(&request, deadline_ms, found);
 }
 
 bool
@@ -101,7 +101,7 @@ resolve_is_local(const HostAddress *address)
  * The thread may outlive this call.
  */
 static bool
-ask(const Lookup *question, int64_t deadline_ms, Resolved *found)
+ask(const Lookup *request, int64_t deadline_ms, Resolved *found)
 {
 	Lookup	   *copy;
 	pthread_t	thread;
@@ -111,7 +111,7 @@ ask(const Lookup *question, int64_t deadline_ms, Resolved *found)
 	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) != 0)
 		return false;
 	copy = xmalloc(sizeof(*copy));
-	*copy = *question;
+	*copy = *request;
 	copy->answer_fd = fds[1];
 	if (pthread_create(&thread, NULL, look_up, copy) != 0)
 	{

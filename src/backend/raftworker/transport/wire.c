@@ -102,7 +102,7 @@ wire_get_hello(const WireFrame *frame, WireHello *hello)
 }
 
 void
-wire_put_answer(Buf *out, const WireAnswer *answer)
+wire_put_response(Buf *out, const WireResponse *answer)
 {
 	Buf			body;
 
@@ -112,18 +112,18 @@ wire_put_answer(Buf *out, const WireAnswer *answer)
 	buf_put_u16(&body, answer->version);
 	buf_put_u64(&body, answer->cluster_id);
 	buf_put_u64(&body, answer->member_id);
-	wire_put_frame(out, WIRE_ANSWER, buf_bytes(&body));
+	wire_put_frame(out, WIRE_RESPONSE, buf_bytes(&body));
 	buf_free(&body);
 }
 
 /* Decode the answer to a hello.  An unknown verdict counts as a refusal. */
 bool
-wire_get_answer(const WireFrame *frame, WireAnswer *answer)
+wire_get_response(const WireFrame *frame, WireResponse *answer)
 {
 	Cursor		body;
 	uint8_t		verdict;
 
-	if (!open_body(frame, WIRE_ANSWER, &body) || !cursor_get_u8(&body, &verdict))
+	if (!open_body(frame, WIRE_RESPONSE, &body) || !cursor_get_u8(&body, &verdict))
 		return false;
 	answer->verdict = verdict < WIRE_REFUSED ? verdict : WIRE_REFUSED;
 	return cursor_get_u16(&body, &answer->version) &&

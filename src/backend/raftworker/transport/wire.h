@@ -30,8 +30,8 @@
 enum
 {
 	WIRE_HELLO = 128,
-	WIRE_ANSWER = 129,
-	WIRE_PULSE = 130,			/* empty: the sender is alive */
+	WIRE_RESPONSE = 129,
+	WIRE_KEEPALIVE = 130,			/* empty: the sender is alive */
 	WIRE_CALL = 131
 };
 
@@ -74,13 +74,13 @@ typedef enum WireVerdict
 	WIRE_REFUSED				/* any reason of a later release */
 } WireVerdict;
 
-typedef struct WireAnswer
+typedef struct WireResponse
 {
 	WireVerdict verdict;
 	uint16_t	version;		/* the newest that both sides speak */
 	uint64_t	cluster_id;		/* of the member that answers */
 	uint64_t	member_id;
-} WireAnswer;
+} WireResponse;
 
 extern void wire_put_frame(Buf *out, uint8_t kind, Bytes body);
 /* Moves the cursor only if the frame is complete. */
@@ -89,8 +89,8 @@ extern WireResult wire_get_frame(Cursor *in, size_t max_bytes, WireFrame *frame)
 /* These append and read whole frames.  False: the frame is something else. */
 extern void wire_put_hello(Buf *out, const WireHello *hello);
 extern bool wire_get_hello(const WireFrame *frame, WireHello *hello);
-extern void wire_put_answer(Buf *out, const WireAnswer *answer);
-extern bool wire_get_answer(const WireFrame *frame, WireAnswer *answer);
+extern void wire_put_response(Buf *out, const WireResponse *answer);
+extern bool wire_get_response(const WireFrame *frame, WireResponse *answer);
 
 /* Copy as many whole URLs of a list as fit. */
 extern void wire_copy_urls(char copy[WIRE_MAX_URLS_BYTES], Bytes urls);

@@ -156,7 +156,7 @@ static ReqResult
 run(Request *req, ReqEventFn handler)
 {
 	req->auth.only_reads = only_reads(req);
-	return needs_confirmation(req) ? request_run_confirmed(req, handler) :
+	return needs_confirmation(req) ? request_run_after_auth_barrier(req, handler) :
 		request_run(req, handler);
 }
 
@@ -230,7 +230,7 @@ needs_confirmation(const Request *req)
 static ErrCode
 check_preconditions(const Request *req)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 
 	/* An unloaded store has no users, and would permit everything. */
 	if (!atomic_load(&status->is_ready))

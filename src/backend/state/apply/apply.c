@@ -98,7 +98,7 @@ static ErrCode apply_member_change(ApplyState *apply, const Entry *entry);
 static void apply_alarm(ApplyState *apply, const Entry *entry);
 static void raise_alarm(ApplyState *apply, uint64_t member_id, uint32_t type);
 static void result_set_body(ApplyResult *result, const Buf *fields,
-							const Buf *loans);
+							const Buf *refs);
 static void count_kv(LogOpKind kind, const MvccCounts *counts);
 
 static void persist_version(void *arg, const KvVersion *kv);
@@ -161,7 +161,7 @@ apply_entry(ApplyState *apply, uint64_t index, uint64_t term, Bytes data,
 	StoreVersion *draft = apply->draft;
 	Entry		entry = {.index = index, .result = result};
 	Buf			fields;
-	Buf			loans;
+	Buf			refs;
 
 	Assert(draft != NULL);
 	memset(result, 0, sizeof(*result));
@@ -174,7 +174,7 @@ apply_entry(ApplyState *apply, uint64_t index, uint64_t term, Bytes data,
 	{
 		mcx_reset(apply->scratch);
 		buf_init(&fields, apply->scratch);
-		buf_init(&loans, apply->scratch);
+		buf_init(&refs, apply->scratch);
 		entry.out = want_result ? &fields : NULL;
 		/*
 		 * PANIC, because the log is damaged or another program wrote
@@ -184,11 +184,11 @@ apply_entry(ApplyState *apply, uint64_t index, uint64_t term, Bytes data,
 		if (!logop_decode(data, &entry.op, apply->scratch))
 			elog_panic("log entry %" PRIu64 " of %zu bytes cannot be decoded",
 					   index, data.len);
-		mvcc_lend_begin(entry.out, &loans);
+		valueref_begin(entry.out, &refs);
 		result->error = entry_execute(apply, &entry);
-		mvcc_lend_end();
+		valueref_end();
 		if (result->error == ERR_NONE && entry.out != NULL)
-			result_set_body(result, entry.out, &loans);
+			result_set_body(result, entry.out, &refs);
 		note_time(apply, &entry);
 	}
 	draft->applied_index = index;
@@ -284,8 +284,8 @@ entry_authorize(ApplyState *apply, const Entry *entry)
 {
 	AccessList	list;
 
-	access_init(&list, apply->scratch);
-	access_add_logop(&list, &entry->op);
+	required_init(&list, apply->scratch);
+	required_add_logop(&list, &entry->op);
 	return authorize(apply->draft, &entry->op.identity, &list);
 }
 
@@ -513,7 +513,7 @@ apply_login(ApplyState *apply, const Entry *entry)
 		user == NULL || user->cred_rev != op->authenticate.cred_rev :
 		user != NULL || !simpletoken_owner_fits(op->authenticate.user, op->authenticate.roles))
 		return ERR_AUTH_FAILED;
-	login_add(&change, op, entry->index <= apply->replay_index);
+	simpletoken_add(&change, op, entry->index <= apply->replay_index);
 	return ERR_NONE;
 }
 
@@ -524,10 +524,10 @@ apply_to_logins(ApplyState *apply, const LogOp *op)
 	const LoginChange change = login_change(apply);
 
 	if (op->kind == LOGOP_LOGINS_USED)
-		login_note_uses(&change, op->login_uses);
+		simpletoken_note_uses(&change, op->login_uses);
 	else if (op->kind == LOGOP_LOGINS_EXPIRED)
-		login_expire(&change, op->login_uses);
-	else if (login_revoke(&change, op->authenticate.token_hash))
+		simpletoken_expire(&change, op->login_uses);
+	else if (simpletoken_revoke(&change, op->authenticate.token_hash))
 	{
 		/* a new revision has all watches checked before their next event */
 		apply->draft->auth_revision++;
@@ -634,22 +634,22 @@ raise_alarm(ApplyState *apply, uint64_t member_id, uint32_t type)
  * memory only the answer is lost: the entry has been carried out.
  */
 static void
-result_set_body(ApplyResult *result, const Buf *fields, const Buf *loans)
+result_set_body(ApplyResult *result, const Buf *fields, const Buf *refs)
 {
 	Assert(result->body == NULL);
 	if (fields->len == 0)
 		return;
-	result->body = store_try_alloc(loans->len + fields->len);
+	result->body = store_try_alloc(refs->len + fields->len);
 	if (result->body == NULL)
 	{
-		result->error = ERR_ANSWER_DROPPED;
+		result->error = ERR_RESPONSE_DROPPED;
 		return;
 	}
-	result->body_len = loans->len + fields->len;
-	result->nloans = (uint32_t) (loans->len / sizeof(Loan));
-	if (loans->len > 0)
-		memcpy(result->body, loans->data, loans->len);
-	memcpy((uint8_t *) result->body + loans->len, fields->data, fields->len);
+	result->body_len = refs->len + fields->len;
+	result->nloans = (uint32_t) (refs->len / sizeof(ValueRef));
+	if (refs->len > 0)
+		memcpy(result->body, refs->data, refs->len);
+	memcpy((uint8_t *) result->body + refs->len, fields->data, fields->len);
 }
 
 static void
@@ -781,7 +781,7 @@ void_tokens(void *arg, Bytes user)
 {
 	const LoginChange change = login_change(arg);
 
-	login_void(&change, user);
+	simpletoken_invalidate_all(&change, user);
 }
 
 /* Begin a row in the buffer that all rows share. */

@@ -109,8 +109,8 @@ load_record(StoreVersion *draft, TableId table, Bytes key, Bytes record)
 	switch (table)
 	{
 		case TABLE_AUTH:
-			if (login_owns_row(key))
-				return login_load(draft, key, record, clock_monotonic_ms());
+			if (simpletoken_owns_row(key))
+				return simpletoken_load(draft, key, record, clock_monotonic_ms());
 			return auth_load(draft, key, record);
 		case TABLE_ROLES:
 			return role_load(draft, key, record) ? NULL :

@@ -45,7 +45,7 @@ owners_choose_meters(StoreVersion *draft)
 {
 	COWTREE_FOREACH(item, &draft->roles)
 		want_meters(draft, container_of(item, RoleEntry, item));
-	meter_drop_unwanted(draft);
+	prefixusage_drop_unwanted(draft);
 }
 
 /* A lease gets an owner only if its entry has a limit on leases. */
@@ -93,10 +93,10 @@ exceeds_limit(const StoreVersion *draft, const RoleEntry *role, const LogOp *op)
 	COWTREE_FOREACH(item, &role->limits)
 	{
 		const ByteLimit *limit = container_of(item, ByteLimit, item);
-		uint64_t	cost = meter_cost(draft, op, cowitem_key(item));
+		uint64_t	cost = prefixusage_cost(draft, op, cowitem_key(item));
 
 		if (cost > 0 &&
-			meter_read(draft, cowitem_key(item)) + cost > (uint64_t) limit->max_bytes)
+			prefixusage_read(draft, cowitem_key(item)) + cost > (uint64_t) limit->max_bytes)
 			return true;
 	}
 	return false;
@@ -106,5 +106,5 @@ static void
 want_meters(StoreVersion *draft, const RoleEntry *role)
 {
 	COWTREE_FOREACH(item, &role->limits)
-		meter_want(draft, cowitem_key(item));
+		prefixusage_want(draft, cowitem_key(item));
 }

@@ -79,7 +79,7 @@ bool
 lease_clocks_are_many(const StoreVersion *v)
 {
 	return v->members.nitems > 1 ||
-		!atomic_load(&store_raft_status()->reads_are_local);
+		!atomic_load(&raftstatus_get()->reads_are_local);
 }
 
 /* Another member may answer this renewal, so this one must not refuse it. */

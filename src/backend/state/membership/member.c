@@ -41,7 +41,7 @@ member_find_removed(const StoreVersion *v, uint64_t id)
 const MemberStatus *
 member_status(uint64_t id)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 
 	for (size_t i = 0; i < lengthof(status->members) && id != 0; i++)
 	{
@@ -55,7 +55,7 @@ member_status(uint64_t id)
 uint64_t
 member_lag(const MemberStatus *member)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 	uint64_t	own = atomic_load(&member->match_index);
 	uint64_t	foremost = own;
 

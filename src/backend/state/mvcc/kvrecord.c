@@ -11,7 +11,7 @@
 #define FLAG_TOMBSTONE 1
 
 static bool get_revision(Cursor *cur, int64_t *v);
-static bool is_sound(const KvRecord *kv, bool is_tombstone);
+static bool is_valid(const KvRecord *kv, bool is_tombstone);
 
 void
 kvrecord_key(int64_t mod_revision, uint32_t sub_revision,
@@ -79,7 +79,7 @@ kvrecord_decode(Bytes record, KvRecord *kv)
 		!cursor_get_raw(&cur, cursor_left(&cur), &kv->value))
 		return false;
 	kv->lease = (int64_t) lease;
-	return is_sound(kv, (flags & FLAG_TOMBSTONE) != 0);
+	return is_valid(kv, (flags & FLAG_TOMBSTONE) != 0);
 }
 
 const char *
@@ -130,7 +130,7 @@ get_revision(Cursor *cur, int64_t *v)
 
 /* Do the fields of a record fit a deleted key, or a living one? */
 static bool
-is_sound(const KvRecord *kv, bool is_tombstone)
+is_valid(const KvRecord *kv, bool is_tombstone)
 {
 	if (kv->key.len == 0 || kv->key.len > UINT32_MAX ||
 		kv->value.len > UINT32_MAX)

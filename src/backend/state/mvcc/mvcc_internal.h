@@ -19,7 +19,7 @@
  * The limit for one answer.  A connection with 256 MB of unsent answers is
  * closed (protocol/grpc/grpcstream.c), so a larger answer could not be sent.
  */
-#define MVCC_MAX_ANSWER_BYTES ((size_t) 255 * 1024 * 1024)
+#define MVCC_MAX_RESPONSE_BYTES ((size_t) 255 * 1024 * 1024)
 
 /*
  * How many keys a transaction that writes may look at, and how many bytes it
@@ -84,7 +84,7 @@ extern uint64_t mvcc_range_max_visits(const RangeOp *op);
 
 /*
  * ERR_SNAPSHOT_TOO_OLD after the deadline, ERR_TXN_READS_TOO_MUCH beyond the
- * bounds, else ERR_NONE.  A read with a deadline may get ERR_VERSION_RECALLED.
+ * bounds, else ERR_NONE.  A read with a deadline may get ERR_SNAPSHOT_RECLAIMED.
  */
 extern ErrCode mvcc_budget_check(ReadBudget *budget);
 
@@ -99,9 +99,9 @@ mvcc_compacted(const StoreVersion *v)
 }
 
 /* valueref.c; for any answer, whether it gets loans or not */
-extern void mvcc_lend_field(Buf *out, unsigned field, Bytes bytes);
-extern size_t mvcc_lend_bytes_from(const Buf *out, size_t start);
-extern void mvcc_lend_shift(const Buf *out, size_t start, size_t inserted);
+extern void valueref_put_field(Buf *out, unsigned field, Bytes bytes);
+extern size_t valueref_bytes_from(const Buf *out, size_t start);
+extern void valueref_shift(const Buf *out, size_t start, size_t inserted);
 
 /* mvcc_put() in two halves: the first changes nothing, the second cannot fail */
 extern ErrCode mvcc_put_check(const StoreVersion *v, const PutOp *op);

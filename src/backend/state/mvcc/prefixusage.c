@@ -19,13 +19,13 @@
  */
 #define VERSION_BYTES 64
 
-typedef struct Meter
+typedef struct PrefixUsage
 {
 	CowItem		item;			/* the prefix */
 	_Atomic uint64_t bytes;		/* written by the apply thread, read by all */
 	bool		is_wanted;		/* apply thread only */
 	uint8_t		prefix[];
-} Meter;
+} PrefixUsage;
 
 /* a walk over the puts of an operation */
 typedef struct Costing
@@ -44,22 +44,22 @@ static uint64_t version_bytes(const KvVersion *kv);
 static size_t common_length(Bytes a, Bytes b);
 
 uint64_t
-meter_read(const StoreVersion *v, Bytes prefix)
+prefixusage_read(const StoreVersion *v, Bytes prefix)
 {
-	const Meter *meter = (const Meter *) cowtree_get(&v->meters, prefix);
+	const PrefixUsage *meter = (const PrefixUsage *) cowtree_get(&v->meters, prefix);
 
 	return meter == NULL ? 0 : atomic_load(&meter->bytes);
 }
 
 uint64_t
-meter_cost(const StoreVersion *v, const LogOp *op, Bytes prefix)
+prefixusage_cost(const StoreVersion *v, const LogOp *op, Bytes prefix)
 {
 	return op_cost(&(Costing) {.v = v,.prefix = prefix}, op);
 }
 
 /* An overwrite needs no further tombstone, but finding that out costs a search. */
 uint64_t
-meter_claim(const StoreVersion *v, const LogOp *op)
+prefixusage_claim(const StoreVersion *v, const LogOp *op)
 {
 	if (op->kind == LOGOP_LEASE_GRANT)
 		return LEASE_LIVE_BYTES;
@@ -67,16 +67,16 @@ meter_claim(const StoreVersion *v, const LogOp *op)
 }
 
 void
-meter_want(StoreVersion *draft, Bytes prefix)
+prefixusage_want(StoreVersion *draft, Bytes prefix)
 {
-	Meter	   *meter = (Meter *) cowtree_get(&draft->meters, prefix);
+	PrefixUsage	   *meter = (PrefixUsage *) cowtree_get(&draft->meters, prefix);
 
 	if (meter == NULL)
 	{
 		meter = store_alloc(sizeof(*meter) + prefix.len);
 		meter->item = (CowItem) {
 			.key_len = (uint32_t) prefix.len,
-			.key_offset = offsetof(Meter, prefix),
+			.key_offset = offsetof(PrefixUsage, prefix),
 		};
 		if (prefix.len > 0)
 			memcpy(meter->prefix, prefix.data, prefix.len);
@@ -86,16 +86,16 @@ meter_want(StoreVersion *draft, Bytes prefix)
 	meter->is_wanted = true;
 }
 
-/* Drop the meters that meter_want() has not named since the last call. */
+/* Drop the meters that prefixusage_want() has not named since the last call. */
 void
-meter_drop_unwanted(StoreVersion *draft)
+prefixusage_drop_unwanted(StoreVersion *draft)
 {
 	CowCursor	cursor;
 	const CowItem *item = cowtree_seek(&draft->meters, &cursor, BYTES_EMPTY);
 
 	while (item != NULL)
 	{
-		Meter	   *meter = (Meter *) item;
+		PrefixUsage	   *meter = (PrefixUsage *) item;
 		Bytes		prefix = cowitem_key(item);
 
 		if (meter->is_wanted)
@@ -116,7 +116,7 @@ meter_drop_unwanted(StoreVersion *draft)
  * meter of the key is longer than the part which that one shares with the key.
  */
 void
-meter_add(StoreVersion *draft, const KvVersion *kv)
+prefixusage_add(StoreVersion *draft, const KvVersion *kv)
 {
 	Bytes		key = kvversion_key(kv);
 	size_t		common;
@@ -124,7 +124,7 @@ meter_add(StoreVersion *draft, const KvVersion *kv)
 	for (size_t len = 0; len <= key.len; len = common + 1)
 	{
 		CowCursor	cursor;
-		Meter	   *meter = (Meter *) cowtree_seek(&draft->meters, &cursor,
+		PrefixUsage	   *meter = (PrefixUsage *) cowtree_seek(&draft->meters, &cursor,
 												   bytes_make(key.data, len));
 
 		if (meter == NULL)
@@ -142,10 +142,10 @@ meter_add(StoreVersion *draft, const KvVersion *kv)
  * limited prefixes.
  */
 void
-meter_recount(StoreVersion *draft)
+prefixusage_recount(StoreVersion *draft)
 {
 	COWTREE_FOREACH(item, &draft->meters)
-		atomic_store(&((Meter *) item)->bytes, count_prefix(draft, cowitem_key(item)));
+		atomic_store(&((PrefixUsage *) item)->bytes, count_prefix(draft, cowitem_key(item)));
 }
 
 static uint64_t

@@ -195,11 +195,11 @@ mvcc_put_kv_field(Buf *out, unsigned field, const KvVersion *kv,
 		pbwire_int_size(KV_LEASE, kv->lease);
 	pbwire_tag(out, field, PBWIRE_BYTES);
 	buf_put_varint(out, size);
-	mvcc_lend_field(out, KV_KEY, key);
+	valueref_put_field(out, KV_KEY, key);
 	pbwire_put_int(out, KV_CREATE_REVISION, kv->create_revision);
 	pbwire_put_int(out, KV_MOD_REVISION, kv->mod_revision);
 	pbwire_put_int(out, KV_VERSION, kv->version);
-	mvcc_lend_field(out, KV_VALUE, value);
+	valueref_put_field(out, KV_VALUE, value);
 	pbwire_put_int(out, KV_LEASE, kv->lease);
 }
 
@@ -228,7 +228,7 @@ mvcc_scan_begin(RangeScan *scan, const StoreVersion *v, const KeyRange *range,
 		scan->next = cowtree_get(&v->keys, range->begin);
 	}
 	else if (revision <= 0)
-		scan->next = cowtree_seek_living(&v->keys, &scan->cursor, range->begin);
+		scan->next = cowtree_seek_live(&v->keys, &scan->cursor, range->begin);
 	else
 		scan->next = cowtree_seek(&v->keys, &scan->cursor, range->begin);
 }
@@ -254,7 +254,7 @@ mvcc_scan_next(RangeScan *scan)
 		if (scan->range->kind == KEYRANGE_POINT)
 			scan->next = NULL;
 		else if (scan->revision <= 0)
-			scan->next = cowtree_next_living(&scan->cursor);
+			scan->next = cowtree_next_live(&scan->cursor);
 		else
 			scan->next = cowtree_next(&scan->cursor);
 		scan->error = version_at(newest, scan->revision, scan->budget, &kv);
@@ -285,9 +285,9 @@ mvcc_scan_count_rest(const RangeScan *scan)
 	if (scan->range->kind == KEYRANGE_POINT)
 		return !scan->next->is_tombstone;
 	until = scan->range->kind == KEYRANGE_SPAN
-		? cowtree_living_below(scan->keys, scan->range->end)
-		: cowtree_living(scan->keys);
-	return until - cowtree_living_below(scan->keys, next);
+		? cowtree_live_below(scan->keys, scan->range->end)
+		: cowtree_live(scan->keys);
+	return until - cowtree_live_below(scan->keys, next);
 }
 
 /*
@@ -318,8 +318,8 @@ mvcc_budget_check(ReadBudget *budget)
 	if (budget->work < WORK_PER_CLOCK_READ || budget->deadline_ms == 0)
 		return ERR_NONE;
 	budget->work = 0;
-	if (store_pin_is_recalled())
-		return ERR_VERSION_RECALLED;
+	if (store_pin_is_too_old())
+		return ERR_SNAPSHOT_RECLAIMED;
 	return clock_monotonic_ms() < budget->deadline_ms ? ERR_NONE :
 		ERR_SNAPSHOT_TOO_OLD;
 }
@@ -462,7 +462,7 @@ answer_kv(const RangeOp *op, const KvVersion *kv, ReadBudget *budget,
 	Assert(start <= out->len);
 	mvcc_put_kv_field(out, RANGE_KVS, kv, op->keys_only);
 	budget->work += (uint32_t) ((out->len - before) / BYTES_PER_WORK);
-	return out->len - start > MVCC_MAX_ANSWER_BYTES ? ERR_ANSWER_TOO_LARGE :
+	return out->len - start > MVCC_MAX_RESPONSE_BYTES ? ERR_RESPONSE_TOO_LARGE :
 		ERR_NONE;
 }
 

@@ -374,8 +374,8 @@ txn_execute(TxnRun *run, const TxnOp *txn)
 			message_end(run->out, response);
 		/* the first pass has measured a transaction that writes */
 		if (run->w == NULL &&
-			run->out->len - run->out_start > MVCC_MAX_ANSWER_BYTES)
-			return ERR_ANSWER_TOO_LARGE;
+			run->out->len - run->out_start > MVCC_MAX_RESPONSE_BYTES)
+			return ERR_RESPONSE_TOO_LARGE;
 	}
 	return ERR_NONE;
 }
@@ -654,7 +654,7 @@ static void
 message_end(Buf *out, size_t start)
 {
 	size_t		len = out->len - start;
-	size_t		whole_len = len + mvcc_lend_bytes_from(out, start);
+	size_t		whole_len = len + valueref_bytes_from(out, start);
 	size_t		extra = pbwire_varint_size(whole_len) - 1;
 
 	Assert(start > 0 && start <= out->len);
@@ -662,7 +662,7 @@ message_end(Buf *out, size_t start)
 	{
 		buf_reserve(out, extra);
 		memmove(out->data + start + extra, out->data + start, len);
-		mvcc_lend_shift(out, start, extra);
+		valueref_shift(out, start, extra);
 	}
 	out->len = start - 1;
 	buf_put_varint(out, whole_len);

@@ -23,33 +23,33 @@
 
 /* an answer up to this size has no loans */
 #define COPIED_BYTES (16 * 1024)
-#define MIN_LOAN_BYTES (2 * sizeof(Loan))
+#define MIN_VALUEREF_BYTES (2 * sizeof(ValueRef))
 
 static const Buf *borrower;
-static Buf *loans;
+static Buf *refs;
 
 void
-mvcc_lend_begin(const Buf *out, Buf *list)
+valueref_begin(const Buf *out, Buf *list)
 {
 	Assert(borrower == NULL && list->len == 0);
 	borrower = out;
-	loans = list;
+	refs = list;
 }
 
 void
-mvcc_lend_end(void)
+valueref_end(void)
 {
 	borrower = NULL;
-	loans = NULL;
+	refs = NULL;
 }
 
 /* Append a field whose bytes belong to a KvVersion. */
 void
-mvcc_lend_field(Buf *out, unsigned field, Bytes bytes)
+valueref_put_field(Buf *out, unsigned field, Bytes bytes)
 {
-	Loan		loan = {.bytes = bytes};
+	ValueRef		ref = {.bytes = bytes};
 
-	if (out != borrower || bytes.len < MIN_LOAN_BYTES ||
+	if (out != borrower || bytes.len < MIN_VALUEREF_BYTES ||
 		out->len + bytes.len <= COPIED_BYTES)
 	{
 		pbwire_put_bytes(out, field, bytes);
@@ -57,16 +57,16 @@ mvcc_lend_field(Buf *out, unsigned field, Bytes bytes)
 	}
 	pbwire_tag(out, field, PBWIRE_BYTES);
 	buf_put_varint(out, bytes.len);
-	loan.offset = out->len;
-	buf_append(loans, &loan, sizeof(loan));
+	ref.offset = out->len;
+	buf_append(refs, &ref, sizeof(ref));
 }
 
 /* The bytes that are left out of the answer from this offset on. */
 size_t
-mvcc_lend_bytes_from(const Buf *out, size_t start)
+valueref_bytes_from(const Buf *out, size_t start)
 {
-	size_t		n = out == borrower ? loans->len / sizeof(Loan) : 0;
-	const Loan *list = n > 0 ? (const Loan *) loans->data : NULL;
+	size_t		n = out == borrower ? refs->len / sizeof(ValueRef) : 0;
+	const ValueRef *list = n > 0 ? (const ValueRef *) refs->data : NULL;
 	size_t		bytes = 0;
 
 	while (n > 0 && list[--n].offset >= start)
@@ -76,10 +76,10 @@ mvcc_lend_bytes_from(const Buf *out, size_t start)
 
 /* The caller has inserted bytes into the answer at this offset. */
 void
-mvcc_lend_shift(const Buf *out, size_t start, size_t inserted)
+valueref_shift(const Buf *out, size_t start, size_t inserted)
 {
-	size_t		n = out == borrower ? loans->len / sizeof(Loan) : 0;
-	Loan	   *list = n > 0 ? (Loan *) loans->data : NULL;
+	size_t		n = out == borrower ? refs->len / sizeof(ValueRef) : 0;
+	ValueRef	   *list = n > 0 ? (ValueRef *) refs->data : NULL;
 
 	while (n > 0 && list[--n].offset >= start)
 		list[n].offset += inserted;

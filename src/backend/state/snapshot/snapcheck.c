@@ -31,8 +31,8 @@ snapshot_check_record(const SnapRecord *record, const SnapMeta *meta)
 	switch (record->table)
 	{
 		case SNAP_AUTH:
-			if (login_owns_row(key))
-				return login_check_row(key, value, meta->applied_index);
+			if (simpletoken_owns_row(key))
+				return simpletoken_check_row(key, value, meta->applied_index);
 			return auth_load(&(StoreVersion) {0}, key, value);
 		case SNAP_ROLES:
 			return role_load(NULL, key, value) ? NULL :

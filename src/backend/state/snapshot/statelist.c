@@ -161,7 +161,7 @@ put_logins(const StoreVersion *v, Buf *out)
 	SnapRecord	record = {.table = SNAP_AUTH};
 	Buf			value = {0};
 
-	for (; login_walk_next(&walk, v, &record.key, &value); value.len = 0)
+	for (; simpletoken_walk_next(&walk, v, &record.key, &value); value.len = 0)
 	{
 		record.value = buf_bytes(&value);
 		statewire_put_record(&record, out);

@@ -29,7 +29,7 @@ static const size_t numbers[] = {
 	offsetof(StateFrame, nrecords),
 };
 
-static bool head_is_sound(const StateFrame *head);
+static bool head_is_valid(const StateFrame *head);
 static uint32_t checksum(Bytes bytes);
 
 void
@@ -89,7 +89,7 @@ statewire_decode(Bytes encoded, StateFrame *frame)
 		memcpy((char *) frame + numbers[i], &number, sizeof(number));
 	}
 	frame->body = bytes_make(cur.pos, cursor_left(&cur));
-	return kind != STATE_HEAD || head_is_sound(frame);
+	return kind != STATE_HEAD || head_is_valid(frame);
 }
 
 bool
@@ -106,7 +106,7 @@ statewire_get_record(Cursor *body, SnapRecord *record)
 
 /* Tables with other numbers in "meta" could not be loaded. */
 static bool
-head_is_sound(const StateFrame *head)
+head_is_valid(const StateFrame *head)
 {
 	return head->configuration_index >= 1 &&
 		head->configuration_index <= head->index && head->index <= INT64_MAX &&

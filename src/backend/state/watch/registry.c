@@ -165,7 +165,7 @@ registry_init(const StoreVersion *v)
 	TAILQ_INIT(&registry.retired);
 	registry.notified = v->log.end;
 	registry.auth_stamp = store_auth_stamp(v);
-	atomic_store(&store_raft_status()->watch_notified, v->log.end);
+	atomic_store(&raftstatus_get()->watch_notified, v->log.end);
 }
 
 void
@@ -222,7 +222,7 @@ registry_notify(const StoreVersion *v)
 	}
 	registry.notified = v->log.end;
 	registry.auth_stamp = store_auth_stamp(v);
-	atomic_store(&store_raft_status()->watch_notified, v->log.end);
+	atomic_store(&raftstatus_get()->watch_notified, v->log.end);
 	return registry.has_told;
 }
 
@@ -310,7 +310,7 @@ add(uint32_t slot, const KeyRange *range)
 	ranges->n++;
 	ranges->bytes += bytes;
 	registry.nranges++;
-	atomic_store(&store_raft_status()->watch_ranges, registry.nranges);
+	atomic_store(&raftstatus_get()->watch_ranges, registry.nranges);
 }
 
 /* Harmless if the slot does not have the range. */
@@ -358,7 +358,7 @@ drop(RangeItem *item)
 	ranges->n--;
 	ranges->bytes -= item_destroy(item);
 	registry.nranges--;
-	atomic_store(&store_raft_status()->watch_ranges, registry.nranges);
+	atomic_store(&raftstatus_get()->watch_ranges, registry.nranges);
 }
 
 /* Retire all ranges of a slot, in constant time. */
@@ -369,7 +369,7 @@ drop_slot(uint32_t slot)
 
 	TAILQ_CONCAT(&registry.retired, &ranges->items, link);
 	registry.nranges -= ranges->n;
-	atomic_store(&store_raft_status()->watch_ranges, registry.nranges);
+	atomic_store(&raftstatus_get()->watch_ranges, registry.nranges);
 	*ranges = (SlotRanges) {.epoch = ranges->epoch + 1};
 	TAILQ_INIT(&ranges->items);
 }

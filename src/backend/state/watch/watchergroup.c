@@ -243,7 +243,7 @@ watch_is_due(void)
 void
 watch_turn(void)
 {
-	uint64_t	notified = atomic_load(&store_raft_status()->watch_notified);
+	uint64_t	notified = atomic_load(&raftstatus_get()->watch_notified);
 	uint64_t	woken = 0;
 	const StoreVersion *v;
 

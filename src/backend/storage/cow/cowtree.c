@@ -83,7 +83,7 @@ struct CowNode
 	bool		is_leaf;
 	union
 	{
-		uint64_t	living;		/* leaf: bit i is set if item i lives */
+		uint64_t	live;		/* leaf: bit i is set if item i lives */
 		uint64_t	nliving;	/* inner node: living items below it */
 	};
 };
@@ -121,15 +121,15 @@ static const Inner *inner_of(const CowNode *node);
 static uint64_t key_head(Bytes key, uint32_t skip);
 static uint32_t inner_find(const CowNode *node, Bytes key);
 static uint32_t leaf_find(const CowNode *node, Bytes key, bool *is_equal);
-static uint64_t node_living(const CowNode *node);
-static uint64_t children_living(const Inner *inner, uint32_t from, uint32_t to);
-static bool living_is_right(const Inner *inner);
+static uint64_t node_live(const CowNode *node);
+static uint64_t children_live(const Inner *inner, uint32_t from, uint32_t to);
+static bool live_is_right(const Inner *inner);
 static uint64_t bits_below(uint32_t n);
 static void prefetch_node(const CowNode *node);
 static const CowNode *descend(const CowTree *tree, CowCursor *cursor, Bytes key);
 static const CowItem *step_forward(CowCursor *cursor);
-static const CowItem *living_from(CowCursor *cursor, uint32_t at);
-static bool enter_living(CowCursor *cursor, uint32_t level, uint32_t from);
+static const CowItem *live_from(CowCursor *cursor, uint32_t at);
+static bool enter_live(CowCursor *cursor, uint32_t level, uint32_t from);
 static CowNode *node_create(bool is_leaf, uint32_t skip);
 static CowNode *node_writable(CowNode *node);
 static void node_discard(CowNode *node);
@@ -204,32 +204,32 @@ cowtree_next(CowCursor *cursor)
 }
 
 const CowItem *
-cowtree_seek_living(const CowTree *tree, CowCursor *cursor, Bytes key)
+cowtree_seek_live(const CowTree *tree, CowCursor *cursor, Bytes key)
 {
 	const CowNode *node = descend(tree, cursor, key);
 	bool		is_equal;
 
 	return node == NULL ? NULL :
-		living_from(cursor, leaf_find(node, key, &is_equal));
+		live_from(cursor, leaf_find(node, key, &is_equal));
 }
 
 const CowItem *
-cowtree_next_living(CowCursor *cursor)
+cowtree_next_live(CowCursor *cursor)
 {
 	if (cursor->depth == 0)
 		return NULL;
-	return living_from(cursor, cursor->path[cursor->depth - 1].slot + 1);
+	return live_from(cursor, cursor->path[cursor->depth - 1].slot + 1);
 }
 
 uint64_t
-cowtree_living(const CowTree *tree)
+cowtree_live(const CowTree *tree)
 {
-	return tree->root == NULL ? 0 : node_living(tree->root);
+	return tree->root == NULL ? 0 : node_live(tree->root);
 }
 
 /* Add up the living items to the left of the path to the key. */
 uint64_t
-cowtree_living_below(const CowTree *tree, Bytes key)
+cowtree_live_below(const CowTree *tree, Bytes key)
 {
 	const CowNode *node = tree->root;
 	uint64_t	n = 0;
@@ -244,13 +244,13 @@ cowtree_living_below(const CowTree *tree, Bytes key)
 
 		/* count on the side that has fewer children */
 		if (at <= node->n / 2)
-			n += children_living(inner, 0, at);
+			n += children_live(inner, 0, at);
 		else
-			n += node->nliving - children_living(inner, at, node->n + 1);
+			n += node->nliving - children_live(inner, at, node->n + 1);
 		node = inner->children[at];
 		prefetch_node(node);
 	}
-	return n + (uint64_t) __builtin_popcountll(node->living &
+	return n + (uint64_t) __builtin_popcountll(node->live &
 											   bits_below(leaf_find(node, key,
 																	&is_equal)));
 }
@@ -270,7 +270,7 @@ cowtree_put(CowTree *tree, const CowItem *item)
 	Inner	   *path[COWTREE_MAX_HEIGHT];
 	uint32_t	depth = 0;
 	CowNode    *node;
-	uint64_t	living;
+	uint64_t	live;
 	bool		is_equal;
 	bool		is_append;
 	uint32_t	at;
@@ -287,7 +287,7 @@ cowtree_put(CowTree *tree, const CowItem *item)
 		Inner	   *root = (Inner *) node_create(false, 0);
 
 		root->children[0] = node;
-		root->node.nliving = node_living(node);
+		root->node.nliving = node_live(node);
 		child_split(root, 0, fences, is_append);
 		node = &root->node;
 		tree->root = node;
@@ -309,7 +309,7 @@ cowtree_put(CowTree *tree, const CowItem *item)
 		}
 		fences = child_fences(parent, at, fences);
 	}
-	living = node_living(node);
+	live = node_live(node);
 	at = leaf_find(node, key, &is_equal);
 	if (is_equal)
 		old = leaf_replace((Leaf *) node, at, item);
@@ -319,10 +319,10 @@ cowtree_put(CowTree *tree, const CowItem *item)
 		tree->nitems++;
 	}
 	/* 1, 0 or -1; the unsigned sum wraps around as intended */
-	living = node_living(node) - living;
-	for (uint32_t i = 0; living != 0 && i < depth; i++)
-		path[i]->node.nliving += living;
-	Assert(depth == 0 || living_is_right(path[depth - 1]));
+	live = node_live(node) - live;
+	for (uint32_t i = 0; live != 0 && i < depth; i++)
+		path[i]->node.nliving += live;
+	Assert(depth == 0 || live_is_right(path[depth - 1]));
 	return old;
 }
 
@@ -364,15 +364,15 @@ cowtree_drop(CowTree *tree)
 
 /* The number of living items in a leaf, or below an inner node. */
 static uint64_t
-node_living(const CowNode *node)
+node_live(const CowNode *node)
 {
-	return node->is_leaf ? (uint64_t) __builtin_popcountll(node->living) :
+	return node->is_leaf ? (uint64_t) __builtin_popcountll(node->live) :
 		node->nliving;
 }
 
 /* The number of living items below the children [from, to). */
 static uint64_t
-children_living(const Inner *inner, uint32_t from, uint32_t to)
+children_live(const Inner *inner, uint32_t from, uint32_t to)
 {
 	uint64_t	n = 0;
 
@@ -380,16 +380,16 @@ children_living(const Inner *inner, uint32_t from, uint32_t to)
 	for (uint32_t i = from; i < to; i++)
 		__builtin_prefetch(inner->children[i]);
 	for (uint32_t i = from; i < to; i++)
-		n += node_living(inner->children[i]);
+		n += node_live(inner->children[i]);
 	return n;
 }
 
 /* For assertions.  Compares the number with that of the children only. */
 static bool
-living_is_right(const Inner *inner)
+live_is_right(const Inner *inner)
 {
 	return inner->node.nliving ==
-		children_living(inner, 0, inner->node.n + 1);
+		children_live(inner, 0, inner->node.n + 1);
 }
 
 /* A leaf has at most 62 items, so the shift is defined. */
@@ -405,13 +405,13 @@ bits_below(uint32_t n)
  * leaves.
  */
 static const CowItem *
-living_from(CowCursor *cursor, uint32_t at)
+live_from(CowCursor *cursor, uint32_t at)
 {
 	uint32_t	leaf_at = cursor->depth - 1;
 	const CowNode *node = cursor->path[leaf_at].node;
-	uint64_t	living = node->living & ~bits_below(at);
+	uint64_t	live = node->live & ~bits_below(at);
 
-	if (unlikely(living == 0))
+	if (unlikely(live == 0))
 	{
 		uint32_t	level = leaf_at;
 
@@ -423,13 +423,13 @@ living_from(CowCursor *cursor, uint32_t at)
 				return NULL;
 			}
 			level--;
-		} while (!enter_living(cursor, level, cursor->path[level].slot + 1));
+		} while (!enter_live(cursor, level, cursor->path[level].slot + 1));
 		while (++level < leaf_at)
-			(void) enter_living(cursor, level, 0);
+			(void) enter_live(cursor, level, 0);
 		node = cursor->path[leaf_at].node;
-		living = node->living;
+		live = node->live;
 	}
-	at = (uint32_t) __builtin_ctzll(living);
+	at = (uint32_t) __builtin_ctzll(live);
 	/* the caller will read the items, too */
 	if (at + NEXT_PREFETCH < node->n)
 		__builtin_prefetch(leaf_of(node)->items[at + NEXT_PREFETCH]);
@@ -442,13 +442,13 @@ living_from(CowCursor *cursor, uint32_t at)
  * living items.  Returns false if there is none.
  */
 static bool
-enter_living(CowCursor *cursor, uint32_t level, uint32_t from)
+enter_live(CowCursor *cursor, uint32_t level, uint32_t from)
 {
 	const Inner *inner = inner_of(cursor->path[level].node);
 
 	for (uint32_t i = from; i <= inner->node.n; i++)
 	{
-		if (node_living(inner->children[i]) == 0)
+		if (node_live(inner->children[i]) == 0)
 			continue;
 		cursor->path[level].slot = i;
 		cursor->path[level + 1].node = inner->children[i];
@@ -686,7 +686,7 @@ node_create(bool is_leaf, uint32_t skip)
 	node->skip = skip;
 	node->n = 0;
 	node->is_leaf = is_leaf;
-	node->living = 0;
+	node->live = 0;
 	return node;
 }
 
@@ -779,7 +779,7 @@ fences_skip(Fences fences)
 
 /* The bit for the item at this place of a leaf; 0 if it is a tombstone. */
 static uint64_t
-living_bit(const CowItem *item, uint32_t at)
+live_bit(const CowItem *item, uint32_t at)
 {
 	return (uint64_t) !item->is_tombstone << at;
 }
@@ -797,8 +797,8 @@ leaf_insert(Leaf *leaf, uint32_t at, const CowItem *item)
 			behind * sizeof(leaf->items[0]));
 	leaf->heads[at] = key_head(cowitem_key(item), leaf->node.skip);
 	leaf->items[at] = item;
-	leaf->node.living = (leaf->node.living & bits_below(at)) |
-		(leaf->node.living & ~bits_below(at)) << 1 | living_bit(item, at);
+	leaf->node.live = (leaf->node.live & bits_below(at)) |
+		(leaf->node.live & ~bits_below(at)) << 1 | live_bit(item, at);
 	leaf->node.n++;
 }
 
@@ -810,8 +810,8 @@ leaf_replace(Leaf *leaf, uint32_t at, const CowItem *item)
 
 	Assert(at < leaf->node.n);
 	leaf->items[at] = item;
-	leaf->node.living &= ~(UINT64_C(1) << at);
-	leaf->node.living |= living_bit(item, at);
+	leaf->node.live &= ~(UINT64_C(1) << at);
+	leaf->node.live |= live_bit(item, at);
 	return old;
 }
 
@@ -826,8 +826,8 @@ leaf_remove(Leaf *leaf, uint32_t at)
 			behind * sizeof(leaf->heads[0]));
 	memmove(&leaf->items[at], &leaf->items[at + 1],
 			behind * sizeof(leaf->items[0]));
-	leaf->node.living = (leaf->node.living & bits_below(at)) |
-		(leaf->node.living >> 1 & ~bits_below(at));
+	leaf->node.live = (leaf->node.live & bits_below(at)) |
+		(leaf->node.live >> 1 & ~bits_below(at));
 	return item;
 }
 
@@ -889,12 +889,12 @@ leaf_fill(Leaf *leaf, const CowItem *const *items, uint32_t n, uint32_t skip)
 	}
 	leaf->node.skip = skip;
 	leaf->node.n = (uint16_t) n;
-	leaf->node.living = 0;
+	leaf->node.live = 0;
 	for (uint32_t i = 0; i < n; i++)
 	{
 		leaf->heads[i] = key_head(cowitem_key(items[i]), skip);
 		leaf->items[i] = items[i];
-		leaf->node.living |= living_bit(items[i], i);
+		leaf->node.live |= live_bit(items[i], i);
 	}
 }
 
@@ -912,7 +912,7 @@ inner_fill(Inner *inner, const Separator *const *seps, CowNode *const *children,
 	}
 	for (uint32_t i = 0; i <= n; i++)
 		inner->children[i] = children[i];
-	inner->node.nliving = children_living(inner, 0, n + 1);
+	inner->node.nliving = children_live(inner, 0, n + 1);
 }
 
 /*
@@ -924,7 +924,7 @@ leaf_cut(Leaf *leaf, uint32_t n, uint32_t skip)
 {
 	Assert(n > 0 && n <= leaf->node.n);
 	leaf->node.n = (uint16_t) n;
-	leaf->node.living &= bits_below(n);
+	leaf->node.live &= bits_below(n);
 	if (skip == leaf->node.skip)
 		return;
 	leaf->node.skip = skip;
@@ -938,7 +938,7 @@ inner_cut(Inner *inner, uint32_t n, uint32_t skip)
 {
 	Assert(n > 0 && n <= inner->node.n);
 	inner->node.n = (uint16_t) n;
-	inner->node.nliving = children_living(inner, 0, n + 1);
+	inner->node.nliving = children_live(inner, 0, n + 1);
 	if (skip == inner->node.skip)
 		return;
 	inner->node.skip = skip;
@@ -1052,7 +1052,7 @@ delete_below(CowNode *node, Fences fences, Bytes key)
 	node->nliving -= !old->is_tombstone;
 	if (child->n < (child->is_leaf ? LEAF_MIN : INNER_MIN))
 		child_refill(parent, at, fences);
-	Assert(living_is_right(parent));
+	Assert(live_is_right(parent));
 	return old;
 }
 
@@ -1185,7 +1185,7 @@ typedef struct CheckState
 static const char *
 check_leaf(const Leaf *leaf, Fences fences, CheckState *state)
 {
-	if ((leaf->node.living & ~bits_below(leaf->node.n)) != 0)
+	if ((leaf->node.live & ~bits_below(leaf->node.n)) != 0)
 		return "leaf has marks behind its items";
 	for (uint32_t i = 0; i < leaf->node.n; i++)
 	{
@@ -1200,8 +1200,8 @@ check_leaf(const Leaf *leaf, Fences fences, CheckState *state)
 			return "item is not below the separator on its right";
 		if (leaf->heads[i] != key_head(key, leaf->node.skip))
 			return "head of an item is wrong";
-		if ((leaf->node.living & UINT64_C(1) << i) !=
-			living_bit(leaf->items[i], i))
+		if ((leaf->node.live & UINT64_C(1) << i) !=
+			live_bit(leaf->items[i], i))
 			return "living item is marked as deleted, or the reverse";
 		state->last = leaf->items[i];
 		state->nitems++;
@@ -1262,7 +1262,7 @@ check_below(const CowNode *node, Fences fences, uint32_t depth,
 	if (node->is_leaf)
 		return check_leaf(leaf_of(node), fences, state);
 	fault = check_seps(inner_of(node), fences);
-	if (fault == NULL && !living_is_right(inner_of(node)))
+	if (fault == NULL && !live_is_right(inner_of(node)))
 		fault = "count of living items is wrong";
 	for (uint32_t i = 0; fault == NULL && i <= node->n; i++)
 		fault = check_below(inner_of(node)->children[i],

@@ -198,17 +198,17 @@ store_release(StoreHold *hold)
 
 /* Any thread. */
 bool
-store_hold_is_recalled(const StoreHold *hold)
+store_hold_is_too_old(const StoreHold *hold)
 {
 	Assert(hold->version != NULL);
-	return hold->epoch <= atomic_load(&store_header->status.recalled_epoch);
+	return hold->epoch <= atomic_load(&store_header->status.too_old_epoch);
 }
 
 bool
-store_pin_is_recalled(void)
+store_pin_is_too_old(void)
 {
 	return pin_depth > 0 && atomic_load(&own_pin_word->epoch) <=
-		atomic_load(&store_header->status.recalled_epoch);
+		atomic_load(&store_header->status.too_old_epoch);
 }
 
 /* Any thread.  As in store_pin(), the epoch is shown before the root is read. */
@@ -356,7 +356,7 @@ store_bytes_retired(void)
 
 /* Thread: apply.  Visits the pieces that the recall would free. */
 uint64_t
-store_epoch_to_recall(size_t keep_bytes)
+store_epoch_to_expire(size_t keep_bytes)
 {
 	uint64_t	current = atomic_load(&store_header->epoch);
 	uint64_t	epoch = 0;

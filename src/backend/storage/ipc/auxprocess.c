@@ -7,7 +7,7 @@
  *
  * Each proposal has a number and a place in a table, number % PLACES.  The
  * numbers increase by one, so a place that is still taken means that as many
- * proposals are outstanding as the table holds; then auxiliary_propose()
+ * proposals are outstanding as the table holds; then auxprocess_propose()
  * returns false.
  *
  * The postmaster sends CONTROL_STOP_SIGNAL when no client is left and before it
@@ -67,7 +67,7 @@ static void reload_if_asked(void);
 
 /* Called once, before any other function of this file. */
 void
-auxiliary_begin(const AuxiliaryStart *start, const char *name)
+auxprocess_begin(const AuxiliaryStart *start, const char *name)
 {
 	Assert(waitset < 0);
 	elog_set_process_name(name);
@@ -86,7 +86,7 @@ auxiliary_begin(const AuxiliaryStart *start, const char *name)
 }
 
 void
-auxiliary_watch(int fd)
+auxprocess_watch(int fd)
 {
 	waitset_watch(waitset, fd, EPOLLIN);
 }
@@ -95,7 +95,7 @@ auxiliary_watch(int fd)
  * Sleep once.  Results may arrive before and during the sleep, so look twice.
  */
 bool
-auxiliary_wait(int64_t timeout_ms)
+auxprocess_wait(int64_t timeout_ms)
 {
 	Assert(waitset >= 0);
 	deliver();
@@ -107,7 +107,7 @@ auxiliary_wait(int64_t timeout_ms)
 }
 
 bool
-auxiliary_wait_outstanding(int64_t timeout_ms)
+auxprocess_wait_outstanding(int64_t timeout_ms)
 {
 	int64_t		until_ms = clock_monotonic_ms() + timeout_ms;
 
@@ -123,7 +123,7 @@ auxiliary_wait_outstanding(int64_t timeout_ms)
 
 /* The id of a proposal, modulo PLACES, is its place in the table. */
 bool
-auxiliary_propose(LogOp *op, AuxiliaryDoneFn done, void *arg)
+auxprocess_propose(LogOp *op, AuxiliaryDoneFn done, void *arg)
 {
 	op->identity = (Identity) {.kind = IDENTITY_INTERNAL};
 	entry.len = 0;
@@ -133,22 +133,22 @@ auxiliary_propose(LogOp *op, AuxiliaryDoneFn done, void *arg)
 }
 
 bool
-auxiliary_read_barrier(AuxiliaryDoneFn done, void *arg)
+auxprocess_read_barrier(AuxiliaryDoneFn done, void *arg)
 {
 	return submit(SUBMIT_READ, BYTES_EMPTY, done, arg);
 }
 
 bool
-auxiliary_is_leader(void)
+auxprocess_is_leader(void)
 {
-	const RaftStatus *status = store_raft_status();
+	const RaftStatus *status = raftstatus_get();
 
 	return atomic_load(&status->is_ready) &&
 		atomic_load(&status->leader_id) == atomic_load(&status->member_id);
 }
 
 void
-auxiliary_end(void)
+auxprocess_end(void)
 {
 	elog_debug("ends");
 	_exit(0);

@@ -39,7 +39,7 @@
 
 /* questions and answers of a slot; whole pages */
 /* of one slot */
-#define TEXTS_BYTES page_align((size_t) MAILBOX_LANES * 2 * MAILBOX_MAX_BYTES)
+#define TEXTS_BYTES page_align((size_t) MAILBOX_CHANNELS * 2 * MAILBOX_MAX_BYTES)
 
 /* of an id; the rest is the generation */
 #define COUNTER_BITS 24
@@ -57,15 +57,15 @@ static uint32_t npending_words;
 static MailboxService *services;
 
 /* atomic, a bit per slot: set by askers, cleared by the service */
-static _Atomic uint64_t *pending[MAILBOX_LANES];
+static _Atomic uint64_t *pending[MAILBOX_CHANNELS];
 static uint8_t *texts;
 
 /* the asker's: the last question of each lane; 0: nothing to wait for */
-static uint64_t awaited[MAILBOX_LANES];
+static uint64_t awaited[MAILBOX_CHANNELS];
 static uint64_t counter;
 
 /* the service's: for each slot the id of the question that it works on, or 0 */
-static uint64_t *taken[MAILBOX_LANES];
+static uint64_t *taken[MAILBOX_CHANNELS];
 
 /* the service's: the question that it looks at */
 static uint8_t copy[MAILBOX_MAX_BYTES] LARGE_VARIABLE;
@@ -73,15 +73,15 @@ static size_t copied;
 
 static size_t texts_offset(const ControlSizes *sizes);
 static size_t pending_bytes(const ControlSizes *sizes);
-static Mailbox *mailbox(int slot, MailboxLane lane);
-static uint8_t *question_text(int slot, MailboxLane lane);
-static uint8_t *answer_text(int slot, MailboxLane lane);
+static Mailbox *mailbox(int slot, MailboxChannel channel);
+static uint8_t *request_text(int slot, MailboxChannel channel);
+static uint8_t *answer_text(int slot, MailboxChannel channel);
 static void check_length(Bytes text);
 static bool is_of(uint64_t id, uint64_t generation);
-static void wipe(int slot, MailboxLane lane);
-static void set_pending(MailboxLane lane, int slot);
-static bool take(MailboxLane lane, int slot, MailboxQuestion *question);
-static void lose_questions(MailboxLane lane);
+static void wipe(int slot, MailboxChannel channel);
+static void set_pending(MailboxChannel channel, int slot);
+static bool take(MailboxChannel channel, int slot, MailboxRequest *request);
+static void lose_requests(MailboxChannel channel);
 
 /* ---- shared memory ---- */
 
@@ -99,7 +99,7 @@ mailbox_shmem_init(void *memory, const ControlSizes *sizes)
 	nslots = sizes->nslots;
 	npending_words = (nslots + 63) / 64;
 	services = memory;
-	for (int i = 0; i < MAILBOX_LANES; i++)
+	for (int i = 0; i < MAILBOX_CHANNELS; i++)
 		pending[i] = (_Atomic uint64_t *) (at + page_size() +
 										   i * pending_bytes(sizes));
 	texts = at + texts_offset(sizes);
@@ -111,19 +111,19 @@ mailbox_seal(int slot)
 {
 	control_hide(texts, (size_t) nslots * TEXTS_BYTES);
 	control_allow_write(pending[0], (size_t) (texts - (uint8_t *) pending[0]));
-	control_allow_write(question_text(slot, 0), TEXTS_BYTES);
+	control_allow_write(request_text(slot, 0), TEXTS_BYTES);
 }
 
 /* Postmaster; the process of the slot is dead. */
 void
 mailbox_reap(int slot)
 {
-	for (MailboxLane lane = 0; lane < MAILBOX_LANES; lane++)
+	for (MailboxChannel channel = 0; channel < MAILBOX_CHANNELS; channel++)
 	{
-		if (atomic_load(&services[lane].slot) == (uint32_t) slot + 1)
-			lose_questions(lane);
-		if (atomic_exchange(&mailbox(slot, lane)->asked, 0) != 0)
-			wipe(slot, lane);
+		if (atomic_load(&services[channel].slot) == (uint32_t) slot + 1)
+			lose_requests(channel);
+		if (atomic_exchange(&mailbox(slot, channel)->asked, 0) != 0)
+			wipe(slot, channel);
 	}
 }
 
@@ -134,31 +134,31 @@ mailbox_reap(int slot)
  * reaches a later owner.
  */
 void
-mailbox_ask(MailboxLane lane, Bytes question)
+mailbox_send(MailboxChannel channel, Bytes request)
 {
 	int			slot = control_own_slot();
-	Mailbox    *own = mailbox(slot, lane);
+	Mailbox    *own = mailbox(slot, channel);
 
-	check_length(question);
+	check_length(request);
 	counter = (counter + 1) & ((UINT64_C(1) << COUNTER_BITS) - 1);
-	awaited[lane] = control_generation(control_own_slot()) << COUNTER_BITS |
+	awaited[channel] = control_generation(control_own_slot()) << COUNTER_BITS |
 		counter;
 	/* a service that copies the text meanwhile finds no question afterwards */
 	atomic_store(&own->asked, 0);
-	if (question.len > 0)
-		memcpy(question_text(slot, lane), question.data, question.len);
-	atomic_store(&own->question_bytes, (uint32_t) question.len);
-	atomic_store(&own->asked, awaited[lane]);
-	set_pending(lane, slot);
+	if (request.len > 0)
+		memcpy(request_text(slot, channel), request.data, request.len);
+	atomic_store(&own->question_bytes, (uint32_t) request.len);
+	atomic_store(&own->asked, awaited[channel]);
+	set_pending(channel, slot);
 	(void) INJECTION_POINT("mailbox-asked");
-	mailbox_wake_service(lane);
+	mailbox_wake_service(channel);
 }
 
 void
-mailbox_wake_service(MailboxLane lane)
+mailbox_wake_service(MailboxChannel channel)
 {
 	/* tools apply entries without the control area */
-	uint32_t	service = services == NULL ? 0 : atomic_load(&services[lane].slot);
+	uint32_t	service = services == NULL ? 0 : atomic_load(&services[channel].slot);
 
 	/* without a service: the next one looks at all slots */
 	if (service != 0 && service <= nslots)
@@ -166,59 +166,59 @@ mailbox_wake_service(MailboxLane lane)
 }
 
 MailboxState
-mailbox_look(MailboxLane lane, Bytes *answer)
+mailbox_poll(MailboxChannel channel, Bytes *answer)
 {
 	int			slot = control_own_slot();
-	Mailbox    *own = mailbox(slot, lane);
+	Mailbox    *own = mailbox(slot, channel);
 
 	*answer = BYTES_EMPTY;
-	if (awaited[lane] == 0)
+	if (awaited[channel] == 0)
 		return MAILBOX_WAITING;
-	if (atomic_load(&own->answered) == awaited[lane])
+	if (atomic_load(&own->answered) == awaited[channel])
 	{
-		*answer = bytes_make(answer_text(slot, lane),
+		*answer = bytes_make(answer_text(slot, channel),
 							 size_min(atomic_load(&own->answer_bytes),
 									  MAILBOX_MAX_BYTES));
-		awaited[lane] = 0;
+		awaited[channel] = 0;
 		(void) INJECTION_POINT("mailbox-answered");
-		return MAILBOX_ANSWERED;
+		return MAILBOX_REPLIED;
 	}
-	if (atomic_load(&own->lost) != awaited[lane])
+	if (atomic_load(&own->lost) != awaited[channel])
 		return MAILBOX_WAITING;
-	awaited[lane] = 0;
+	awaited[channel] = 0;
 	return MAILBOX_LOST;
 }
 
 bool
-mailbox_is_unread(MailboxLane lane)
+mailbox_is_unread(MailboxChannel channel)
 {
-	return awaited[lane] != 0 && atomic_load(&mailbox(control_own_slot(), lane)->read) != awaited[lane];
+	return awaited[channel] != 0 && atomic_load(&mailbox(control_own_slot(), channel)->read) != awaited[channel];
 }
 
 void
-mailbox_wipe(MailboxLane lane)
+mailbox_wipe(MailboxChannel channel)
 {
-	wipe(control_own_slot(), lane);
+	wipe(control_own_slot(), channel);
 }
 
 /* ---- answering ---- */
 
 void
-mailbox_serve(MailboxLane lane)
+mailbox_serve(MailboxChannel channel)
 {
-	Assert(taken[lane] == NULL);
-	taken[lane] = xcalloc(nslots, sizeof(*taken[lane]));
-	atomic_store(&services[lane].slot, (uint32_t) control_own_slot() + 1);
+	Assert(taken[channel] == NULL);
+	taken[channel] = xcalloc(nslots, sizeof(*taken[channel]));
+	atomic_store(&services[channel].slot, (uint32_t) control_own_slot() + 1);
 	/* some may have asked before there was somebody to wake */
 	for (uint32_t i = 0; i < nslots; i++)
 	{
-		if (atomic_load(&mailbox((int) i, lane)->asked) != 0)
-			set_pending(lane, (int) i);
+		if (atomic_load(&mailbox((int) i, channel)->asked) != 0)
+			set_pending(channel, (int) i);
 	}
 }
 
 bool
-mailbox_next(MailboxLane lane, MailboxQuestion *question)
+mailbox_next(MailboxChannel channel, MailboxRequest *request)
 {
 	/* it may have been a password */
 	secret_wipe(copy, copied);
@@ -227,13 +227,13 @@ mailbox_next(MailboxLane lane, MailboxQuestion *question)
 	{
 		uint64_t	word;
 
-		while ((word = atomic_load(&pending[lane][i])) != 0)
+		while ((word = atomic_load(&pending[channel][i])) != 0)
 		{
 			uint32_t	slot = i * 64 + (uint32_t) __builtin_ctzll(word);
 
-			atomic_fetch_and(&pending[lane][i],
+			atomic_fetch_and(&pending[channel][i],
 							 ~(UINT64_C(1) << slot % 64));
-			if (slot < nslots && take(lane, (int) slot, question))
+			if (slot < nslots && take(channel, (int) slot, request))
 				return true;
 		}
 	}
@@ -241,37 +241,37 @@ mailbox_next(MailboxLane lane, MailboxQuestion *question)
 }
 
 bool
-mailbox_has_more(MailboxLane lane)
+mailbox_has_more(MailboxChannel channel)
 {
 	for (uint32_t i = 0; i < npending_words; i++)
 	{
-		if (atomic_load(&pending[lane][i]) != 0)
+		if (atomic_load(&pending[channel][i]) != 0)
 			return true;
 	}
 	return false;
 }
 
 void
-mailbox_answer(MailboxLane lane, int slot, uint64_t id, Bytes answer)
+mailbox_reply(MailboxChannel channel, int slot, uint64_t id, Bytes answer)
 {
-	Mailbox    *box = mailbox(slot, lane);
+	Mailbox    *box = mailbox(slot, channel);
 
-	Assert(taken[lane][slot] == id);
+	Assert(taken[channel][slot] == id);
 	check_length(answer);
-	taken[lane][slot] = 0;
+	taken[channel][slot] = 0;
 	if (atomic_load(&box->asked) != id || !is_of(id, control_generation(slot)))
 	{
 		/* the asker is gone, or has another question, which waited for this */
-		set_pending(lane, slot);
+		set_pending(channel, slot);
 		return;
 	}
 	if (answer.len > 0)
-		memcpy(answer_text(slot, lane), answer.data, answer.len);
+		memcpy(answer_text(slot, channel), answer.data, answer.len);
 	atomic_store(&box->answer_bytes, (uint32_t) answer.len);
 	atomic_store(&box->answered, id);
 	/* the asker died meanwhile: the next owner must not find this */
 	if (!is_of(id, control_generation(slot)))
-		secret_wipe(answer_text(slot, lane), answer.len);
+		secret_wipe(answer_text(slot, channel), answer.len);
 	wakeup_send(slot);
 }
 
@@ -302,7 +302,7 @@ is_of(uint64_t id, uint64_t generation)
 static size_t
 texts_offset(const ControlSizes *sizes)
 {
-	return page_size() + page_align(MAILBOX_LANES * pending_bytes(sizes));
+	return page_size() + page_align(MAILBOX_CHANNELS * pending_bytes(sizes));
 }
 
 static size_t
@@ -313,55 +313,55 @@ pending_bytes(const ControlSizes *sizes)
 }
 
 static Mailbox *
-mailbox(int slot, MailboxLane lane)
+mailbox(int slot, MailboxChannel channel)
 {
-	Assert(slot >= 0 && (uint32_t) slot < nslots && lane < MAILBOX_LANES);
-	return &slot_page(slot)->mailboxes[lane];
+	Assert(slot >= 0 && (uint32_t) slot < nslots && channel < MAILBOX_CHANNELS);
+	return &slot_page(slot)->mailboxes[channel];
 }
 
 static uint8_t *
-question_text(int slot, MailboxLane lane)
+request_text(int slot, MailboxChannel channel)
 {
 	return texts + (size_t) slot * TEXTS_BYTES +
-		(size_t) lane * 2 * MAILBOX_MAX_BYTES;
+		(size_t) channel * 2 * MAILBOX_MAX_BYTES;
 }
 
 static uint8_t *
-answer_text(int slot, MailboxLane lane)
+answer_text(int slot, MailboxChannel channel)
 {
-	return question_text(slot, lane) + MAILBOX_MAX_BYTES;
+	return request_text(slot, channel) + MAILBOX_MAX_BYTES;
 }
 
 /* Only as much as was written: the other pages have never been touched. */
 static void
-wipe(int slot, MailboxLane lane)
+wipe(int slot, MailboxChannel channel)
 {
-	Mailbox    *box = mailbox(slot, lane);
+	Mailbox    *box = mailbox(slot, channel);
 
-	secret_wipe(question_text(slot, lane),
+	secret_wipe(request_text(slot, channel),
 				size_min(atomic_load(&box->question_bytes), MAILBOX_MAX_BYTES));
-	secret_wipe(answer_text(slot, lane),
+	secret_wipe(answer_text(slot, channel),
 				size_min(atomic_load(&box->answer_bytes), MAILBOX_MAX_BYTES));
 }
 
 static void
-set_pending(MailboxLane lane, int slot)
+set_pending(MailboxChannel channel, int slot)
 {
-	atomic_fetch_or(&pending[lane][slot / 64], UINT64_C(1) << slot % 64);
+	atomic_fetch_or(&pending[channel][slot / 64], UINT64_C(1) << slot % 64);
 }
 
 /* Copy the slot's question, if it has one that is new. */
 static bool
-take(MailboxLane lane, int slot, MailboxQuestion *question)
+take(MailboxChannel channel, int slot, MailboxRequest *request)
 {
-	Mailbox    *box = mailbox(slot, lane);
+	Mailbox    *box = mailbox(slot, channel);
 	/* not from the id, which a broken backend may have made up */
 	uint64_t	generation = control_generation(slot);
 	uint64_t	id = atomic_load(&box->asked);
 	uint32_t	len = atomic_load(&box->question_bytes);
 
 	if (id == 0 || id == atomic_load(&box->answered) ||
-		id == atomic_load(&box->lost) || taken[lane][slot] != 0)
+		id == atomic_load(&box->lost) || taken[channel][slot] != 0)
 		return false;
 	/* its answer would be for another owner of the slot */
 	if (!is_of(id, generation))
@@ -371,7 +371,7 @@ take(MailboxLane lane, int slot, MailboxQuestion *question)
 		elog_error("the question of slot %d has an impossible length", slot);
 		return false;
 	}
-	memcpy(copy, question_text(slot, lane), len);
+	memcpy(copy, request_text(slot, channel), len);
 	copied = len;
 #ifndef __SANITIZE_THREAD__
 	/* TSan knows no fences */
@@ -381,9 +381,9 @@ take(MailboxLane lane, int slot, MailboxQuestion *question)
 	if (atomic_load(&box->asked) != id ||
 		control_generation(slot) != generation || generation % 2 == 0)
 		return false;
-	taken[lane][slot] = id;
+	taken[channel][slot] = id;
 	atomic_store(&box->read, id);
-	*question = (MailboxQuestion) {
+	*request = (MailboxRequest) {
 		.slot = slot,
 		.generation = generation,
 		.id = id,
@@ -394,12 +394,12 @@ take(MailboxLane lane, int slot, MailboxQuestion *question)
 
 /* The service is dead: tell those whose questions it may have had. */
 static void
-lose_questions(MailboxLane lane)
+lose_requests(MailboxChannel channel)
 {
-	atomic_store(&services[lane].slot, 0);
+	atomic_store(&services[channel].slot, 0);
 	for (uint32_t i = 0; i < nslots; i++)
 	{
-		Mailbox    *box = mailbox((int) i, lane);
+		Mailbox    *box = mailbox((int) i, channel);
 		uint64_t	id = atomic_load(&box->asked);
 
 		if (id == 0 || id == atomic_load(&box->answered))

@@ -19,57 +19,57 @@
 #include "storage/ipc/procstat.h"
 
 
-typedef struct BoardRecord
+typedef struct ProcStatRecord
 {
 	_Atomic uint32_t version;	/* 0: never used */
 	uint32_t	is_there;
 	uint64_t	generation;		/* of the slot's owner */
 	uint8_t		data[];
-} BoardRecord;
+} ProcStatRecord;
 
 static const struct
 {
 	uint32_t	records;
 	uint32_t	bytes;
-} kinds[BOARD_COUNT] = {
-#define BOARD(symbol, records, bytes) {records, bytes},
+} kinds[PROCSTAT_COUNT] = {
+#define PROCSTAT(symbol, records, bytes) {records, bytes},
 #include "storage/ipc/procstatlist.h"
-#undef BOARD
+#undef PROCSTAT
 };
 
 /* set before the first fork, the same in all processes */
 static uint8_t *boards;
 static uint32_t nslots;
 
-static size_t record_bytes(BoardId id);
+static size_t record_bytes(ProcStatId id);
 static size_t owner_bytes(void);
 static uint32_t own_place(void);
-static BoardRecord *record_at(uint32_t owner, BoardId id, uint32_t place);
+static ProcStatRecord *record_at(uint32_t owner, ProcStatId id, uint32_t place);
 
 size_t
-board_shmem_size(const ControlSizes *sizes)
+procstat_shmem_size(const ControlSizes *sizes)
 {
 	return (sizes->nslots + 1) * owner_bytes();
 }
 
 void
-board_shmem_init(void *memory, const ControlSizes *sizes)
+procstat_shmem_init(void *memory, const ControlSizes *sizes)
 {
 	boards = memory;
 	nslots = sizes->nslots;
 }
 
 void
-board_seal(int slot)
+procstat_seal(int slot)
 {
 	control_allow_write(boards + (size_t) slot * owner_bytes(), owner_bytes());
 }
 
 /* The version of a record is odd while the record is written. */
 void
-board_put(BoardId id, uint32_t place, const void *data, size_t bytes)
+procstat_put(ProcStatId id, uint32_t place, const void *data, size_t bytes)
 {
-	BoardRecord *record;
+	ProcStatRecord *record;
 	uint32_t	version;
 
 	Assert(bytes <= kinds[id].bytes);
@@ -86,7 +86,7 @@ board_put(BoardId id, uint32_t place, const void *data, size_t bytes)
 }
 
 void
-board_remove(BoardId id, uint32_t place)
+procstat_remove(ProcStatId id, uint32_t place)
 {
 	if (boards != NULL)
 		record_at(own_place(), id, place % kinds[id].records)->is_there = 0;
@@ -94,13 +94,13 @@ board_remove(BoardId id, uint32_t place)
 
 /* A record that changes while it is copied is skipped. */
 bool
-board_next(BoardId id, uint32_t *position, void *data, size_t bytes, int *slot, bool *is_current)
+procstat_next(ProcStatId id, uint32_t *position, void *data, size_t bytes, int *slot, bool *is_current)
 {
 	Assert(bytes <= kinds[id].bytes);
 	while (boards != NULL && *position < (nslots + 1) * kinds[id].records)
 	{
 		uint32_t	owner = *position / kinds[id].records;
-		const BoardRecord *record = record_at(owner, id, *position % kinds[id].records);
+		const ProcStatRecord *record = record_at(owner, id, *position % kinds[id].records);
 		uint32_t	version = atomic_load(&record->version);
 
 		/* places are used from the first one on */
@@ -120,9 +120,9 @@ board_next(BoardId id, uint32_t *position, void *data, size_t bytes, int *slot, 
 }
 
 static size_t
-record_bytes(BoardId id)
+record_bytes(ProcStatId id)
 {
-	return (sizeof(BoardRecord) + kinds[id].bytes + 15) & ~(size_t) 15;
+	return (sizeof(ProcStatRecord) + kinds[id].bytes + 15) & ~(size_t) 15;
 }
 
 /* Whole pages, because a sealed process may write its own only. */
@@ -131,7 +131,7 @@ owner_bytes(void)
 {
 	size_t		bytes = 0;
 
-	for (BoardId id = 0; id < BOARD_COUNT; id++)
+	for (ProcStatId id = 0; id < PROCSTAT_COUNT; id++)
 		bytes += kinds[id].records * record_bytes(id);
 	return page_align(bytes);
 }
@@ -142,12 +142,12 @@ own_place(void)
 	return control_own_slot() < 0 ? nslots : (uint32_t) control_own_slot();
 }
 
-static BoardRecord *
-record_at(uint32_t owner, BoardId id, uint32_t place)
+static ProcStatRecord *
+record_at(uint32_t owner, ProcStatId id, uint32_t place)
 {
 	uint8_t    *at = boards + owner * owner_bytes();
 
-	for (BoardId before = 0; before < id; before++)
+	for (ProcStatId before = 0; before < id; before++)
 		at += kinds[before].records * record_bytes(before);
-	return (BoardRecord *) (at + place * record_bytes(id));
+	return (ProcStatRecord *) (at + place * record_bytes(id));
 }

@@ -20,24 +20,24 @@
 static void keep(LogLevel level, int64_t at_ms, const char *process, const char *message);
 
 void
-logboard_begin(void)
+procstat_log_begin(void)
 {
 	elog_set_observer(keep);
 }
 
 void
-logboard_end(void)
+procstat_log_end(void)
 {
 	elog_set_observer(NULL);
 }
 
 bool
-logboard_next(uint32_t *position, LogboardLine *line)
+procstat_log_next(uint32_t *position, ProcStatLogLine *line)
 {
 	int			slot;
 	bool		is_current;
 
-	if (!board_next(BOARD_LOG, position, line, sizeof(*line), &slot, &is_current))
+	if (!procstat_next(PROCSTAT_LOG, position, line, sizeof(*line), &slot, &is_current))
 		return false;
 	line->process[sizeof(line->process) - 1] = '\0';
 	line->message[sizeof(line->message) - 1] = '\0';
@@ -49,11 +49,11 @@ static void
 keep(LogLevel level, int64_t at_ms, const char *process, const char *message)
 {
 	static _Atomic uint32_t place;
-	LogboardLine line = {.at_ms = at_ms,.pid = getpid(),.level = (int32_t) level};
+	ProcStatLogLine line = {.at_ms = at_ms,.pid = getpid(),.level = (int32_t) level};
 
 	if (level == LOG_LEVEL_DEBUG)
 		return;
 	snprintf(line.process, sizeof(line.process), "%s", process);
 	snprintf(line.message, sizeof(line.message), "%s", message);
-	board_put(BOARD_LOG, atomic_fetch_add(&place, 1), &line, sizeof(line));
+	procstat_put(PROCSTAT_LOG, atomic_fetch_add(&place, 1), &line, sizeof(line));
 }

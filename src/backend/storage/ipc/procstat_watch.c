@@ -12,37 +12,37 @@
 #include "storage/ipc/procstat_watch.h"
 
 /* which places this process uses */
-static bool is_used[WATCHBOARD_WATCHES];
+static bool is_used[PROCSTAT_MAX_WATCHES];
 
 static uint32_t copy_bytes(void *to, size_t size, Bytes from);
 
 int
-watchboard_add(const KeyRange *range, Bytes user)
+procstat_watch_add(const KeyRange *range, Bytes user)
 {
-	WatchboardEntry entry = {
+	ProcStatWatch entry = {
 		.began_ms = clock_realtime_ms(),
 		.range_kind = (uint32_t) range->kind,
 	};
 	int			place = 0;
 
-	while (place < WATCHBOARD_WATCHES && is_used[place])
+	while (place < PROCSTAT_MAX_WATCHES && is_used[place])
 		place++;
-	if (place == WATCHBOARD_WATCHES)
+	if (place == PROCSTAT_MAX_WATCHES)
 		return -1;
 	is_used[place] = true;
 	entry.begin_len = copy_bytes(entry.begin, sizeof(entry.begin), range->begin);
 	entry.end_len = copy_bytes(entry.end, sizeof(entry.end), range->end);
 	control_copy_user(entry.user, user);
-	board_put(BOARD_WATCHES, (uint32_t) place, &entry, sizeof(entry));
+	procstat_put(PROCSTAT_WATCHES, (uint32_t) place, &entry, sizeof(entry));
 	return place;
 }
 
 void
-watchboard_remove(int place)
+procstat_watch_remove(int place)
 {
 	if (place < 0)
 		return;
-	board_remove(BOARD_WATCHES, (uint32_t) place);
+	procstat_remove(PROCSTAT_WATCHES, (uint32_t) place);
 	is_used[place] = false;
 }
 
@@ -51,14 +51,14 @@ watchboard_remove(int place)
  * record.
  */
 bool
-watchboard_next(uint32_t *position, WatchboardEntry *entry, int32_t *pid)
+procstat_watch_next(uint32_t *position, ProcStatWatch *entry, int32_t *pid)
 {
 	int			slot;
 	bool		is_current = false;
 
 	while (!is_current)
 	{
-		if (!board_next(BOARD_WATCHES, position, entry, sizeof(*entry), &slot, &is_current))
+		if (!procstat_next(PROCSTAT_WATCHES, position, entry, sizeof(*entry), &slot, &is_current))
 			return false;
 	}
 	entry->begin_len = (uint32_t) size_min(entry->begin_len, sizeof(entry->begin));

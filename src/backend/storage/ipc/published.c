@@ -40,7 +40,7 @@ static const struct
 	[PUBLISHED_SETTINGS] = {"the settings", 2 * MIB},
 	/* revocation lists of large CAs have tens of megabytes */
 	/* a file has at most 1 MiB */
-	[PUBLISHED_RULES] = {"the host rules", 4 * MIB},
+	[PUBLISHED_HBA] = {"the host rules", 4 * MIB},
 	[PUBLISHED_TRUST] = {"trusted_ca_file and client_crl_file", 128 * MIB},
 };
 

@@ -16,7 +16,7 @@ static_assert(sizeof(RaftStatus) <= STORE_FIXED_AREA_BYTES,
 			  "RaftStatus must fit into the fixed area of the store");
 
 RaftStatus *
-store_raft_status(void)
+raftstatus_get(void)
 {
 	return store_fixed_area();
 }

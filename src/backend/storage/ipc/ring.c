@@ -75,7 +75,7 @@
  */
 #define KEEP_BYTES (2 * RING_RESTART_BYTES)
 
-RingPlaces	ring_places = {
+RingLayout	ring_layout = {
 	.worker_eventfd = -1,
 };
 
@@ -98,24 +98,24 @@ ring_shmem_init(void *memory, const ControlSizes *sizes)
 
 	Assert((uintptr_t) memory % page_size() == 0 && sizes->nslots > 0);
 
-	ring_places.nslots = sizes->nslots;
-	ring_places.npending_words = (sizes->nslots + 63) / 64;
-	ring_places.max_payload = sizes->max_request_bytes + RING_PAYLOAD_SLACK;
-	ring_places.submission_bytes = submission_bytes(sizes);
-	ring_places.entries_bytes = entries_bytes();
-	ring_places.shared = (RingShared *) at;
+	ring_layout.nslots = sizes->nslots;
+	ring_layout.npending_words = (sizes->nslots + 63) / 64;
+	ring_layout.max_payload = sizes->max_request_bytes + RING_PAYLOAD_SLACK;
+	ring_layout.submission_bytes = submission_bytes(sizes);
+	ring_layout.entries_bytes = entries_bytes();
+	ring_layout.shared = (RingShared *) at;
 	at += shared_bytes(sizes);
-	ring_places.slot_memory = at;
+	ring_layout.slot_memory = at;
 }
 
 /* Postmaster, before the first fork.  False with errno set. */
 bool
 ring_create_fds(void)
 {
-	ring_places.worker_eventfd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	if (ring_places.worker_eventfd < 0)
+	ring_layout.worker_eventfd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	if (ring_layout.worker_eventfd < 0)
 		return false;
-	if (wakeup_create_fds(ring_places.nslots))
+	if (wakeup_create_fds(ring_layout.nslots))
 		return true;
 	ring_close_fds();
 	return false;
@@ -126,9 +126,9 @@ ring_close_fds(void)
 {
 	int			saved_errno = errno;
 
-	if (ring_places.worker_eventfd >= 0)
-		close(ring_places.worker_eventfd);
-	ring_places.worker_eventfd = -1;
+	if (ring_layout.worker_eventfd >= 0)
+		close(ring_layout.worker_eventfd);
+	ring_layout.worker_eventfd = -1;
 	wakeup_close_fds();
 	errno = saved_errno;
 }
@@ -137,14 +137,14 @@ ring_close_fds(void)
 void
 ring_seal(int slot)
 {
-	control_hide(ring_places.slot_memory, ring_places.nslots *
-				 (ring_places.entries_bytes + ring_places.submission_bytes));
-	control_allow_write(ring_places.shared,
-						(size_t) (ring_places.slot_memory -
-								  (uint8_t *) ring_places.shared));
+	control_hide(ring_layout.slot_memory, ring_layout.nslots *
+				 (ring_layout.entries_bytes + ring_layout.submission_bytes));
+	control_allow_write(ring_layout.shared,
+						(size_t) (ring_layout.slot_memory -
+								  (uint8_t *) ring_layout.shared));
 	control_allow_write(ring_entry((uint32_t) slot, 0),
-						ring_places.entries_bytes +
-						ring_places.submission_bytes);
+						ring_layout.entries_bytes +
+						ring_layout.submission_bytes);
 }
 
 /*
@@ -162,7 +162,7 @@ ring_reap(int slot)
 	/* with a full counter, no process could wake the next owner */
 	wakeup_clear(slot);
 	/* the dead owner may have taken the worker's flag without waking it */
-	(void) eventfd_write(ring_places.worker_eventfd, 1);
+	(void) eventfd_write(ring_layout.worker_eventfd, 1);
 	/* a wrong head does no harm: it only decides whether the pages stay */
 	if (head > KEEP_BYTES)
 		ring_release_memory(slot);
@@ -175,10 +175,10 @@ void
 ring_copy_in(uint32_t slot, uint64_t position, const void *data, size_t len)
 {
 	uint8_t    *memory = ring_submission_memory(slot);
-	size_t		offset = position & (ring_places.submission_bytes - 1);
-	size_t		first = size_min(len, ring_places.submission_bytes - offset);
+	size_t		offset = position & (ring_layout.submission_bytes - 1);
+	size_t		first = size_min(len, ring_layout.submission_bytes - offset);
 
-	Assert(slot < ring_places.nslots && len <= ring_places.submission_bytes);
+	Assert(slot < ring_layout.nslots && len <= ring_layout.submission_bytes);
 	if (len == 0)
 		return;
 	memcpy(memory + offset, data, first);
@@ -190,10 +190,10 @@ void
 ring_copy_out(uint32_t slot, uint64_t position, void *data, size_t len)
 {
 	const uint8_t *memory = ring_submission_memory(slot);
-	size_t		offset = position & (ring_places.submission_bytes - 1);
-	size_t		first = size_min(len, ring_places.submission_bytes - offset);
+	size_t		offset = position & (ring_layout.submission_bytes - 1);
+	size_t		first = size_min(len, ring_layout.submission_bytes - offset);
 
-	Assert(slot < ring_places.nslots && len <= ring_places.submission_bytes);
+	Assert(slot < ring_layout.nslots && len <= ring_layout.submission_bytes);
 	if (len == 0)
 		return;
 	memcpy(data, memory + offset, first);
@@ -238,6 +238,6 @@ ring_release_memory(int slot)
 {
 	/* best effort: without it the pages stay until the next owner is gone */
 	(void) madvise(ring_entry((uint32_t) slot, 0),
-				   ring_places.entries_bytes + ring_places.submission_bytes,
+				   ring_layout.entries_bytes + ring_layout.submission_bytes,
 				   MADV_REMOVE);
 }

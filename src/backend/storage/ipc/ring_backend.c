@@ -72,13 +72,13 @@ ring_submit(SubmitKind kind, uint64_t request_id, Bytes payload)
 	uint64_t	tail = consumer_tail();
 
 	Assert(control != NULL && kind != SUBMIT_WITHDRAWN);
-	Assert(payload.len <= ring_places.max_payload);
+	Assert(payload.len <= ring_layout.max_payload);
 	check_not_rejected();
-	if (payload.len > ring_places.max_payload ||
+	if (payload.len > ring_layout.max_payload ||
 		outstanding >= RING_MAX_OUTSTANDING)
 		return false;
 	head += restart_skip(tail, record_bytes);
-	if (head + record_bytes - tail > ring_places.submission_bytes)
+	if (head + record_bytes - tail > ring_layout.submission_bytes)
 		return false;
 	last_position = head;
 	put_record(kind, request_id, payload);
@@ -103,7 +103,7 @@ ring_withdraw(uint64_t position, uint64_t request_id)
 {
 	uint64_t	tail = consumer_tail();
 	uint8_t    *record = ring_submission_memory(slot) +
-		(position & (ring_places.submission_bytes - 1));
+		(position & (ring_layout.submission_bytes - 1));
 
 	Assert(control != NULL && position < head);
 	note_withdrawn(request_id);
@@ -198,12 +198,12 @@ consumer_tail(void)
 static uint64_t
 restart_skip(uint64_t tail, uint64_t record_bytes)
 {
-	uint64_t	offset = head & (ring_places.submission_bytes - 1);
-	uint64_t	skip = ring_places.submission_bytes - offset;
+	uint64_t	offset = head & (ring_layout.submission_bytes - 1);
+	uint64_t	skip = ring_layout.submission_bytes - offset;
 	RingRecord	wrap = {.kind = RING_KIND_WRAP};
 
 	if (head != tail || offset < RING_RESTART_BYTES ||
-		skip + record_bytes > ring_places.submission_bytes)
+		skip + record_bytes > ring_layout.submission_bytes)
 		return 0;
 	ring_copy_in(slot, head, &wrap, sizeof(wrap));
 	return skip;
@@ -232,7 +232,7 @@ put_record(SubmitKind kind, uint64_t request_id, Bytes payload)
 static void
 wake_worker(void)
 {
-	RingShared *shared = ring_places.shared;
+	RingShared *shared = ring_layout.shared;
 	_Atomic uint64_t *word = &shared->pending[slot / 64];
 	uint64_t	bit = UINT64_C(1) << slot % 64;
 
@@ -244,7 +244,7 @@ wake_worker(void)
 		return;
 	(void) INJECTION_POINT("ring-flag-taken");
 	/* fails only if the counter is full, and then the eventfd is readable */
-	(void) eventfd_write(ring_places.worker_eventfd, 1);
+	(void) eventfd_write(ring_layout.worker_eventfd, 1);
 }
 
 /* ---- sleeping ---- */

@@ -71,7 +71,7 @@ typedef struct RingShared
  * Where everything is, and how big.  Kept in each process and not in shared
  * memory, so that a broken backend cannot change it for the worker.
  */
-typedef struct RingPlaces
+typedef struct RingLayout
 {
 	uint32_t	nslots;
 	uint32_t	npending_words;
@@ -83,15 +83,15 @@ typedef struct RingPlaces
 
 	/* made by ring_create_fds() */
 	int			worker_eventfd;
-} RingPlaces;
+} RingLayout;
 
-extern RingPlaces ring_places;
+extern RingLayout ring_layout;
 
 static inline RingEntry *
 ring_entry(uint32_t slot, uint64_t position)
 {
-	uint8_t    *memory = ring_places.slot_memory +
-		slot * (ring_places.entries_bytes + ring_places.submission_bytes);
+	uint8_t    *memory = ring_layout.slot_memory +
+		slot * (ring_layout.entries_bytes + ring_layout.submission_bytes);
 
 	return (RingEntry *) memory + position % RING_ENTRIES;
 }
@@ -110,8 +110,8 @@ ring_withdrawn_id(uint32_t slot, uint64_t request_id)
 static inline uint8_t *
 ring_submission_memory(uint32_t slot)
 {
-	return ring_places.slot_memory + ring_places.entries_bytes +
-		slot * (ring_places.entries_bytes + ring_places.submission_bytes);
+	return ring_layout.slot_memory + ring_layout.entries_bytes +
+		slot * (ring_layout.entries_bytes + ring_layout.submission_bytes);
 }
 
 /* bytes that a record takes in the ring; no overflow for sizes checked */

@@ -82,7 +82,7 @@ static bool is_armed;
 static int	turn_slot = -1;
 static uint32_t turn_left;
 static uint32_t next_slot;
-static RingGate submission_gate;
+static RingFilter submission_gate;
 static uint8_t *payload;
 static size_t payload_cap;
 
@@ -94,7 +94,7 @@ static bool find_pending(uint32_t from, uint32_t to);
 static TakeResult take_record(uint32_t slot, Submission *submission);
 static bool follow_generation(uint32_t slot, uint64_t generation);
 static bool skip_wrap(uint32_t slot, uint64_t head);
-static bool record_is_sound(const RingRecord *record, uint64_t waiting);
+static bool record_is_valid(const RingRecord *record, uint64_t waiting);
 static bool copy_was_of(uint32_t slot, uint64_t generation);
 static void move_tail(uint32_t slot, uint64_t tail);
 static bool is_answerable(uint32_t slot, uint64_t generation);
@@ -112,20 +112,20 @@ static void set_bit(_Atomic uint64_t *words, uint32_t i);
 void
 ring_attach_worker(void)
 {
-	uint32_t	nwords = ring_places.npending_words;
+	uint32_t	nwords = ring_layout.npending_words;
 
 	Assert(worker_slots == NULL && nwords > 0);
-	worker_slots = xcalloc(ring_places.nslots, sizeof(*worker_slots));
+	worker_slots = xcalloc(ring_layout.nslots, sizeof(*worker_slots));
 	unannounced = xcalloc(nwords, sizeof(*unannounced));
 	with_bodies = xcalloc(nwords, sizeof(*with_bodies));
-	for (uint32_t i = 0; i < ring_places.nslots; i++)
+	for (uint32_t i = 0; i < ring_layout.nslots; i++)
 		pthread_mutex_init(&worker_slots[i].lock, NULL);
 }
 
 void
 ring_detach_worker(void)
 {
-	for (uint32_t i = 0; i < ring_places.nslots; i++)
+	for (uint32_t i = 0; i < ring_layout.nslots; i++)
 	{
 		pthread_mutex_destroy(&worker_slots[i].lock);
 		free(worker_slots[i].bodies);
@@ -149,7 +149,7 @@ ring_detach_worker(void)
 int
 ring_submission_fd(void)
 {
-	return ring_places.worker_eventfd;
+	return ring_layout.worker_eventfd;
 }
 
 /* ---- submissions; Thread: consensus ---- */
@@ -171,7 +171,7 @@ ring_submission_next(uint32_t *slot, uint64_t *generation,
 		if (turn_left == 0)
 		{
 			/* the slot may have more records: continue after the others */
-			set_bit(ring_places.shared->pending, (uint32_t) turn_slot);
+			set_bit(ring_layout.shared->pending, (uint32_t) turn_slot);
 			end_turn();
 			continue;
 		}
@@ -193,7 +193,7 @@ ring_submission_next(uint32_t *slot, uint64_t *generation,
 bool
 ring_arm_submissions(void)
 {
-	RingShared *shared = ring_places.shared;
+	RingShared *shared = ring_layout.shared;
 
 	if (is_armed)
 		disarm();
@@ -201,7 +201,7 @@ ring_arm_submissions(void)
 		return false;
 	atomic_store(&shared->worker_asleep, 1);
 	is_armed = true;
-	for (uint32_t i = 0; i < ring_places.npending_words; i++)
+	for (uint32_t i = 0; i < ring_layout.npending_words; i++)
 	{
 		if ((atomic_load(&shared->pending[i]) & bits_of_slots(i)) != 0)
 		{
@@ -213,7 +213,7 @@ ring_arm_submissions(void)
 }
 
 void
-ring_set_submission_gate(RingGate gate)
+ring_set_submission_filter(RingFilter gate)
 {
 	submission_gate = gate;
 }
@@ -222,11 +222,11 @@ bool
 ring_submission_resume(uint32_t slot, uint64_t *generation,
 					   Submission *submission)
 {
-	Assert(slot < ring_places.nslots);
+	Assert(slot < ring_layout.nslots);
 	if (take_record(slot, submission) != TAKE_GOT)
 		return false;
 	/* the slot may have more records */
-	set_bit(ring_places.shared->pending, slot);
+	set_bit(ring_layout.shared->pending, slot);
 	*generation = worker_slots[slot].generation;
 	return true;
 }
@@ -235,7 +235,7 @@ ring_submission_resume(uint32_t slot, uint64_t *generation,
 bool
 ring_is_abandoned(uint32_t slot, uint64_t generation, uint64_t request_id)
 {
-	Assert(slot < ring_places.nslots);
+	Assert(slot < ring_layout.nslots);
 	return (atomic_load(&ring_control(slot)->has_withdrawn) &&
 			atomic_load(ring_withdrawn_id(slot, request_id)) >= request_id) ||
 		!is_answerable(slot, generation);
@@ -255,7 +255,7 @@ ring_complete(uint32_t slot, uint64_t generation, const Completion *completion)
 	RingControl *control = ring_control(slot);
 	bool		is_overrun = false;
 
-	Assert(slot < ring_places.nslots);
+	Assert(slot < ring_layout.nslots);
 	pthread_mutex_lock(&ws->lock);
 	if (is_answerable(slot, generation))
 	{
@@ -279,7 +279,7 @@ ring_complete(uint32_t slot, uint64_t generation, const Completion *completion)
 void
 ring_flush_completions(void)
 {
-	for (uint32_t i = 0; i < ring_places.npending_words; i++)
+	for (uint32_t i = 0; i < ring_layout.npending_words; i++)
 	{
 		uint64_t	word;
 
@@ -300,7 +300,7 @@ ring_flush_completions(void)
 void
 ring_notify(uint32_t slot)
 {
-	Assert(slot < ring_places.nslots);
+	Assert(slot < ring_layout.nslots);
 	set_bit(unannounced, slot);
 }
 
@@ -308,7 +308,7 @@ ring_notify(uint32_t slot)
 void
 ring_collect_bodies(void)
 {
-	for (uint32_t i = 0; i < ring_places.npending_words; i++)
+	for (uint32_t i = 0; i < ring_layout.npending_words; i++)
 	{
 		uint64_t	word = atomic_load(&with_bodies[i]);
 
@@ -357,7 +357,7 @@ ring_unread_bytes(void)
 static void
 disarm(void)
 {
-	atomic_store(&ring_places.shared->worker_asleep, 0);
+	atomic_store(&ring_layout.shared->worker_asleep, 0);
 	is_armed = false;
 }
 
@@ -365,7 +365,7 @@ disarm(void)
 static bool
 begin_turn(void)
 {
-	return find_pending(next_slot, ring_places.nslots) ||
+	return find_pending(next_slot, ring_layout.nslots) ||
 		find_pending(0, next_slot);
 }
 
@@ -374,7 +374,7 @@ static void
 end_turn(void)
 {
 	next_slot = (uint32_t) turn_slot + 1;
-	if (next_slot == ring_places.nslots)
+	if (next_slot == ring_layout.nslots)
 		next_slot = 0;
 	turn_slot = -1;
 }
@@ -387,7 +387,7 @@ end_turn(void)
 static uint64_t
 bits_of_slots(uint32_t word)
 {
-	uint32_t	nslots = ring_places.nslots - word * 64;
+	uint32_t	nslots = ring_layout.nslots - word * 64;
 
 	return nslots >= 64 ? UINT64_MAX : (UINT64_C(1) << nslots) - 1;
 }
@@ -399,7 +399,7 @@ bits_of_slots(uint32_t word)
 static bool
 find_pending(uint32_t from, uint32_t to)
 {
-	_Atomic uint64_t *pending = ring_places.shared->pending;
+	_Atomic uint64_t *pending = ring_layout.shared->pending;
 
 	while (from < to)
 	{
@@ -434,7 +434,7 @@ take_record(uint32_t slot, Submission *submission)
 	RingControl *control = ring_control(slot);
 	uint64_t	generation = control_generation((int) slot);
 	RingRecord	record;
-	RingGateAnswer answer;
+	RingFilterResult answer;
 	uint64_t	head;
 
 	if (!follow_generation(slot, generation))
@@ -445,12 +445,12 @@ take_record(uint32_t slot, Submission *submission)
 		uint64_t	waiting = head - ws->tail;
 
 		if (waiting >= sizeof(record) &&
-			waiting <= ring_places.submission_bytes)
+			waiting <= ring_layout.submission_bytes)
 		{
 			ring_copy_out(slot, ws->tail, &record, sizeof(record));
 			if (record.kind == RING_KIND_WRAP && skip_wrap(slot, head))
 				continue;
-			if (record_is_sound(&record, waiting))
+			if (record_is_valid(&record, waiting))
 				break;
 		}
 		if (copy_was_of(slot, generation))
@@ -473,14 +473,14 @@ take_record(uint32_t slot, Submission *submission)
 	submission->kind = (SubmitKind) record.kind;
 	submission->payload = bytes_make(payload, record.payload_bytes);
 	submission->was_put_off = ws->is_put_off;
-	answer = submission_gate == NULL ? RING_GATE_TAKE :
+	answer = submission_gate == NULL ? RING_FILTER_TAKE :
 		submission_gate(slot, submission);
-	if (answer == RING_GATE_PUT_OFF)
+	if (answer == RING_FILTER_THROTTLE)
 	{
 		ws->is_put_off = true;
 		return TAKE_EMPTY;
 	}
-	if (answer == RING_GATE_TAKE_ONE)
+	if (answer == RING_FILTER_TAKE_ONE)
 		turn_left = 1;
 	move_tail(slot, ws->tail + ring_record_bytes(record.payload_bytes));
 	return TAKE_GOT;
@@ -510,7 +510,7 @@ follow_generation(uint32_t slot, uint64_t generation)
 static bool
 skip_wrap(uint32_t slot, uint64_t head)
 {
-	uint64_t	mask = ring_places.submission_bytes - 1;
+	uint64_t	mask = ring_layout.submission_bytes - 1;
 	uint64_t	front = (worker_slots[slot].tail | mask) + 1;
 
 	if (head - worker_slots[slot].tail < front - worker_slots[slot].tail)
@@ -520,10 +520,10 @@ skip_wrap(uint32_t slot, uint64_t head)
 }
 
 static bool
-record_is_sound(const RingRecord *record, uint64_t waiting)
+record_is_valid(const RingRecord *record, uint64_t waiting)
 {
 	return record->kind >= SUBMIT_LOGOP && record->kind <= RING_KIND_LAST &&
-		record->payload_bytes <= ring_places.max_payload &&
+		record->payload_bytes <= ring_layout.max_payload &&
 		ring_record_bytes(record->payload_bytes) <= waiting;
 }
 

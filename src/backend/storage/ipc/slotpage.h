@@ -67,7 +67,7 @@ typedef struct SlotPage
 {
 	ProcSlot	slot;
 	RingControl ring;
-	Mailbox		mailboxes[MAILBOX_LANES];
+	Mailbox		mailboxes[MAILBOX_CHANNELS];
 } SlotPage;
 
 static_assert(sizeof(SlotPage) <= PAGE_MIN_BYTES, "a slot has one page");

@@ -94,8 +94,8 @@ guc_is_alterable(const char *name)
 		"max_connections_per_user",
 		"max_learners", "max_leases_per_user", "max_request_bytes", "max_txn_ops",
 		"persist_queue_bytes", "quota_backend_bytes", "raft_log_segment_bytes",
-		"shared_memory_size", "snapshot_catchup_entries", "snapshot_max_age",
-		"snapshot_max_bytes", "snapshot_min_rate", "snapshot_send_rate",
+		"shared_memory_size", "snapshot_catchup_entries", "read_snapshot_max_age",
+		"read_snapshot_max_bytes", "snapshot_min_rate", "snapshot_send_rate",
 		"warning_apply_duration", "warning_unary_request_duration",
 		"watch_progress_notify_interval", "worker_restart_pause", "worker_stall_timeout",
 	};

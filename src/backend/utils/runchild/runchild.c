@@ -19,7 +19,7 @@
 
 /* The child sends its error through a pipe, and its result as exit status. */
 bool
-errand_run(ErrandFn work, const void *arg, char *error, size_t error_size)
+run_in_child(ChildFn work, const void *arg, char *error, size_t error_size)
 {
 	int			errors[2];
 	int			status = -1;

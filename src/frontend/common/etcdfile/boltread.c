@@ -24,7 +24,7 @@ typedef struct Scan
 {
 	const BoltFile *bolt;
 	uint32_t	flags;			/* that all elements of leaves must have */
-	BoltVisitor visit;
+	BoltCallbacks visit;
 	void	   *arg;
 	Bytes		last_key;
 	size_t		entered_bytes;
@@ -93,7 +93,7 @@ bolt_open(BoltFile *bolt, Bytes file)
 
 /* Call visit for each key of the bucket, in order.  The bucket must exist. */
 const char *
-bolt_scan(const BoltFile *bolt, const char *bucket, BoltVisitor visit, void *arg)
+bolt_scan(const BoltFile *bolt, const char *bucket, BoltCallbacks visit, void *arg)
 {
 	Bucket		found = {.name = bucket};
 	Scan		names = {.bolt = bolt, .flags = BOLT_IS_BUCKET,

@@ -79,7 +79,7 @@ etcdsource_open(EtcdSource *source, const char *path, bool skip_hash_check)
 }
 
 void
-etcdsource_scan(const EtcdSource *source, const char *bucket, BoltVisitor visit,
+etcdsource_scan(const EtcdSource *source, const char *bucket, BoltCallbacks visit,
 				void *arg)
 {
 	const char *problem = bolt_scan(&source->bolt, bucket, visit, arg);
@@ -188,10 +188,10 @@ static bool
 read_log_file(const char *path, EtcdWal *wal)
 {
 	Bytes		file = map_locked(path);
-	bool		is_sound = etcdwal_read(wal, file);
+	bool		is_valid = etcdwal_read(wal, file);
 
 	unmap(file);
-	return is_sound;
+	return is_valid;
 }
 
 /* Compares the times of the last changes.  False if one is not known. */

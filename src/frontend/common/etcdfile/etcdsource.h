@@ -23,7 +23,7 @@ extern bool etcdsource_is_at(const char *path);
 extern void etcdsource_open(EtcdSource *source, const char *path,
 							bool skip_hash_check);
 extern void etcdsource_scan(const EtcdSource *source, const char *bucket,
-							BoltVisitor visit, void *arg);
+							BoltCallbacks visit, void *arg);
 
 extern void etcdsource_close(EtcdSource *source);
 

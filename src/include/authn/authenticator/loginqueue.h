@@ -13,7 +13,7 @@
 #include "authn/hba/hba.h"
 #include "lib/bytes.h"
 
-typedef struct LoginTicket
+typedef struct LoginQueueEntry
 {
 	/* set by the caller */
 	const HbaOrigin *origin;
@@ -23,8 +23,8 @@ typedef struct LoginTicket
 
 	/* the queue's */
 	struct LoginGroup *group;	/* NULL: the ticket does not wait */
-	TAILQ_ENTRY(LoginTicket) link;
-} LoginTicket;
+	TAILQ_ENTRY(LoginQueueEntry) link;
+} LoginQueueEntry;
 
 typedef struct LoginQueue LoginQueue;
 
@@ -33,14 +33,14 @@ extern LoginQueue *loginqueue_create(void);
 extern void loginqueue_destroy(LoginQueue *queue);
 
 /* The ticket must stay in place until it is taken or removed. */
-extern void loginqueue_add(LoginQueue *queue, LoginTicket *ticket);
-extern void loginqueue_remove(LoginQueue *queue, LoginTicket *ticket);
+extern void loginqueue_add(LoginQueue *queue, LoginQueueEntry *ticket);
+extern void loginqueue_remove(LoginQueue *queue, LoginQueueEntry *ticket);
 
 /* Remove and return the ticket whose turn it is; NULL: none waits. */
-extern LoginTicket *loginqueue_take(LoginQueue *queue);
+extern LoginQueueEntry *loginqueue_take(LoginQueue *queue);
 
 /* Remove and return a ticket of the largest group.  One must be waiting. */
-extern LoginTicket *loginqueue_displace(LoginQueue *queue);
+extern LoginQueueEntry *loginqueue_displace(LoginQueue *queue);
 
 extern int64_t loginqueue_count(const LoginQueue *queue);
 

@@ -2,8 +2,8 @@
  * hba_check.h
  *	  The host rules in force, and what they permit.
  *
- *	files --postmaster--> rules_take() --fork--> backends, authenticator
- *	                  \-- PUBLISHED_RULES --at a reload--> rules_take()
+ *	files --postmaster--> hba_install() --fork--> backends, authenticator
+ *	                  \-- PUBLISHED_HBA --at a reload--> hba_install()
  *
  * Without claviger_hba.conf there are no rules, and the server behaves like
  * etcd: the CN of a certificate counts if client_cert_auth is on, and everybody
@@ -20,10 +20,10 @@
 #include "storage/cow/store.h"
 
 /*
- * Make the text that rules_take() reads.  has_rules: claviger_hba.conf exists.
+ * Make the text that hba_install() reads.  has_rules: claviger_hba.conf exists.
  * modules: the setting of this name.
  */
-extern void rules_encode(bool has_rules, Bytes rules, Bytes maps, Bytes modules,
+extern void hba_encode_files(bool has_rules, Bytes rules, Bytes maps, Bytes modules,
 						 Buf *out);
 
 /*
@@ -31,30 +31,30 @@ extern void rules_encode(bool has_rules, Bytes rules, Bytes maps, Bytes modules,
  * in error, and the old rules stay.  All results of the functions below are
  * then void.
  */
-extern bool rules_take(Bytes text, char *error, size_t error_size);
+extern bool hba_install(Bytes text, char *error, size_t error_size);
 
 /*
  * Backend: the rules of this process are those of this reload generation
  * (storage/ipc/control.h).
  */
-extern void rules_set_generation(uint64_t reload_generation);
+extern void hba_set_generation(uint64_t reload_generation);
 /* False if they may be older than the last reload. */
-extern bool rules_are_up_to_date(void);
+extern bool hba_is_up_to_date(void);
 
 /* NULL: there are none. */
-extern const Hba *rules_current(void);
+extern const Hba *hba_current(void);
 
 /* The setting `modules`, as it is in force. */
-extern const char *rules_modules(void);
+extern const char *hba_modules_setting(void);
 
 /* The module at this place of the setting `modules`; NULL: there are no more. */
-extern const HbaModule *rules_hook(uint32_t i);
+extern const HbaModule *hba_hook_module(uint32_t i);
 
 /*
  * The first rule behind `after` for a user who comes from there; see
  * hba_find().  The roles of who are those of the grant, or of the stored user.
  */
-extern const HbaRule *rules_find(const StoreVersion *v, const HbaOrigin *origin,
+extern const HbaRule *hba_find_for_identity(const StoreVersion *v, const HbaOrigin *origin,
 								 const Identity *who, const HbaRule *after);
 
 /*
@@ -63,12 +63,12 @@ extern const HbaRule *rules_find(const StoreVersion *v, const HbaOrigin *origin,
  * and has answered "not mine".  Asked were those that fit the user `shown`;
  * NULL: all, because a token shows no name.
  */
-extern bool rules_permit_grant(const StoreVersion *v, const HbaOrigin *origin,
+extern bool hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin,
 							   const Identity *who, const Identity *shown,
 							   const HbaRule *rule);
 
 /* May a client that comes from there use a token of this user? */
-extern bool rules_permit_token(const StoreVersion *v, const HbaOrigin *origin,
+extern bool hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
 							   const Identity *who);
 
 /*
@@ -77,16 +77,16 @@ extern bool rules_permit_token(const StoreVersion *v, const HbaOrigin *origin,
  * hba_map() takes them, written by buf_put_bytes().  The user is appended to
  * `user`; nothing: there is none.
  */
-extern void rules_connection_user(const StoreVersion *v, const HbaOrigin *origin,
+extern void hba_connection_user(const StoreVersion *v, const HbaOrigin *origin,
 								  Bytes names, Buf *user);
 
 /*
  * Does a rule need the names of certificates, or of the operating system's
  * users?
  */
-extern bool rules_need(HbaMethod method);
+extern bool hba_uses_method(HbaMethod method);
 
 /* Can a change of roles change which rule decides? */
-extern bool rules_name_roles(void);
+extern bool hba_uses_roles(void);
 
 #endif							/* AUTHN_HBA_HBA_CHECK_H */

@@ -2,7 +2,7 @@
  * manager.h
  *	  The processes in which modules run, below the authenticator.
  *
- *	modules_ask() --> queue of the module --> process that is free --> ModuleAnswerFn
+ *	module_ask() --> queue of the module --> process that is free --> ModuleResponseFn
  *
  * A ModuleUse is a module with its settings.  It has one process at least, and
  * starts further ones while questions wait, up to module_processes.  A process
@@ -28,57 +28,57 @@ typedef struct ModuleUse ModuleUse;
  * is CLAV_UNAVAILABLE if the process died, took too long, too many questions
  * wait, or the client of a waiting question has gone.
  */
-typedef void (*ModuleAnswerFn) (void *arg, const ModuleReport *answer);
+typedef void (*ModuleResponseFn) (void *arg, const ModuleReport *answer);
 
 /*
- * Between these two calls, modules_use() names all that are needed from now on.
+ * Between these two calls, module_use() names all that are needed from now on.
  * The others end when their questions are answered.
  */
-extern void modules_begin_choice(void);
-extern void modules_end_choice(void);
+extern void module_begin_choice(void);
+extern void module_end_choice(void);
 /*
  * settings: see module_setting_add().  The same module and settings give the
  * same use.
  */
-extern ModuleUse *modules_use(const char *module, Bytes settings);
+extern ModuleUse *module_use(const char *module, Bytes settings);
 
-extern bool modules_is_needed(const ModuleUse *use);
+extern bool module_is_needed(const ModuleUse *use);
 
 /* Called when the module wants all tokens to be checked again. */
-extern void modules_on_recheck(void (*recheck) (ModuleUse *use));
+extern void module_on_recheck(void (*recheck) (ModuleUse *use));
 
 /* Copies the question.  May call done before it returns. */
-extern void modules_ask(ModuleUse *use, const ModuleQuestion *question,
-						ModuleAnswerFn done, void *arg);
+extern void module_ask(ModuleUse *use, const ModuleRequest *request,
+						ModuleResponseFn done, void *arg);
 
 /*
- * As modules_ask(), for a password or a token that a client has shown.  These
+ * As module_ask(), for a password or a token that a client has shown.  These
  * questions take turns as authn/authenticator/loginqueue.h says.  Copies the ticket, whose
  * origin and user must stay valid until done is called.
  */
-extern void modules_ask_for(const LoginTicket *client, ModuleUse *use,
-							const ModuleQuestion *question, ModuleAnswerFn done, void *arg);
+extern void module_ask_for(const LoginQueueEntry *client, ModuleUse *use,
+							const ModuleRequest *request, ModuleResponseFn done, void *arg);
 
 /*
- * In how many ms the module would answer modules_ask_for() at the question's
+ * In how many ms the module would answer module_ask_for() at the question's
  * latest possible turn.  An estimate, which is 0 if no such question waits.
  */
-extern int64_t modules_latest_turn_ms(const ModuleUse *use);
+extern int64_t module_latest_turn_ms(const ModuleUse *use);
 
 /* False if its process has said that the module has no function for this call. */
-extern bool modules_have(const ModuleUse *use, ModuleCall call);
+extern bool module_have(const ModuleUse *use, ModuleCall call);
 
 /*
- * A descriptor that can be read when modules_work() has something to do; -1: no
+ * A descriptor that can be read when module_work() has something to do; -1: no
  * module.
  */
-extern int	modules_fd(void);
+extern int	module_fd(void);
 
 /* Take answers and look at the time. */
-extern void modules_work(void);
+extern void module_work(void);
 
 /* How long to sleep at most after the last question, in ms; -1: until woken. */
-extern int64_t modules_sleep_ms(void);
+extern int64_t module_sleep_ms(void);
 
 /*
  * Postmaster, before the start and at a reload: does the module accept these
@@ -86,10 +86,10 @@ extern int64_t modules_sleep_ms(void);
  * for the setting `modules`.  Returns its functions, as bits MODULE_HAS(call);
  * 0 with its complaint in error.
  */
-extern uint64_t modules_try(const char *module, Bytes settings, bool is_method, char *error,
+extern uint64_t module_try(const char *module, Bytes settings, bool is_method, char *error,
 							size_t error_size);
 
 /* Postmaster, at its start: find clav_module beside the running program. */
-extern void modules_find_program(void);
+extern void module_find_program(void);
 
 #endif							/* AUTHN_MODULE_MANAGER_H */

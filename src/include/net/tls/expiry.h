@@ -39,22 +39,22 @@ typedef struct Validity
  * Add a date.  Of two with the same setting, subject and serial, the one that
  * ends earlier is kept.
  */
-extern void validity_add(Validity *validity, const ValidityDate *date);
+extern void expiry_add(Validity *validity, const ValidityDate *date);
 
 /*
  * Log certificates that are not valid yet, that expire within 30, 7 or 1 days,
  * or that have expired: each warning once.  For the postmaster, after a load
  * and from time to time.
  */
-extern void validity_warn(Validity *validity, int64_t now_s);
+extern void expiry_warn(Validity *validity, int64_t now_s);
 
 /* Only the postmaster publishes. */
-extern void validity_publish(const Validity *validity);
+extern void expiry_publish(const Validity *validity);
 /* n is 0 if there is no TLS, or the postmaster died while it published */
-extern void validity_read(Validity *validity);
+extern void expiry_read(Validity *validity);
 
 /* subsystemlist.h */
-extern size_t validity_shmem_size(const ControlSizes *sizes);
-extern void validity_shmem_init(void *memory, const ControlSizes *sizes);
+extern size_t expiry_shmem_size(const ControlSizes *sizes);
+extern void expiry_shmem_init(void *memory, const ControlSizes *sizes);
 
 #endif							/* NET_TLS_EXPIRY_H */

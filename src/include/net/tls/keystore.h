@@ -21,18 +21,18 @@
  * Keys that it holds.  Handshakes that began before a reload still need the
  * earlier one.
  */
-#define KEYVAULT_PLACES 4
+#define KEYSTORE_SLOTS 4
 
 /* A descriptor, or -1 with errno set. */
-extern int	keyvault_create(void);
+extern int	keystore_create(void);
 
 /* Replaces the key in a place.  False with errno set. */
-extern bool keyvault_put(int fd, uint32_t place,
+extern bool keystore_put(int fd, uint32_t place,
 						 const uint8_t id[SIGNING_ID_BYTES],
 						 struct evp_pkey_st *key);
 
 /* The key with this id, which the caller frees, or NULL. */
-extern struct evp_pkey_st *keyvault_get(int fd,
+extern struct evp_pkey_st *keystore_get(int fd,
 										const uint8_t id[SIGNING_ID_BYTES]);
 
 #endif							/* NET_TLS_KEYSTORE_H */

@@ -20,16 +20,16 @@ struct x509_st;
  * Returns the length of the signature, or 0 if there is none.  Called within a
  * handshake, which waits for it.
  */
-typedef size_t (*RemoteKeySignFn) (const SigningQuestion *question,
+typedef size_t (*RemoteKeySignFn) (const SigningRequest *request,
 								   uint8_t *signature, size_t size);
 
 /* For this process; without a function there are no signatures. */
-extern void remotekey_set_signer(RemoteKeySignFn sign);
+extern void provider_set_signer(RemoteKeySignFn sign);
 
 /*
  * The key that belongs to the certificate: RSA, RSA-PSS, EC, Ed25519 or Ed448.
  * The caller frees it.  NULL: OpenSSL's error queue may say why.
  */
-extern struct evp_pkey_st *remotekey_create(const struct x509_st *cert);
+extern struct evp_pkey_st *provider_create(const struct x509_st *cert);
 
 #endif							/* NET_TLS_PROVIDER_H */

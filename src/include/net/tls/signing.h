@@ -29,7 +29,7 @@ struct x509_st;
 
 #define SIGNING_ID_BYTES 32
 /* two randoms and the greatest ServerECDHParams */
-#define SIGNING_MAX_QUESTION_BYTES (SIGNING_ID_BYTES + 2 + 64 + 4 + 255)
+#define SIGNING_MAX_REQUEST_BYTES (SIGNING_ID_BYTES + 2 + 64 + 4 + 255)
 /* of a signature: RSA with 16384 bits */
 #define SIGNING_MAX_BYTES 2048
 
@@ -51,13 +51,13 @@ typedef enum SigningPadding
 	SIGNING_PADDINGS
 } SigningPadding;
 
-typedef struct SigningQuestion
+typedef struct SigningRequest
 {
 	uint8_t		key_id[SIGNING_ID_BYTES];
 	SigningDigest digest;
 	SigningPadding padding;
 	Bytes		message;		/* borrowed */
-} SigningQuestion;
+} SigningRequest;
 
 /* The id of a certificate's key pair.  False if OpenSSL fails. */
 extern bool signing_key_id(const struct x509_st *cert,
@@ -66,17 +66,17 @@ extern bool signing_key_id(const struct x509_st *cert,
 /* by OpenSSL's name; false: not one that TLS should use */
 extern bool signing_digest_by_name(const char *name, SigningDigest *digest);
 
-extern void signing_encode(const SigningQuestion *question, Buf *out);
+extern void signing_encode(const SigningRequest *request, Buf *out);
 
 /* False if the bytes are no question, or the message is none of a handshake. */
-extern bool signing_decode(Bytes bytes, SigningQuestion *question);
+extern bool signing_decode(Bytes bytes, SigningRequest *request);
 
 /*
  * Sign with the private key.  Returns the length, or 0 if the key does not fit
  * digest and padding or the signature needs more than size bytes.
  */
 extern size_t signing_sign(struct evp_pkey_st *key,
-						   const SigningQuestion *question,
+						   const SigningRequest *request,
 						   uint8_t *signature, size_t size);
 
 #endif							/* NET_TLS_SIGNING_H */

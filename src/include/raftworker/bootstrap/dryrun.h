@@ -7,28 +7,28 @@
 
 #include "storage/bdb/persist.h"
 
-typedef struct Rehearsal
+typedef struct DryRun
 {
-	/* set by rehearsal_load_tables() */
+	/* set by dryrun_load_tables() */
 	PersistMeta meta;
 	bool		has_differed;	/* the server would fetch another state */
 	bool		is_forced;		/* the server would remove the other members */
 
-	/* set by rehearsal_replay_log() */
+	/* set by dryrun_replay_log() */
 	uint64_t	first_index;
 	uint64_t	last_index;
 	uint64_t	term;
 	uint64_t	voted_for;
 	uint64_t	undecodable_index;	/* the first such entry that the tables
 									 * hold already, or 0 */
-} Rehearsal;
+} DryRun;
 
 /*
  * Both functions change the directory as a start does, and end the process where
  * a start would end.  The caller is the writer of an empty store.
  */
-extern void rehearsal_load_tables(const char *data_dir, Rehearsal *rehearsal);
+extern void dryrun_load_tables(const char *data_dir, DryRun *rehearsal);
 /* Applies all entries to the store, committed or not. */
-extern void rehearsal_replay_log(const char *data_dir, Rehearsal *rehearsal);
+extern void dryrun_replay_log(const char *data_dir, DryRun *rehearsal);
 
 #endif							/* RAFTWORKER_BOOTSTRAP_DRYRUN_H */

@@ -11,18 +11,18 @@
 /* ---- while a state is fetched; results are 0 or an errno ---- */
 
 /* Make an empty directory for new tables; its path has PATH_MAX bytes. */
-extern int	swap_begin(const char *data_dir, char *dir);
+extern int	snapshot_install_begin(const char *data_dir, char *dir);
 /* The files in it are durable: the next start of the worker takes them. */
-extern int	swap_commit(const char *data_dir);
+extern int	snapshot_install_commit(const char *data_dir);
 /* Remove that directory, unless it was committed. */
-extern void swap_abandon(const char *data_dir);
+extern void snapshot_install_abandon(const char *data_dir);
 
 /* ---- at each start of the worker; FATAL on errors ---- */
 
 /* before the tables are opened */
-extern void swap_tables(const char *data_dir);
+extern void snapshot_install_tables(const char *data_dir);
 /* after they were loaded, and before log and vote are */
-extern void swap_fit_log(const char *data_dir, const LogOptions *options,
+extern void snapshot_install_fit_log(const char *data_dir, const LogOptions *options,
 						 const PersistMeta *meta);
 
 #endif							/* RAFTWORKER_BOOTSTRAP_SNAPSHOT_INSTALL_H */

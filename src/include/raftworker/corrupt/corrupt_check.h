@@ -29,10 +29,10 @@ extern void hashthread_stop(void);
 
 /* ---- corrupt_check.c.  Thread: consensus. ---- */
 
-extern void comparison_turn(void);
+extern void corrupt_check_work(void);
 /* a PEER_FRAME_HASH; false if it is malformed */
-extern bool comparison_on_frame(uint64_t from, Bytes frame);
-extern void comparison_on_connected(void);
+extern bool corrupt_check_on_frame(uint64_t from, Bytes frame);
+extern void corrupt_check_on_connected(void);
 
 /* ---- repair.c.  Thread: consensus. ---- */
 

@@ -8,7 +8,7 @@
 #include "raftworker/corrupt/round.h"
 
 /* Log an error for a member that differs or is disputed.  v has the names. */
-extern void explain_difference(const StoreVersion *v, const Round *round,
+extern void corrupt_report_difference(const StoreVersion *v, const Round *round,
 							   const RoundMember *member);
 
 #endif							/* RAFTWORKER_CORRUPT_CORRUPT_REPORT_H */

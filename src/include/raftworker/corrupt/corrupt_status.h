@@ -7,17 +7,17 @@
 
 #include "raftworker/corrupt/round.h"
 
-typedef struct Findings
+typedef struct CorruptStatus
 {
 	Round		latest;
 	Round		difference;		/* the latest round that found one */
-} Findings;
+} CorruptStatus;
 
 /* In the raft worker, before the apply thread starts. */
-extern void findings_init(void);
+extern void corrupt_status_init(void);
 /* Thread: consensus. */
-extern void findings_publish(const Round *round);
+extern void corrupt_status_publish(const Round *round);
 /* Any process.  A round that has not taken place has no members. */
-extern void findings_read(Findings *copy);
+extern void corrupt_status_read(CorruptStatus *copy);
 
 #endif							/* RAFTWORKER_CORRUPT_CORRUPT_STATUS_H */

@@ -21,14 +21,14 @@ typedef enum Standing
 	STANDING_DIFFERS			/* from the majority */
 } Standing;
 
-typedef enum Verdict
+typedef enum CheckResult
 {
 	VERDICT_OPEN,				/* too few voters have reported; they agree */
 	VERDICT_EQUAL,				/* a majority agrees, and no report differs */
 	VERDICT_MINORITY,			/* a majority agrees, and other reports differ */
 	VERDICT_DISPUTED,			/* voters differ; missing ones could decide */
 	VERDICT_SPLIT				/* voters differ; no majority is possible */
-} Verdict;
+} CheckResult;
 
 typedef struct RoundMember
 {
@@ -43,7 +43,7 @@ typedef struct Round
 {
 	uint64_t	index;			/* of the log entry; 0: no round */
 	int64_t		at_ms;			/* since 1970, for display */
-	Verdict		verdict;
+	CheckResult		verdict;
 	uint32_t	nmembers;
 	RoundMember members[STATUS_MAX_MEMBERS];
 } Round;

@@ -132,14 +132,14 @@ extern bool peer_check_reload(char *error, size_t error_size);
  * caller is no member yet.  Each step of the call waits for timeout_ms at most.
  * NULL with one line in error.
  */
-extern PeerCall *peer_call_open(Bytes urls, uint64_t cluster_id,
+extern PeerCall *peercall_open(Bytes urls, uint64_t cluster_id,
 								uint64_t own_id, int timeout_ms, char *error,
 								size_t error_size);
-/* False: the call has broken, and peer_call_error() says why. */
-extern bool peer_call_send(PeerCall *call, Bytes frame);
+/* False: the call has broken, and peercall_error() says why. */
+extern bool peercall_send(PeerCall *call, Bytes frame);
 /* The next frame replaces the contents of *frame. */
-extern bool peer_call_receive(PeerCall *call, Buf *frame);
-extern const char *peer_call_error(const PeerCall *call);
-extern void peer_call_close(PeerCall *call);
+extern bool peercall_receive(PeerCall *call, Buf *frame);
+extern const char *peercall_error(const PeerCall *call);
+extern void peercall_close(PeerCall *call);
 
 #endif							/* RAFTWORKER_TRANSPORT_PEER_H */

@@ -232,11 +232,11 @@ extern uint64_t mvcc_compact_awaited_epoch(void);
 /* ---- large answers of apply ---- */
 
 /*
- * Until mvcc_lend_end(), long keys and values are left out of this answer.  Each
+ * Until valueref_end(), long keys and values are left out of this answer.  Each
  * appends a Loan (common/valueref.h) to list.  out may be NULL.
  */
-extern void mvcc_lend_begin(const Buf *out, Buf *list);
-extern void mvcc_lend_end(void);
+extern void valueref_begin(const Buf *out, Buf *list);
+extern void valueref_end(void);
 
 /* ---- loading (before the first publish) ---- */
 

@@ -19,20 +19,20 @@
  * The count of a prefix; 0 if it has no meter.  Outside the apply thread the
  * count may be newer than v.
  */
-extern uint64_t meter_read(const StoreVersion *v, Bytes prefix);
+extern uint64_t prefixusage_read(const StoreVersion *v, Bytes prefix);
 
 /*
  * The bytes that the puts of an operation would add under a prefix, which needs
  * no meter.  Of a transaction, the larger branch counts.
  */
-extern uint64_t meter_cost(const StoreVersion *v, const LogOp *op, Bytes prefix);
+extern uint64_t prefixusage_cost(const StoreVersion *v, const LogOp *op, Bytes prefix);
 
 /* The room in the quota that an operation needs, with a tombstone for each put. */
-extern uint64_t meter_claim(const StoreVersion *v, const LogOp *op);
+extern uint64_t prefixusage_claim(const StoreVersion *v, const LogOp *op);
 
 /* The size of this member's store if all keys were deleted now. */
 static inline uint64_t
-meter_store_claimed(const StoreVersion *v)
+prefixusage_store_claimed(const StoreVersion *v)
 {
 	return v->live_bytes + v->tombstones_due;
 }
@@ -40,16 +40,16 @@ meter_store_claimed(const StoreVersion *v)
 /* ---- Thread: apply ---- */
 
 /*
- * To choose the prefixes, call meter_want() for each, then
- * meter_drop_unwanted().  A new meter visits all versions under its prefix.
+ * To choose the prefixes, call prefixusage_want() for each, then
+ * prefixusage_drop_unwanted().  A new meter visits all versions under its prefix.
  */
-extern void meter_want(StoreVersion *draft, Bytes prefix);
-extern void meter_drop_unwanted(StoreVersion *draft);
+extern void prefixusage_want(StoreVersion *draft, Bytes prefix);
+extern void prefixusage_drop_unwanted(StoreVersion *draft);
 
 /* Count a new version. */
-extern void meter_add(StoreVersion *draft, const KvVersion *kv);
+extern void prefixusage_add(StoreVersion *draft, const KvVersion *kv);
 
 /* Count everything anew, because the compacted revision has moved. */
-extern void meter_recount(StoreVersion *draft);
+extern void prefixusage_recount(StoreVersion *draft);
 
 #endif							/* STATE_MVCC_PREFIXUSAGE_H */

@@ -96,17 +96,17 @@ extern const CowItem *cowtree_next(CowCursor *cursor);
  * The same for living items only.  The cursor skips parts of the tree that
  * have only tombstones, however large they are.
  */
-extern const CowItem *cowtree_seek_living(const CowTree *tree,
+extern const CowItem *cowtree_seek_live(const CowTree *tree,
 										  CowCursor *cursor, Bytes key);
-extern const CowItem *cowtree_next_living(CowCursor *cursor);
+extern const CowItem *cowtree_next_live(CowCursor *cursor);
 
 /*
  * The number of living items in the whole tree, and of those with a key below
  * `key`.  The cost grows with the height of the tree, not with the number of
  * items.
  */
-extern uint64_t cowtree_living(const CowTree *tree);
-extern uint64_t cowtree_living_below(const CowTree *tree, Bytes key);
+extern uint64_t cowtree_live(const CowTree *tree);
+extern uint64_t cowtree_live_below(const CowTree *tree, Bytes key);
 
 /* retire all nodes (not the items); the tree is empty afterwards */
 extern void cowtree_drop(CowTree *tree);

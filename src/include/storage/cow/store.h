@@ -48,7 +48,7 @@ typedef struct LoginTable
 	CowTree		by_use;
 	CowTree		by_owner;
 	CowTree		revoked;
-	uint64_t	void_index;		/* log index: logins up to here are void */
+	uint64_t	invalid_up_to;		/* log index: logins up to here are void */
 } LoginTable;
 
 typedef struct StoreVersion
@@ -122,7 +122,7 @@ typedef struct StoreStatus
 	_Atomic uint64_t used_bytes;
 	_Atomic uint64_t retired_bytes;
 	/* readers of this epoch and of earlier ones must let go; never falls */
-	_Atomic uint64_t recalled_epoch;
+	_Atomic uint64_t too_old_epoch;
 	_Atomic bool auth_enabled;	/* for the postmaster, which pins no version */
 } StoreStatus;
 
@@ -179,7 +179,7 @@ typedef struct StorePinWord
 {
 	/* atomic: written by the owner of the slot, read by the writer; 0 = none */
 	_Atomic uint64_t epoch;
-	_Atomic int64_t since_ms;	/* CLOCK_MONOTONIC; for snapshot_max_age */
+	_Atomic int64_t since_ms;	/* CLOCK_MONOTONIC; for read_snapshot_max_age */
 } StorePinWord;
 
 extern void store_set_pin_words(StorePinWord *(*get) (uint32_t i), uint32_t n);
@@ -223,15 +223,15 @@ extern void store_release(StoreHold *hold);
  * readable, but the holder must ask at least once a second, and release it if
  * so.  Otherwise its process is killed.
  */
-extern bool store_hold_is_recalled(const StoreHold *hold);
+extern bool store_hold_is_too_old(const StoreHold *hold);
 /* the same for the pinned version; false if there is none */
-extern bool store_pin_is_recalled(void);
+extern bool store_pin_is_too_old(void);
 
 /*
  * The same for the raft worker, where any thread may hold and any other may
  * release.  Neither waits for the apply thread.  Between two batches the apply
  * thread gets the version that it has just published.  Nothing ends such a hold
- * from outside: the holder asks store_hold_is_recalled().
+ * from outside: the holder asks store_hold_is_too_old().
  */
 extern const StoreVersion *store_hold_in_worker(StoreHold *hold);
 extern void store_release_in_worker(StoreHold *hold);
@@ -278,7 +278,7 @@ extern size_t store_bytes_retired(void);
  * The last epoch whose readers must go, so that at most keep_bytes stay
  * retired; 0: none.  Never that of the published version.
  */
-extern uint64_t store_epoch_to_recall(size_t keep_bytes);
+extern uint64_t store_epoch_to_expire(size_t keep_bytes);
 
 /*
  * store_epoch_passed() is true when every reader that was pinned at the time of

@@ -10,11 +10,11 @@
  *	void
  *	LessorMain(const AuxiliaryStart *start)
  *	{
- *		auxiliary_begin(start, "lessor");
- *		while (auxiliary_wait(timeout_ms))
- *			... look at store_pin(), auxiliary_propose() ...
- *		... last proposals, with auxiliary_wait_outstanding() ...
- *		auxiliary_end();
+ *		auxprocess_begin(start, "lessor");
+ *		while (auxprocess_wait(timeout_ms))
+ *			... look at store_pin(), auxprocess_propose() ...
+ *		... last proposals, with auxprocess_wait_outstanding() ...
+ *		auxprocess_end();
  *	}
  *
  * Only the main thread of a process calls these functions.  Only the two waits
@@ -57,24 +57,24 @@ typedef struct AuxiliaryStart
 typedef void (*AuxiliaryDoneFn) (void *arg, const Completion *done);
 
 /* Name the process, set signals, attach slot and rings.  FATAL on failure. */
-extern void auxiliary_begin(const AuxiliaryStart *start, const char *name);
+extern void auxprocess_begin(const AuxiliaryStart *start, const char *name);
 
-/* auxiliary_wait() returns also when fd can be read. */
-extern void auxiliary_watch(int fd);
+/* auxprocess_wait() returns also when fd can be read. */
+extern void auxprocess_watch(int fd);
 
 /*
  * Sleep until results or a signal arrive, or timeout_ms (-1: no limit) has
  * passed.  Delivers the results.  Returns false when the process shall stop.
  * Ends the process if the postmaster has ended.
  */
-extern bool auxiliary_wait(int64_t timeout_ms);
+extern bool auxprocess_wait(int64_t timeout_ms);
 
 /*
  * Deliver results until no proposal is outstanding, or timeout_ms has passed.
- * Works also after auxiliary_wait() has returned false.  True if none is
+ * Works also after auxprocess_wait() has returned false.  True if none is
  * outstanding.
  */
-extern bool auxiliary_wait_outstanding(int64_t timeout_ms);
+extern bool auxprocess_wait_outstanding(int64_t timeout_ms);
 
 /*
  * Propose a log operation as the server.  done, which may be NULL, gets the
@@ -82,14 +82,14 @@ extern bool auxiliary_wait_outstanding(int64_t timeout_ms);
  * outstanding, the ring is full, or the entry is larger than a request may be;
  * the caller tries again later.
  */
-extern bool auxiliary_propose(LogOp *op, AuxiliaryDoneFn done, void *arg);
+extern bool auxprocess_propose(LogOp *op, AuxiliaryDoneFn done, void *arg);
 
 /* The same for a read barrier: done is called when this member is up to date. */
-extern bool auxiliary_read_barrier(AuxiliaryDoneFn done, void *arg);
+extern bool auxprocess_read_barrier(AuxiliaryDoneFn done, void *arg);
 
 /* Is the store loaded, and this member the leader?  Only then propose. */
-extern bool auxiliary_is_leader(void);
+extern bool auxprocess_is_leader(void);
 
-extern void auxiliary_end(void) __attribute__((noreturn));
+extern void auxprocess_end(void) __attribute__((noreturn));
 
 #endif							/* STORAGE_IPC_AUXPROCESS_H */

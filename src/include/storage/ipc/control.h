@@ -96,7 +96,7 @@ typedef struct ProcSlot
 	_Atomic bool has_permit;
 
 	/*
-	 * atomic: the owner writes, other backends count; the proof_user_key() under
+	 * atomic: the owner writes, other backends count; the sessionauth_user_key() under
 	 * which the connection counts for max_connections_per_user, or 0
 	 */
 	_Atomic uint64_t counted_user;

@@ -5,7 +5,7 @@
  * No include guard: expanded where needed.
  */
 COUNTER(COUNTER_CONNECTIONS, "claviger_connections_total", "Connections accepted.")
-COUNTER(COUNTER_CONNECTIONS_DISMISSED, "claviger_connections_dismissed_total", "Connections that were closed to make room.")
+COUNTER(COUNTER_CONNECTIONS_EVICTED, "claviger_connections_dismissed_total", "Connections that were closed to make room.")
 COUNTER(COUNTER_CONNECTIONS_REFUSED, "claviger_connections_refused_total", "Connections refused because all slots were taken.")
 COUNTER(COUNTER_BACKEND_CRASHES, "claviger_backend_crashes_total", "Backends that a fault or the filter of system calls has ended.")
 COUNTER(COUNTER_HANDSHAKES_FAILED, "claviger_tls_handshakes_failed_total", "TLS handshakes that failed or timed out.")

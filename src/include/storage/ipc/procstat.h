@@ -17,33 +17,33 @@
 
 #include "storage/ipc/control.h"
 
-typedef enum BoardId
+typedef enum ProcStatId
 {
-#define BOARD(symbol, records, bytes) symbol,
+#define PROCSTAT(symbol, records, bytes) symbol,
 #include "storage/ipc/procstatlist.h"
-#undef BOARD
-	BOARD_COUNT
-} BoardId;
+#undef PROCSTAT
+	PROCSTAT_COUNT
+} ProcStatId;
 
 /* subsystemlist.h */
-extern size_t board_shmem_size(const ControlSizes *sizes);
-extern void board_shmem_init(void *memory, const ControlSizes *sizes);
-extern void board_seal(int slot);
+extern size_t procstat_shmem_size(const ControlSizes *sizes);
+extern void procstat_shmem_init(void *memory, const ControlSizes *sizes);
+extern void procstat_seal(int slot);
 
 /*
  * Put a record of `bytes` at a place, modulo the number of places: a place that
  * only grows makes a board of the last records.  Nothing happens in a program
  * without boards.
  */
-extern void board_put(BoardId id, uint32_t place, const void *record, size_t bytes);
-extern void board_remove(BoardId id, uint32_t place);
+extern void procstat_put(ProcStatId id, uint32_t place, const void *record, size_t bytes);
+extern void procstat_remove(ProcStatId id, uint32_t place);
 
 /*
  * The next record after *position, which begins at 0, and the slot that it
  * belongs to (-1: the postmaster).  False at the end.  *is_current: its process
  * still has the slot.
  */
-extern bool board_next(BoardId id, uint32_t *position, void *record, size_t bytes, int *slot,
+extern bool procstat_next(ProcStatId id, uint32_t *position, void *record, size_t bytes, int *slot,
 					   bool *is_current);
 
 #endif							/* STORAGE_IPC_PROCSTAT_H */

@@ -11,29 +11,29 @@
 #include "common/keyrange.h"
 #include "storage/ipc/control.h"
 
-#define WATCHBOARD_KEY_BYTES 80
+#define PROCSTAT_WATCH_KEY_BYTES 80
 /* a connection shows so many at most */
-#define WATCHBOARD_WATCHES 500
+#define PROCSTAT_MAX_WATCHES 500
 
-typedef struct WatchboardEntry
+typedef struct ProcStatWatch
 {
 	int64_t		began_ms;		/* CLOCK_REALTIME */
 	uint32_t	range_kind;		/* KeyRangeKind */
 	uint32_t	begin_len;		/* both keys are cut */
 	uint32_t	end_len;
-	uint8_t		begin[WATCHBOARD_KEY_BYTES];
-	uint8_t		end[WATCHBOARD_KEY_BYTES];
+	uint8_t		begin[PROCSTAT_WATCH_KEY_BYTES];
+	uint8_t		end[PROCSTAT_WATCH_KEY_BYTES];
 	char		user[SLOT_USER_BYTES];	/* cut, NUL-terminated */
-} WatchboardEntry;
+} ProcStatWatch;
 
-/* Returns a place for watchboard_remove(), or -1 if there is none left. */
-extern int	watchboard_add(const KeyRange *range, Bytes user);
-extern void watchboard_remove(int place);
+/* Returns a place for procstat_watch_remove(), or -1 if there is none left. */
+extern int	procstat_watch_add(const KeyRange *range, Bytes user);
+extern void procstat_watch_remove(int place);
 
 /*
  * The next watch of a living process after *position, which begins at 0.  False
  * at the end.
  */
-extern bool watchboard_next(uint32_t *position, WatchboardEntry *entry, int32_t *pid);
+extern bool procstat_watch_next(uint32_t *position, ProcStatWatch *entry, int32_t *pid);
 
 #endif							/* STORAGE_IPC_PROCSTAT_WATCH_H */

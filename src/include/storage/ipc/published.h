@@ -25,7 +25,7 @@ typedef enum PublishedText
 {
 	PUBLISHED_SETTINGS,			/* guc_export() */
 	PUBLISHED_TRUST,			/* tls_context_trust() */
-	PUBLISHED_RULES,			/* rules_encode() */
+	PUBLISHED_HBA,			/* hba_encode_files() */
 	PUBLISHED_COUNT
 } PublishedText;
 

@@ -104,7 +104,7 @@ typedef struct RaftStatus
 	_Atomic uint64_t commit_index;
 	_Atomic uint64_t last_index;
 	_Atomic uint64_t db_size_bytes; /* Berkeley DB files on disk */
-	_Atomic uint64_t store_answer_bytes;	/* that no backend has taken yet */
+	_Atomic uint64_t store_response_bytes;	/* that no backend has taken yet */
 	_Atomic uint64_t store_data_limit_bytes;	/* more data makes the store full */
 	_Atomic bool store_is_full; /* this member refuses writes */
 	Eviction	evictions[STATUS_MAX_EVICTIONS];	/* for the postmaster */
@@ -149,6 +149,6 @@ typedef struct RaftStatus
 } RaftStatus;
 
 /* After store_create().  Read-only outside the raft worker. */
-extern RaftStatus *store_raft_status(void);
+extern RaftStatus *raftstatus_get(void);
 
 #endif							/* STORAGE_IPC_RAFTSTATUS_H */

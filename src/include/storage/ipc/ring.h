@@ -147,21 +147,21 @@ extern bool ring_submission_next(uint32_t *slot, uint64_t *generation,
 								 Submission *submission);
 extern bool ring_arm_submissions(void);
 
-typedef enum RingGateAnswer
+typedef enum RingFilterResult
 {
-	RING_GATE_TAKE,
-	RING_GATE_TAKE_ONE,			/* take it, and go on with the next slot */
-	RING_GATE_PUT_OFF			/* leave it in the ring */
-} RingGateAnswer;
+	RING_FILTER_TAKE,
+	RING_FILTER_TAKE_ONE,			/* take it, and go on with the next slot */
+	RING_FILTER_THROTTLE			/* leave it in the ring */
+} RingFilterResult;
 
 /*
  * The worker calls the gate for each record before it takes the record out of
- * its ring; NULL: no gate.  After RING_GATE_PUT_OFF the worker skips the slot
+ * its ring; NULL: no gate.  After RING_FILTER_THROTTLE the worker skips the slot
  * until ring_submission_resume().  If the backend submits or withdraws a record,
  * the gate is called again earlier.
  */
-typedef RingGateAnswer (*RingGate) (uint32_t slot, const Submission *submission);
-extern void ring_set_submission_gate(RingGate gate);
+typedef RingFilterResult (*RingFilter) (uint32_t slot, const Submission *submission);
+extern void ring_set_submission_filter(RingFilter gate);
 /* As ring_submission_next(), but from this slot, which the gate has put off. */
 extern bool ring_submission_resume(uint32_t slot, uint64_t *generation,
 								   Submission *submission);
