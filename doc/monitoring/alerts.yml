@@ -170,7 +170,7 @@ groups:
 
       - alert: ClavigerMemoryHigh
         expr: |
-          (claviger_store_used_bytes - claviger_store_retired_bytes - claviger_store_answer_bytes)
+          (claviger_store_used_bytes - claviger_store_retired_bytes - claviger_store_response_bytes)
           / claviger_store_data_limit_bytes > 0.8
         for: 10m
         labels: {severity: warning}
@@ -219,14 +219,14 @@ groups:
           runbook: monitoring.md#clavigercorruptalarm
 
       - alert: ClavigerMembersDiffered
-        expr: max by (job) (increase(claviger_comparisons_different_total[1h])) > 0
+        expr: max by (job) (increase(claviger_corruption_checks_failed_total[1h])) > 0
         labels: {severity: warning}
         annotations:
           summary: "Members of {{ $labels.job }} have had different data."
           runbook: monitoring.md#clavigermembersdiffered
 
       - alert: ClavigerNotCompared
-        expr: increase(claviger_comparisons_total[1h]) == 0 and claviger_members > 1
+        expr: increase(claviger_corruption_checks_total[1h]) == 0 and claviger_members > 1
         for: 30m
         labels: {severity: warning}
         annotations:

@@ -57,7 +57,7 @@ def wait_equal(cluster):
     """Wait for a new comparison in which all running members have the same hashes."""
     leader = cluster.leader()
     index = cluster.wait(leader.status, 'a status').raftIndex
-    query = "SELECT count(*) FROM comparisons WHERE is_latest AND result = 'equal' AND log_index > %d" % index
+    query = "SELECT count(*) FROM corruption_checks WHERE is_latest AND result = 'equal' AND log_index > %d" % index
     return cluster.wait(lambda: sql(leader, query) == [str(8 * len(cluster.running()))], 'equal members')
 
 
@@ -112,7 +112,7 @@ def test_no_false_alarm(cluster):
 
     third.stop()
     wait_equal(cluster)
-    TAP.equal(sql(steady, "SELECT DISTINCT result FROM comparisons WHERE name = '%s'" % third), ['missing'],
+    TAP.equal(sql(steady, "SELECT DISTINCT result FROM corruption_checks WHERE name = '%s'" % third), ['missing'],
               'a member that is down is missing')
     for n in range(60):
         steady.put('k', str(n))
@@ -129,12 +129,12 @@ def test_no_false_alarm(cluster):
     cluster.wait(lambda: not steady.call('Lease/LeaseLeases').leases, 'the end of the leases')
     TAP.equal([m for m in cluster.all_members if re.search('(the|no) majority', whole_log(m))] + alarms(steady), [],
               'no member has ever seen a difference')
-    TAP.ok(claviger.metric(steady, 'claviger_comparisons_total') >= 5, 'comparisons are counted')
-    TAP.equal(sql(steady, 'SELECT count(*) FROM comparisons', 'alice', 'alice'), ['0'], 'a plain user sees no hashes')
+    TAP.ok(claviger.metric(steady, 'claviger_corruption_checks_total') >= 5, 'comparisons are counted')
+    TAP.equal(sql(steady, 'SELECT count(*) FROM corruption_checks', 'alice', 'alice'), ['0'], 'a plain user sees no hashes')
     shown = []
     for role in ('clav_status', 'clav_snapshot'):
         steady.call('Auth/UserGrantRole', user='alice', role=role)
-        shown += sql(steady, 'SELECT count(*) > 0, count(hash) > 0 FROM comparisons', 'alice', 'alice')
+        shown += sql(steady, 'SELECT count(*) > 0, count(hash) > 0 FROM corruption_checks', 'alice', 'alice')
     TAP.equal(shown, ['t|f', 't|t'], 'clav_status shows the results, and the hashes only together with clav_snapshot')
 
 
@@ -158,10 +158,10 @@ def test_follower(cluster):
     wait_equal(cluster)
     TAP.equal([victim.get(key, serializable=True) for key in ('k', 'meanwhile')], [b'missed', b'written'],
               'it comes back with the state of the others, which went on')
-    TAP.equal(sql(leader, "SELECT name, table_name, is_latest FROM comparisons WHERE result = 'differs'"),
+    TAP.equal(sql(leader, "SELECT name, table_name, is_latest FROM corruption_checks WHERE result = 'differs'"),
               ['%s|keys|f' % victim], 'the console still names member and table')
     TAP.ok(os.path.exists(victim.data + '/tables.differed/differs'), 'its old tables are kept')
-    TAP.ok(claviger.metric(leader, 'claviger_comparisons_different_total') >= 1, 'the difference is counted')
+    TAP.ok(claviger.metric(leader, 'claviger_corruption_checks_failed_total') >= 1, 'the difference is counted')
 
 
 def test_leader(cluster):
@@ -172,7 +172,7 @@ def test_leader(cluster):
     miss(cluster, victim, lambda member: grant(member, 'READ'))
     wait_out_of_service(cluster, victim)
     TAP.ok(cluster.leader(cluster.others(victim)).put('k', 'by root'), 'a leader with other rights gives way')
-    TAP.equal(sql(other, "SELECT name, table_name FROM comparisons WHERE result = 'differs'"),
+    TAP.equal(sql(other, "SELECT name, table_name FROM corruption_checks WHERE result = 'differs'"),
               ['%s|auth' % victim, '%s|roles' % victim], 'the tables are named')
     disarm(victim, 'stay')
     wait_equal(cluster)

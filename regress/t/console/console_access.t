@@ -60,7 +60,7 @@ def test_slots(server):
             client.close()
 
 
-def test_host_rules(server):
+def test_hba_file_rules(server):
     reload(server, 'claviger_ident.conf', 'os %s bob\n' % pwd.getpwuid(os.getuid()).pw_name)
     reload(server, 'claviger_hba.conf', 'console bob local peer map=os\nconsole root 127.0.0.1 password\n'
            'console all all reject\nhost root all reject\nhost all all password\nlocal all password\n')
@@ -84,7 +84,7 @@ def test_client_that_never_logs_in(server):
         sock.sendall(b'\0')
     root = console.Client(server)
     wait_until(lambda: root.value("SELECT count(*) FROM sessions WHERE address = 'unix' AND protocol = 'console'") == '16')
-    TAP.equal([login(server, 'alice', path=server.socket_path), claviger.metric(server, 'claviger_connections_dismissed_total') > 0],
+    TAP.equal([login(server, 'alice', path=server.socket_path), claviger.metric(server, 'claviger_connections_evicted_total') > 0],
               [None, True], 'clients that do not log in are evicted')
     for sock in idle:
         sock.close()
@@ -139,7 +139,7 @@ def main():
     test_long_names(server, root)
     test_slots(server)
     test_client_that_never_logs_in(server)
-    test_host_rules(server)
+    test_hba_file_rules(server)
     test_cursors(server)
     TAP.equal(server.stop(), 0, 'stops in order')
     TAP.done()

@@ -69,7 +69,7 @@ def test_unix_sockets_only():
     server.kill9()
 
 
-def test_host_rules(server):
+def test_hba_file_rules(server):
     me = pwd.getpwuid(os.getuid()).pw_name
     local = lambda user: refusal(lambda: console.Client(server, user, 'wrong', server.socket_path))
     with open(os.path.join(server.data, 'claviger_ident.conf'), 'w') as file:
@@ -82,7 +82,7 @@ def test_host_rules(server):
     TAP.equal(local('root'), None, 'on the Unix socket, the operating system says that this is root')
     TAP.equal(local('alice'), '28P01', 'and not alice')
     root = console.Client(server, path=server.socket_path)
-    TAP.equal(len(root.ask('SELECT * FROM host_rules')), 3, 'the rules are a table')
+    TAP.equal(len(root.ask('SELECT * FROM hba_file_rules')), 3, 'the rules are a table')
     os.remove(os.path.join(server.data, 'claviger_hba.conf'))
     root.ask('RELOAD')
     TAP.ok(wait_until(lambda: refusal(lambda: console.Client(server)) is None), 'without rules, root gets in')
@@ -163,7 +163,7 @@ test_end_of_login()
 server = console.Server(['--modules', 'audit_log file=%s' % AUDIT]).start()
 server.set_up()
 console.Client(server).ask("CREATE USER alice PASSWORD 'alice' IN ROLE clav_console")
-test_host_rules(server)
+test_hba_file_rules(server)
 test_secrets(server)
 test_settings(server)
 TAP.done()

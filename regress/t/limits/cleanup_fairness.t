@@ -11,7 +11,7 @@ from faults import E, KV, claviger
 from claviger import metric, wait_until
 
 TAP = claviger.Tap()
-PUT_OFF, PROPOSED = 'claviger_proposals_put_off_total', 'claviger_proposals_total'
+PUT_OFF, PROPOSED = 'claviger_proposals_throttled_total', 'claviger_proposals_total'
 LEASE = 'etcdserverpb.Lease/'
 L = faults.P['v3lockpb']
 POINTS = faults.Points([('apply-before-batch', 'hold'), ('lessor-before-revoke', 'hold')])

@@ -105,7 +105,7 @@ def main():
     for sock in silent:
         sock.close()
     TAP.ok(wait_until(lambda: ask(server).startswith('HTTP/1.1 200 ')), 'and let in when they have gone')
-    TAP.ok(claviger.metric(server, 'claviger_connections_dismissed_total') > 0, 'that is counted')
+    TAP.ok(claviger.metric(server, 'claviger_connections_evicted_total') > 0, 'that is counted')
     TAP.equal(server.stop(), 0, 'stops in order')
     TAP.done()
 

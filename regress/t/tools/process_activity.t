@@ -62,7 +62,7 @@ def change_file(server, root, text):
 
 
 def check_titles(server, alice, eve):
-    for name in ('raft worker', 'lessor', 'compactor', 'authenticator', 'steward'):
+    for name in ('raft worker', 'lessor', 'compactor', 'authenticator', 'admin worker'):
         shows(server, name)
     TAP.equal(title(server.process.pid).split('\0'), server.command(), 'the postmaster keeps its command line')
     TAP.equal(logged(server, lambda: call(alice, 'KV/Range', key=b'a')), [], 'by default nothing is logged')

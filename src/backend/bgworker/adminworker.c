@@ -89,7 +89,7 @@ AdminWorkerMain(const AuxiliaryStart *start)
 	MailboxRequest request;
 
 	postmaster = getppid();
-	auxprocess_begin(start, "steward");
+	auxprocess_begin(start, "admin worker");
 	mailbox_serve(MAILBOX_ADMIN);
 	do
 	{

@@ -25,7 +25,7 @@ TABLE(lease_keys)
 TABLE(sessions)
 TABLE(processes)
 TABLE(settings)
-TABLE(host_rules)
+TABLE(hba_file_rules)
 TABLE(modules)
 
 /* tables_access.c */
@@ -37,7 +37,7 @@ TABLE(watches)
 TABLE(log)
 
 /* tables_corrupt.c */
-TABLE(comparisons)
+TABLE(corruption_checks)
 
 /* tables_cluster.c */
 TABLE(members)

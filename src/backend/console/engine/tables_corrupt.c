@@ -52,7 +52,7 @@ put_comparison(RowScan *scan, RowValue *row, const Round *round, uint32_t i)
  * found a difference.
  */
 static RowStep
-comparisons_next(RowScan *scan, RowValue *row)
+corruption_checks_next(RowScan *scan, RowValue *row)
 {
 	ComparisonScan *s = scan->state;
 	const Round *latest = &s->findings.latest;
@@ -75,7 +75,7 @@ comparisons_next(RowScan *scan, RowValue *row)
 	return ROW_FOUND;
 }
 
-static const RowColumn comparisons_columns[] = {
+static const RowColumn corruption_checks_columns[] = {
 	ROW_COLUMN("at", PG_TIMESTAMPTZ, "When this member had hashed its tables."),
 	ROW_COLUMN("log_index", PG_INT8, "The entry of the log at which the members were compared."),
 	ROW_COLUMN("is_latest", PG_BOOL, "Whether it is the latest comparison."),
@@ -86,13 +86,13 @@ static const RowColumn comparisons_columns[] = {
 	ROW_COLUMN("result", PG_TEXT, "equal, differs (from the majority), no majority, missing, or other release."),
 };
 
-const RowSource table_comparisons = {
+const RowSource table_corruption_checks = {
 	.schema = "public",
-	.name = "comparisons",
+	.name = "corruption_checks",
 	.oid = 20040,
 	.comment = "The latest comparison of the members, and the latest that found a difference.",
-	ROW_COLUMNS(comparisons_columns),
+	ROW_COLUMNS(corruption_checks_columns),
 	.usual_rows = 3 * DIGEST_TABLES,
 	.state_bytes = sizeof(ComparisonScan),
-	.next = comparisons_next,
+	.next = corruption_checks_next,
 };

@@ -1,6 +1,6 @@
 /*
  * tables_server.c
- *	  This server: sessions, processes, settings, host_rules, modules.
+ *	  This server: sessions, processes, settings, hba_file_rules, modules.
  *
  * Users see their own sessions.  The role clav_status opens the rest.
  */
@@ -249,9 +249,9 @@ const RowSource table_settings = {
 
 /* ---- host rules and modules ---- */
 
-/* The next row of host_rules, with secrets masked. */
+/* The next row of hba_file_rules, with secrets masked. */
 static RowStep
-host_rules_next(RowScan *scan, RowValue *row)
+hba_file_rules_next(RowScan *scan, RowValue *row)
 {
 	ServerScan *s = scan->state;
 
@@ -266,20 +266,20 @@ host_rules_next(RowScan *scan, RowValue *row)
 	return ROW_FOUND;
 }
 
-static const RowColumn host_rules_columns[] = {
+static const RowColumn hba_file_rules_columns[] = {
 	ROW_COLUMN("line", PG_INT4, "Line in claviger_hba.conf.  The first rule that fits decides."),
 	ROW_COLUMN("rule", PG_TEXT, "The rule."),
 	ROW_COLUMN("method", PG_TEXT, "How a client proves who it is."),
 };
 
-const RowSource table_host_rules = {
+const RowSource table_hba_file_rules = {
 	.schema = "public",
-	.name = "host_rules",
+	.name = "hba_file_rules",
 	.oid = 20013,
 	.comment = "Who may connect from where; without rules, everyone.",
-	ROW_COLUMNS(host_rules_columns),
+	ROW_COLUMNS(hba_file_rules_columns),
 	.state_bytes = sizeof(ServerScan),
-	.next = host_rules_next,
+	.next = hba_file_rules_next,
 };
 
 /* The next row of modules, with secret options masked. */
@@ -319,7 +319,7 @@ const RowSource table_modules = {
 	.schema = "public",
 	.name = "modules",
 	.oid = 20014,
-	.comment = "Modules of the setting modules; those of host rules are in host_rules.",
+	.comment = "Modules of the setting modules; those of host rules are in hba_file_rules.",
 	ROW_COLUMNS(modules_columns),
 	.state_bytes = sizeof(ServerScan),
 	.next = modules_next,

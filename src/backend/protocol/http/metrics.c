@@ -143,7 +143,7 @@ static const Gauge gauges[] = {
 	{"etcd_debugging_mvcc_keys_total", "Keys, without those that were deleted.", get_live_keys},
 	{"claviger_store_used_bytes", "Bytes of shared memory that hold keys, trees, users and roles, and what waits for readers.", get_store_used},
 	{"claviger_store_retired_bytes", "Bytes of it that nobody can reach any more, but readers that began earlier.", get_store_retired},
-	{"claviger_store_answer_bytes", "Bytes of it in answers that their backends have not taken.", get_store_responses},
+	{"claviger_store_response_bytes", "Bytes of it in answers that their backends have not taken.", get_store_responses},
 	{"claviger_store_data_limit_bytes", "Used bytes, without retired ones and answers, at which this member refuses writes.", get_store_limit},
 	{"claviger_store_full", "1 while this member refuses writes for lack of memory.", get_store_full},
 	{"claviger_store_keys", "Keys in the index; deleted ones until they are compacted.", get_keys},
