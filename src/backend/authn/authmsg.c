@@ -1,9 +1,9 @@
 /*
  * authmsg.c
- *	  Inquiries and verdicts as bytes.
+ *	  Encodes and decodes the authenticator's requests and replies.
  *
- *	inquiry  kind u8, place u8, user, secret           texts with their length
- *	verdict  error u32, text, revision, good_ms (u64 each),
+ *	request  kind u8, token_slot u8, user, secret      texts with their length
+ *	reply    error u32, text, revision, good_ms (u64 each),
  *	         is_revocable u8, identity
  */
 #include "server.h"
@@ -22,7 +22,7 @@ authmsg_encode_request(const AuthRequest *authreq, Buf *out)
 {
 	Assert(authreq->kind >= AUTHREQ_LOGIN && authreq->kind <= AUTHREQ_CONNECTION_USER);
 	buf_put_u8(out, (uint8_t) authreq->kind);
-	buf_put_u8(out, (uint8_t) authreq->place);
+	buf_put_u8(out, (uint8_t) authreq->token_slot);
 	buf_put_bytes(out, authreq->user);
 	buf_put_bytes(out, authreq->secret);
 }
@@ -32,16 +32,16 @@ authmsg_decode_request(Bytes text, AuthRequest *authreq)
 {
 	Cursor		cur = cursor_make(text);
 	uint8_t		kind;
-	uint8_t		place;
+	uint8_t		token_slot;
 
 	if (!cursor_get_u8(&cur, &kind) ||
 		kind < AUTHREQ_LOGIN || kind > AUTHREQ_CONNECTION_USER ||
-		!cursor_get_u8(&cur, &place) || place >= SESSIONAUTH_TOKENS ||
+		!cursor_get_u8(&cur, &token_slot) || token_slot >= SESSIONAUTH_TOKENS ||
 		!cursor_get_bytes(&cur, &authreq->user) ||
 		!cursor_get_bytes(&cur, &authreq->secret) || cursor_left(&cur) != 0)
 		return false;
 	authreq->kind = (AuthRequestKind) kind;
-	authreq->place = place;
+	authreq->token_slot = token_slot;
 	return true;
 }
 
@@ -76,9 +76,7 @@ authmsg_encode_reply(const AuthReply *reply, Buf *out)
 	identity_encode(&reply->identity, out);
 }
 
-/*
- * Returns false if the text is malformed.  The verdict borrows from the text.
- */
+/* Returns false if the text is malformed.  The reply borrows from the text. */
 bool
 authmsg_decode_reply(Bytes text, AuthReply *reply)
 {

@@ -47,14 +47,17 @@ connuser_prepare(const Conn *conn)
 }
 
 /*
- * Without host rules, the user is the common name of the client's certificate.
+ * Without HBA rules, the user is the common name of the client's certificate.
  */
 Bytes
 connuser_find(const Conn *conn)
 {
 	Bytes		name = hba_current() == NULL ? conn_common_name(conn) : find_by_rules(conn);
 
-	/* a certificate may have any name, but audit events and proofs have no room for it */
+	/*
+	 * a certificate may have any name, but audit events and session
+	 * authorizations have no room for it
+	 */
 	if (name.len <= AUTH_MAX_NAME_BYTES)
 		return name;
 	elog_warning("the connection has no user: its certificate gives a name of %zu bytes",
@@ -70,7 +73,10 @@ find_by_rules(const Conn *conn)
 	Buf			names;
 
 	origin = sessionauth_origin(control_own_slot());
-	/* the postmaster cannot know it of a listener for both */
+	/*
+	 * for a listener that takes both TLS and plain text, the postmaster cannot
+	 * know this
+	 */
 	origin.is_tls = conn_is_tls(conn);
 	origin.is_plain = !origin.is_tls;
 	buf_init(&names, NULL);

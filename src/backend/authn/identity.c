@@ -1,6 +1,7 @@
 /*
  * identity.c
- *	  The user of a request: that of the token, otherwise that of the certificate.
+ *	  The user of a request: that of the token, otherwise that of the
+ *	  certificate.
  *
  * Names are compared byte for byte, so a common name with a zero byte is not
  * the same as its part before the zero.

@@ -19,7 +19,8 @@
  * allow to try passwords at the price of one BLAKE2b each, and argon2 exists to
  * prevent that.
  *
- * Computing a hash takes too long for an event loop.  Only authn/authenticator/hashpool.c does it.
+ * Computing a hash takes too long for an event loop.  Only
+ * authn/authenticator/hashpool.c does it.
  */
 #include "server.h"
 
@@ -271,7 +272,8 @@ memory_for(const PasswordCost *cost)
 
 /*
  * Hash the password with the salt, the cost and the length in phc.  Returns
- * PASSWORD_MATCHES when the hash is computed, otherwise the reason why it is not.
+ * PASSWORD_MATCHES when the hash is computed, otherwise the reason why it is
+ * not.
  */
 static PasswordResult
 compute(Bytes password, const Phc *phc, uint8_t hash[MAX_HASH_BYTES])
@@ -300,8 +302,8 @@ compute(Bytes password, const Phc *phc, uint8_t hash[MAX_HASH_BYTES])
 }
 
 /*
- * Memory that begins at a multiple of a huge page.  argon2 wipes it before it calls
- * unmap_blocks().
+ * Memory that begins at a multiple of a huge page.  argon2 wipes it before it
+ * calls unmap_blocks().
  */
 static int
 map_blocks(uint8_t **memory, size_t bytes)

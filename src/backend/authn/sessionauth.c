@@ -1,14 +1,16 @@
 /*
  * sessionauth.c
- *	  Which identities the client of each slot has proved.
+ *	  Session authorizations: the identities as which the client of each process
+ *	  slot is authenticated.
  *
  *	for each slot:  a page with the Handshake
  *	then for each slot:  tokens[SESSIONAUTH_TOKENS]
  *	then for each slot:  SlotNote
  *
- * Each entry names the generation of the slot that it is for, which is written last
- * and cleared first.  So a reader that finds its generation before and after the
- * comparison has compared a whole entry, and nothing passes to the next owner.
+ * Each entry names the generation of the slot that it is for, which is written
+ * last and cleared first.  So a reader that finds its generation before and
+ * after the comparison has compared a whole entry, and nothing passes to the
+ * next owner.
  *
  * After control_seal() a backend can only read these records.  For the name of
  * its certificate it keeps a second mapping of one page until the TLS handshake
@@ -34,23 +36,28 @@ typedef struct SessionAuth
 {
 	_Atomic uint64_t generation;	/* 0: empty */
 	_Atomic uint32_t is_revoked;
-	_Atomic uint32_t revocation;	/* number of the last one at this place, in the slot; 0: none */
+	_Atomic uint32_t revocation;	/* number of the last one in this token
+									 * slot, counted for each process slot; 0:
+									 * none */
 	uint32_t	kind;			/* IdentityKind */
 	uint32_t	user_len;
 	uint32_t	roles_len;
-	uint32_t	limits_len;
+	uint32_t	policy_len;
 	uint64_t	cred_rev;
 	uint64_t	login_index;	/* only the authenticator uses it */
 	char		user[AUTH_MAX_NAME_BYTES];
-	uint8_t		rights[SESSIONAUTH_MAX_PRIVILEGE_BYTES]; /* roles, then limits */
+	/* roles, then policy */
+	uint8_t		privileges[SESSIONAUTH_MAX_PRIVILEGE_BYTES];
 } SessionAuth;
 
 /* The record that the slot's process writes after the TLS handshake. */
 typedef struct Handshake
 {
 	SessionAuth certificate;
-	_Atomic uint64_t tls_generation;	/* the slot's owner has a connection with TLS, */
-	_Atomic uint64_t plain_generation;	/* or without; neither: it has not said so */
+	_Atomic uint64_t tls_generation;	/* the slot's owner has a connection
+										 * with TLS, */
+	_Atomic uint64_t plain_generation;	/* or without; neither: it has not said
+										 * so */
 } Handshake;
 
 static_assert(sizeof(Handshake) <= PAGE_MIN_BYTES, "a process can write one page");
@@ -62,9 +69,11 @@ typedef struct SlotAuths
 
 typedef struct SlotNote
 {
-	HbaOrigin	origin;			/* written by the postmaster while no process has the slot */
+	HbaOrigin	origin;			/* written by the postmaster while no process
+								 * has the slot */
 	_Atomic uint32_t revocations;	/* by the authenticator */
-	_Atomic uint32_t nplaces;	/* that the owner has used, from 0 on; by the authenticator */
+	_Atomic uint32_t ntoken_slots;	/* that the owner has used, from 0 on; by
+									 * the authenticator */
 	_Atomic uint64_t accepted_generation;	/* by the authenticator */
 	_Atomic uint64_t accepted_key;	/* of its user; by the authenticator */
 } SlotNote;
@@ -82,9 +91,9 @@ static uint64_t hit_key;
 
 static Handshake *handshake_of(int slot);
 static uint64_t key_of(Bytes user);
-static void put(SessionAuth *proof, uint64_t generation, const Identity *identity);
-static bool is_proved(int slot, uint64_t generation, const Identity *identity, bool revoked_counts);
-static bool matches(const SessionAuth *proof, uint64_t generation,
+static void put(SessionAuth *auth, uint64_t generation, const Identity *identity);
+static bool is_authenticated_as(int slot, uint64_t generation, const Identity *identity, bool revoked_counts);
+static bool matches(const SessionAuth *auth, uint64_t generation,
 					const Identity *identity);
 
 size_t
@@ -101,7 +110,10 @@ sessionauth_shmem_init(void *memory, const ControlSizes *sizes)
 	notes = (SlotNote *) (records + sizes->nslots);
 }
 
-/* Postmaster.  The generation tells that nothing is valid; the names go, too. */
+/*
+ * Postmaster.  A generation of 0 invalidates an entry; the certificate's name
+ * is wiped too.
+ */
 void
 sessionauth_reap(int slot)
 {
@@ -110,7 +122,7 @@ sessionauth_reap(int slot)
 	if (atomic_exchange(&handshake_of(slot)->certificate.generation, 0) != 0)
 		memset(handshake_of(slot)->certificate.user, 0, sizeof(handshake_of(slot)->certificate.user));
 	/* the rest was never touched */
-	for (uint32_t i = atomic_exchange(&notes[slot].nplaces, 0); i > 0; i--)
+	for (uint32_t i = atomic_exchange(&notes[slot].ntoken_slots, 0); i > 0; i--)
 	{
 		atomic_store(&record->tokens[i - 1].generation, 0);
 		atomic_store(&record->tokens[i - 1].revocation, 0);
@@ -167,52 +179,56 @@ sessionauth_set_handshake(bool is_tls, Bytes name)
 }
 
 void
-sessionauth_set_token(int slot, uint64_t generation, uint32_t place,
+sessionauth_set_token(int slot, uint64_t generation, uint32_t token_slot,
 				const Identity *identity)
 {
-	SessionAuth *proof = &records[slot].tokens[place];
+	SessionAuth *auth = &records[slot].tokens[token_slot];
 
-	Assert(place < SESSIONAUTH_TOKENS && identity->user.len <= AUTH_MAX_NAME_BYTES);
-	Assert(identity->roles.len + identity->limits.len <= SESSIONAUTH_MAX_PRIVILEGE_BYTES);
+	Assert(token_slot < SESSIONAUTH_TOKENS && identity->user.len <= AUTH_MAX_NAME_BYTES);
+	Assert(identity->roles.len + identity->policy.len <= SESSIONAUTH_MAX_PRIVILEGE_BYTES);
 
 	/*
-	 * A token that is renewed is proved again.  Rewriting the same proof would
-	 * refuse the operations that the raft worker checks meanwhile.
+	 * A token is validated again when it is renewed.  Rewriting the same entry
+	 * would make the raft worker refuse the operations that it checks
+	 * meanwhile.
 	 */
-	if (matches(proof, generation, identity))
-		atomic_store(&proof->is_revoked, 0);
+	if (matches(auth, generation, identity))
+		atomic_store(&auth->is_revoked, 0);
 	else
-		put(proof, generation, identity);
-	if (atomic_load(&notes[slot].nplaces) <= place)
-		atomic_store(&notes[slot].nplaces, place + 1);
+		put(auth, generation, identity);
+	if (atomic_load(&notes[slot].ntoken_slots) <= token_slot)
+		atomic_store(&notes[slot].ntoken_slots, token_slot + 1);
 }
 
 void
-sessionauth_set_login(int slot, uint32_t place, uint64_t login_index)
+sessionauth_set_login(int slot, uint32_t token_slot, uint64_t login_index)
 {
-	Assert(place < SESSIONAUTH_TOKENS);
-	records[slot].tokens[place].login_index = login_index;
+	Assert(token_slot < SESSIONAUTH_TOKENS);
+	records[slot].tokens[token_slot].login_index = login_index;
 }
 
 uint64_t
-sessionauth_login(int slot, uint32_t place)
+sessionauth_login(int slot, uint32_t token_slot)
 {
-	Assert(place < SESSIONAUTH_TOKENS);
-	return records[slot].tokens[place].login_index;
+	Assert(token_slot < SESSIONAUTH_TOKENS);
+	return records[slot].tokens[token_slot].login_index;
 }
 
 void
-sessionauth_revoke_token(int slot, uint32_t place)
+sessionauth_revoke_token(int slot, uint32_t token_slot)
 {
-	Assert(place < SESSIONAUTH_TOKENS);
-	atomic_store(&records[slot].tokens[place].is_revoked, 1);
-	atomic_store(&records[slot].tokens[place].revocation,
+	Assert(token_slot < SESSIONAUTH_TOKENS);
+	atomic_store(&records[slot].tokens[token_slot].is_revoked, 1);
+	atomic_store(&records[slot].tokens[token_slot].revocation,
 				 atomic_load(&notes[slot].revocations) + 1);
 	atomic_fetch_add(&notes[slot].revocations, 1);
 	atomic_store(&control_slot(slot)->has_revocations, true);
 }
 
-/* Each turn of a backend calls this, so the flag is in a page that it uses anyway. */
+/*
+ * A backend calls this in each iteration of its loop, so the flag is in a page
+ * that the backend uses anyway.
+ */
 uint32_t
 sessionauth_take_revoked(void)
 {
@@ -220,27 +236,34 @@ sessionauth_take_revoked(void)
 	static bool has_seen;
 	int			slot = control_own_slot();
 	uint32_t	now;
-	uint32_t	places = 0;
+	uint32_t	revoked = 0;
 
 	if (likely(has_seen && !atomic_load(&control_slot(slot)->has_revocations)))
 		return 0;
-	/* before the count is read, so that a later revocation sets the flag again */
+	/*
+	 * before the count is read, so that a later revocation sets the flag again
+	 */
 	atomic_store(&control_slot(slot)->has_revocations, false);
 	now = atomic_load(&notes[slot].revocations);
-	/* the count goes on from the slot's last owner, whose proofs are void */
+	/*
+	 * the count continues from the slot's last owner, whose entries are invalid
+	 */
 	for (uint32_t i = 0; i < sessionauth_count(slot) && (!has_seen || now != seen); i++)
 	{
-		const SessionAuth *proof = &records[slot].tokens[i];
+		const SessionAuth *auth = &records[slot].tokens[i];
 
-		if (atomic_load(&proof->revocation) > (has_seen ? seen : 0))
-			places |= UINT32_C(1) << i;
+		if (atomic_load(&auth->revocation) > (has_seen ? seen : 0))
+			revoked |= UINT32_C(1) << i;
 	}
 	seen = now;
 	has_seen = true;
-	return places;
+	return revoked;
 }
 
-/* A late verdict for an earlier owner must not replace that for the present one. */
+/*
+ * A late result for an earlier owner of the slot must not replace that for the
+ * present one.
+ */
 void
 sessionauth_note_accepted(int slot, uint64_t generation, Bytes user)
 {
@@ -281,54 +304,54 @@ sessionauth_note_hit(Bytes user)
 uint32_t
 sessionauth_count(int slot)
 {
-	return atomic_load(&notes[slot].nplaces);
+	return atomic_load(&notes[slot].ntoken_slots);
 }
 
 bool
 sessionauth_covers(int slot, uint64_t generation, const Identity *identity)
 {
-	return is_proved(slot, generation, identity, false);
+	return is_authenticated_as(slot, generation, identity, false);
 }
 
 bool
 sessionauth_has_covered(int slot, uint64_t generation, const Identity *identity)
 {
-	return is_proved(slot, generation, identity, true);
+	return is_authenticated_as(slot, generation, identity, true);
 }
 
 /*
- * Copy the proof at a place; SESSIONAUTH_TOKENS is the place of the certificate.
- * *identity borrows from *copy.  Returns false if the slot's current client has
- * no valid proof there.
+ * Copy the session authorization in a token slot; SESSIONAUTH_TOKENS stands for
+ * the certificate.  *identity borrows from *copy.  Returns false if the slot's
+ * current client has no valid entry there.
  */
 bool
-sessionauth_get(int slot, uint32_t place, SessionAuthCopy *copy, Identity *identity)
+sessionauth_get(int slot, uint32_t token_slot, SessionAuthCopy *copy, Identity *identity)
 {
 	uint64_t	generation = control_generation(slot);
-	const SessionAuth *proof = place == SESSIONAUTH_TOKENS ? &handshake_of(slot)->certificate :
-		&records[slot].tokens[place];
+	const SessionAuth *auth = token_slot == SESSIONAUTH_TOKENS ? &handshake_of(slot)->certificate :
+		&records[slot].tokens[token_slot];
 	uint32_t	user_len;
 	uint32_t	roles_len;
-	uint32_t	limits_len;
+	uint32_t	policy_len;
 
-	Assert(place <= SESSIONAUTH_TOKENS);
-	if (atomic_load(&proof->generation) != generation ||
-		atomic_load(&proof->is_revoked) != 0)
+	Assert(token_slot <= SESSIONAUTH_TOKENS);
+	if (atomic_load(&auth->generation) != generation ||
+		atomic_load(&auth->is_revoked) != 0)
 		return false;
 	/* the backend of the slot writes the record of the certificate */
-	user_len = (uint32_t) size_min(proof->user_len, sizeof(copy->user));
-	roles_len = (uint32_t) size_min(proof->roles_len, sizeof(copy->rights));
-	limits_len = (uint32_t) size_min(proof->limits_len, sizeof(copy->rights) - roles_len);
-	memcpy(copy->user, proof->user, user_len);
-	memcpy(copy->rights, proof->rights, roles_len + limits_len);
+	user_len = (uint32_t) size_min(auth->user_len, sizeof(copy->user));
+	roles_len = (uint32_t) size_min(auth->roles_len, sizeof(copy->privileges));
+	policy_len = (uint32_t) size_min(auth->policy_len, sizeof(copy->privileges) - roles_len);
+	memcpy(copy->user, auth->user, user_len);
+	memcpy(copy->privileges, auth->privileges, roles_len + policy_len);
 	*identity = (Identity) {
-		.kind = place == SESSIONAUTH_TOKENS ? IDENTITY_CN : (IdentityKind) proof->kind,
+		.kind = token_slot == SESSIONAUTH_TOKENS ? IDENTITY_CN : (IdentityKind) auth->kind,
 		.user = bytes_make(copy->user, user_len),
-		.cred_rev = proof->cred_rev,
-		.roles = bytes_make(copy->rights, roles_len),
-		.limits = bytes_make(copy->rights + roles_len, limits_len),
+		.cred_rev = auth->cred_rev,
+		.roles = bytes_make(copy->privileges, roles_len),
+		.policy = bytes_make(copy->privileges + roles_len, policy_len),
 	};
-	return atomic_load(&proof->generation) == generation;
+	return atomic_load(&auth->generation) == generation;
 }
 
 bool
@@ -344,18 +367,19 @@ sessionauth_permits(int slot, uint64_t generation, const AccessList *access)
 			authorize(v, &identity, access) == ERR_NONE;
 	store_unpin();
 	/*
-	 * a backend that has asked and ended has not the rights of the next client
-	 * in its slot
+	 * A backend that has ended since its request must not get the permissions
+	 * of the next client in its slot.
 	 */
 	return is_permitted && control_generation(slot) == generation;
 }
 
 /*
- * Has the client of this slot and generation proved the identity?  With
- * revoked_counts, a proof that was revoked since is enough.
+ * Is the client of this slot and generation authenticated as the identity?
+ * With revoked_counts, a session authorization that was revoked since is
+ * enough.
  */
 static bool
-is_proved(int slot, uint64_t generation, const Identity *identity, bool revoked_counts)
+is_authenticated_as(int slot, uint64_t generation, const Identity *identity, bool revoked_counts)
 {
 	const SlotAuths *record = &records[slot];
 
@@ -363,7 +387,7 @@ is_proved(int slot, uint64_t generation, const Identity *identity, bool revoked_
 		return true;
 	if (identity->kind == IDENTITY_CN && !control_hooks_have(MODULE_LIMIT))
 		return matches(&handshake_of(slot)->certificate, generation, identity);
-	/* nobody proves IDENTITY_INTERNAL */
+	/* no client is authenticated as IDENTITY_INTERNAL */
 	for (int i = 0; i < SESSIONAUTH_TOKENS; i++)
 	{
 		if (matches(&record->tokens[i], generation, identity) &&
@@ -391,47 +415,47 @@ key_of(Bytes user)
 }
 
 /*
- * Write a proof.  Its generation is 0 meanwhile, so that readers in other
- * processes do not accept half of it.
+ * Write a session authorization.  Its generation is 0 meanwhile, so that
+ * readers in other processes do not accept half of it.
  */
 static void
-put(SessionAuth *proof, uint64_t generation, const Identity *identity)
+put(SessionAuth *auth, uint64_t generation, const Identity *identity)
 {
-	atomic_store(&proof->generation, 0);
+	atomic_store(&auth->generation, 0);
 	/* revocation stays: the process of the slot may not have seen it */
-	atomic_store(&proof->is_revoked, 0);
-	proof->kind = (uint32_t) identity->kind;
-	proof->cred_rev = identity->cred_rev;
-	proof->user_len = (uint32_t) identity->user.len;
-	proof->roles_len = (uint32_t) identity->roles.len;
-	proof->limits_len = (uint32_t) identity->limits.len;
-	memcpy(proof->user, identity->user.data, identity->user.len);
+	atomic_store(&auth->is_revoked, 0);
+	auth->kind = (uint32_t) identity->kind;
+	auth->cred_rev = identity->cred_rev;
+	auth->user_len = (uint32_t) identity->user.len;
+	auth->roles_len = (uint32_t) identity->roles.len;
+	auth->policy_len = (uint32_t) identity->policy.len;
+	memcpy(auth->user, identity->user.data, identity->user.len);
 	if (identity->roles.len > 0)
-		memcpy(proof->rights, identity->roles.data, identity->roles.len);
-	if (identity->limits.len > 0)
-		memcpy(proof->rights + identity->roles.len, identity->limits.data,
-			   identity->limits.len);
-	atomic_store(&proof->generation, generation);
+		memcpy(auth->privileges, identity->roles.data, identity->roles.len);
+	if (identity->policy.len > 0)
+		memcpy(auth->privileges + identity->roles.len, identity->policy.data,
+			   identity->policy.len);
+	atomic_store(&auth->generation, generation);
 }
 
 /*
- * Is this the proof of exactly this identity?  The generation is read twice,
- * because put() may run in another process.
+ * Is this the session authorization of exactly this identity?  The generation
+ * is read twice, because put() may run in another process.
  */
 static bool
-matches(const SessionAuth *proof, uint64_t generation, const Identity *identity)
+matches(const SessionAuth *auth, uint64_t generation, const Identity *identity)
 {
-	return atomic_load(&proof->generation) == generation &&
-		proof->kind == (uint32_t) identity->kind &&
-		proof->cred_rev == identity->cred_rev &&
-		proof->user_len == identity->user.len &&
-		proof->roles_len == identity->roles.len &&
-		proof->limits_len == identity->limits.len &&
-		memcmp(proof->user, identity->user.data, identity->user.len) == 0 &&
+	return atomic_load(&auth->generation) == generation &&
+		auth->kind == (uint32_t) identity->kind &&
+		auth->cred_rev == identity->cred_rev &&
+		auth->user_len == identity->user.len &&
+		auth->roles_len == identity->roles.len &&
+		auth->policy_len == identity->policy.len &&
+		memcmp(auth->user, identity->user.data, identity->user.len) == 0 &&
 		(identity->roles.len == 0 ||
-		 memcmp(proof->rights, identity->roles.data, identity->roles.len) == 0) &&
-		(identity->limits.len == 0 ||
-		 memcmp(proof->rights + identity->roles.len, identity->limits.data,
-				identity->limits.len) == 0) &&
-		atomic_load(&proof->generation) == generation;
+		 memcmp(auth->privileges, identity->roles.data, identity->roles.len) == 0) &&
+		(identity->policy.len == 0 ||
+		 memcmp(auth->privileges + identity->roles.len, identity->policy.data,
+				identity->policy.len) == 0) &&
+		atomic_load(&auth->generation) == generation;
 }

@@ -33,7 +33,7 @@ typedef struct SessionToken
 	Buf			text;			/* on the heap; empty: the slot is free */
 	MemContext *mcx;			/* has the texts of identity; NULL: none yet */
 	Identity	identity;
-	bool		is_revocable;	/* see Verdict */
+	bool		is_revocable;	/* see AuthReply */
 	bool		is_hit;			/* the check of a hit is under way */
 	bool		is_provisional; /* that is its first check */
 
@@ -113,7 +113,7 @@ sessiontoken_keep(const Credentials *credentials, const AuthReply *reply)
 	must_end = entry->mcx != NULL &&
 		(!bytes_equal(entry->identity.user, reply->identity.user) ||
 		 !bytes_equal(entry->identity.roles, reply->identity.roles) ||
-		 !bytes_equal(entry->identity.limits, reply->identity.limits));
+		 !bytes_equal(entry->identity.policy, reply->identity.policy));
 	set_identity(entry, &reply->identity);
 	entry->is_revocable = reply->is_revocable;
 	entry->good_until_ms = now + reply->good_ms;
@@ -209,7 +209,9 @@ find(const Credentials *credentials)
 	return NULL;
 }
 
-/* The caller passes *evicted to finish_eviction() when the table is in order. */
+/*
+ * The caller passes *evicted to finish_eviction() when the table is in order.
+ */
 static SessionToken *
 find_or_add(const Credentials *credentials, SessionToken *evicted)
 {

@@ -52,8 +52,8 @@ token_make_random(char random[TOKEN_RANDOM_CHARS + 1],
 }
 
 /*
- * Accepts only the form in which tokens are made, so that no token has two spellings:
- * letters and digits, a point, and the index without leading zeros.
+ * Accepts only the form in which tokens are made, so that no token has two
+ * spellings: letters and digits, a point, and the index without leading zeros.
  */
 bool
 token_parse(Bytes token, uint8_t hash[TOKEN_HASH_BYTES], uint64_t *index)
@@ -86,7 +86,9 @@ token_digest(Bytes text, uint8_t digest[TOKEN_HASH_BYTES])
 		elog_fatal("SHA-256 is not available");
 }
 
-/* FATAL if SHA-256 is missing, because all tokens would be the same without it. */
+/*
+ * FATAL if SHA-256 is missing, because all tokens would be the same without it.
+ */
 void
 token_prepare_digest(void)
 {

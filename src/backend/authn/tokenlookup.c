@@ -34,7 +34,9 @@
 typedef struct TokenClock
 {
 	_Atomic bool has_provider;
-	/* time of day minus monotonic time at its start; later jumps do not count */
+	/*
+	 * time of day minus monotonic time at its start; later jumps do not count
+	 */
 	_Atomic int64_t offset_ms;
 	/* the applied index when it first found the member up to date */
 	_Atomic uint64_t first_index;

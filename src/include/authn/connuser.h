@@ -2,7 +2,7 @@
  * connuser.h
  *	  The user of a connection that shows no token.
  *
- * Without host rules this is the CN of the client's certificate, if
+ * Without HBA rules this is the CN of the client's certificate, if
  * client_cert_auth is on.  With rules, it is the user whom a rule with cert,
  * peer or trust names (authn/hba/hba_check.h).
  */
@@ -15,8 +15,8 @@
 #include "net/conn.h"
 
 /*
- * Before the process restricts its system calls: look up who has opened a Unix
- * socket.
+ * Before the process restricts its system calls: look up the user who has
+ * opened a Unix socket.
  */
 extern void connuser_prepare(const Conn *conn);
 
@@ -27,7 +27,10 @@ extern void connuser_prepare(const Conn *conn);
  */
 extern Bytes connuser_find(const Conn *conn);
 
-/* Have roles changed since connuser_find(), so that the connection may have lost its user? */
+/*
+ * Have roles changed since connuser_find(), so that the connection may have
+ * lost its user?
+ */
 extern bool connuser_is_stale(void);
 
 #endif							/* AUTHN_CONNUSER_H */

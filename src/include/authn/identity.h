@@ -1,6 +1,7 @@
 /*
  * identity.h
- *	  Finds the user of a request from its token or the connection's certificate.
+ *	  Finds the user of a request from its token or the connection's
+ *	  certificate.
  *
  * If the request has a token, the token alone decides: with a bad or empty one
  * the request is refused, whatever the certificate says.  Without a token, the
@@ -55,7 +56,7 @@ extern bool identity_passes_rules(const Identity *identity);
 
 /*
  * Must the authenticator accept these credentials first?  That is so for a
- * token, and for the user of the connection if a module may limit users.
+ * token, and for the user of the connection if a module may add a policy.
  */
 extern bool identity_needs_check(const Credentials *credentials);
 

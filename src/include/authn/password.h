@@ -2,8 +2,8 @@
  * password.h
  *	  Password hashes: argon2id in PHC string form, and bcrypt as etcd has it.
  *
- * Computing one takes milliseconds, so only the threads of the authenticator do it
- * (authn/authenticator/hashpool.h).
+ * Computing one takes milliseconds, so only the threads of the authenticator do
+ * it (authn/authenticator/hashpool.h).
  */
 #ifndef AUTHN_PASSWORD_H
 #define AUTHN_PASSWORD_H

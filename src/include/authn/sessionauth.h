@@ -1,17 +1,21 @@
 /*
  * sessionauth.h
- *	  Which identities the client of each slot has proved.
+ *	  Session authorizations: the identities as which the client of each process
+ *	  slot is authenticated.
  *
  * A backend names the user of each operation that it submits.  The raft worker
  * believes it only if the record of the slot says the same:
  *
  *	token         the authenticator has checked it, and writes its user
  *	certificate   the backend writes the name once, after the TLS handshake and
- *	              before it reads the first request; then it can write no more.  If a
- *	              module may limit users, only a proof of the authenticator counts.
+ *	              before it reads the first request; then it can write no more.
+ *	              If a module may add a policy, only an entry that the
+ *	              authenticator has written counts.
  *
- * So a backend that its client takes over can act as that client
- * only.
+ * So a backend that its client has compromised can act only as that client.
+ *
+ * Each process slot has SESSIONAUTH_TOKENS token slots.  The backend chooses
+ * the token slot for each token (authn/sessiontoken.h).
  */
 #ifndef AUTHN_SESSIONAUTH_H
 #define AUTHN_SESSIONAUTH_H
@@ -26,9 +30,9 @@
 #include "common/identity.h"
 #include "storage/ipc/control.h"
 
-/* tokens that one connection can use at a time without asking again */
+/* tokens that one connection can use at a time without a new validation */
 #define SESSIONAUTH_TOKENS 32
-/* roles and limits of an identity together */
+/* roles and policy of an identity together */
 #define SESSIONAUTH_MAX_PRIVILEGE_BYTES 2048
 
 /* subsystemlist.h */
@@ -42,49 +46,51 @@ extern void sessionauth_reap(int slot);
  */
 extern void sessionauth_set_origin(int slot, const HbaOrigin *origin);
 /*
- * On a listener for both, it is neither TLS nor plain before
+ * On a listener that takes both, the origin is neither TLS nor plain before
  * sessionauth_set_handshake().
  */
 extern HbaOrigin sessionauth_origin(int slot);
 
 /*
  * In the process of a slot whose client may have a certificate, or may use TLS
- * or not: keep the right to write that once, also after control_seal(), which
- * follows.  FATAL if the system refuses.
+ * or not: keep write access for recording that once, also after control_seal(),
+ * which follows.  FATAL if the system refuses.
  */
 extern void sessionauth_prepare(void);
 
 /*
- * Does the connection use TLS, and the name in the client's verified
- * certificate; empty: none.  Gives the right away, so a second call changes
- * nothing.
+ * Record whether the connection uses TLS, and the name in the client's verified
+ * certificate; empty: none.  Gives up the write access, so a second call
+ * changes nothing.
  */
 extern void sessionauth_set_handshake(bool is_tls, Bytes name);
 
 /*
- * Authenticator: the client of this slot and generation has shown a token that
- * proves this identity.  Replaces what stood at the place, 0 to SESSIONAUTH_TOKENS -
- * 1.
+ * Authenticator: the client of this slot and generation has presented a valid
+ * token for this identity.  Replaces the content of the token slot, 0 to
+ * SESSIONAUTH_TOKENS - 1.
  */
-extern void sessionauth_set_token(int slot, uint64_t generation, uint32_t place,
+extern void sessionauth_set_token(int slot, uint64_t generation, uint32_t token_slot,
 							const Identity *identity);
 
 /*
- * Authenticator: the login index of the simple token at this place, or 0.  The
- * index is in shared memory, so that a restarted authenticator still knows it.
+ * Authenticator: the login index of the simple token in this token slot, or 0.
+ * The index is in shared memory, so that a restarted authenticator still knows
+ * it.
  */
-extern void sessionauth_set_login(int slot, uint32_t place, uint64_t login_index);
-extern uint64_t sessionauth_login(int slot, uint32_t place);
+extern void sessionauth_set_login(int slot, uint32_t token_slot, uint64_t login_index);
+extern uint64_t sessionauth_login(int slot, uint32_t token_slot);
 
 /*
- * Authenticator: the token at this place proves nothing any more.  The caller
- * wakes the process of the slot, which learns of it from sessionauth_take_revoked().
+ * Authenticator: revoke the session authorization in this token slot.  The
+ * caller wakes the process of the slot, which learns of it from
+ * sessionauth_take_revoked().
  */
-extern void sessionauth_revoke_token(int slot, uint32_t place);
+extern void sessionauth_revoke_token(int slot, uint32_t token_slot);
 
 /*
- * In a backend: bit i is set if the token at place i was revoked since the last
- * call.
+ * In a backend: bit i is set if the token in token slot i was revoked since the
+ * last call.
  */
 extern uint32_t sessionauth_take_revoked(void);
 
@@ -95,44 +101,46 @@ extern void sessionauth_note_accepted(int slot, uint64_t generation, Bytes user)
 extern bool sessionauth_has_any(int slot);
 
 /*
- * A hash of the name that the slot's client has proved last; 0: none.  It serves
- * to count connections, never to give a right.
+ * A hash of the name as which the slot's client was last authenticated; 0:
+ * none.  The hash serves to count connections, never to give a permission.
  */
 extern uint64_t sessionauth_user_key(int slot);
 
 /*
  * Backend: it has found a token of this user in shared memory.  Until the
- * authenticator accepts a user, sessionauth_user_key() gives this one, in this process
- * only.  So a limit on the connections of a user also holds for such a token.
+ * authenticator accepts a user, sessionauth_user_key() gives this one, in this
+ * process only.  So a limit on the connections of a user also holds for such a
+ * token.
  */
 extern void sessionauth_note_hit(Bytes user);
 
-/* How many places, from 0 on, the client of the slot has used. */
+/* How many token slots, from 0 on, the client of the slot has used. */
 extern uint32_t sessionauth_count(int slot);
 
 /*
- * The identities that the client of the slot has proved: call with place 0 to
- * SESSIONAUTH_TOKENS.  Returns false if there is none at the place.  The identity
+ * Read the identities of the slot's client: call with token_slot 0 to
+ * SESSIONAUTH_TOKENS.  Returns false if the token slot has none.  The identity
  * borrows from *copy.
  */
 typedef struct SessionAuthCopy
 {
 	char		user[AUTH_MAX_NAME_BYTES];
-	uint8_t		rights[SESSIONAUTH_MAX_PRIVILEGE_BYTES];
+	uint8_t		privileges[SESSIONAUTH_MAX_PRIVILEGE_BYTES];
 } SessionAuthCopy;
-extern bool sessionauth_get(int slot, uint32_t place, SessionAuthCopy *copy,
+extern bool sessionauth_get(int slot, uint32_t token_slot, SessionAuthCopy *copy,
 					  Identity *identity);
 
 /*
- * Has the client of this slot and generation proved to be somebody who may do
- * all of this?  If not, an auxiliary process does nothing for its backend.
- * Without authentication, everybody may.
+ * Is the client of this slot and generation authenticated as a user who has all
+ * these permissions?  If not, an auxiliary process does nothing for its
+ * backend.  True while authentication is off.
  */
 extern bool sessionauth_permits(int slot, uint64_t generation, const AccessList *access);
 
 /*
- * Has the client of this slot and generation proved this identity?  True for
- * nobody, because authorize() decides what nobody may do.  Thread: consensus.
+ * Is the client of this slot and generation authenticated as this identity?
+ * True for IDENTITY_NONE, because authorize() decides what an anonymous client
+ * may do.  Thread: consensus.
  */
 extern bool sessionauth_covers(int slot, uint64_t generation,
 						 const Identity *identity);

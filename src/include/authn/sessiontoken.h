@@ -3,9 +3,10 @@
  *	  The credentials of this connection that the authenticator has accepted.
  *
  * This table is the backend's side of the session authorizations
- * (authn/sessionauth.h): each entry has the same slot number in both.  The backend
- * keeps the authenticator's reply here, so that later requests need not ask
- * again.  The caller checks an identity with token_is_valid() for each request.
+ * (authn/sessionauth.h): each entry has the same slot number in both.  The
+ * backend keeps the authenticator's reply here, so that later requests need no
+ * new validation.  The caller checks an identity with token_is_valid() for each
+ * request.
  *
  * An entry is for a token, or for the user of the connection if modules must
  * add their policy to that user (identity_needs_check()).
@@ -43,8 +44,8 @@ extern const Identity *sessiontoken_find(const Credentials *credentials,
 										 bool *is_due);
 
 /*
- * The slot for a request to the authenticator, 0 to SESSIONAUTH_TOKENS - 1.  New
- * credentials may evict the least recently used ones.
+ * The slot for a request to the authenticator, 0 to SESSIONAUTH_TOKENS - 1.
+ * New credentials may evict the least recently used ones.
  */
 extern uint32_t sessiontoken_assign(const Credentials *credentials,
 									SessionTokenEndFn end);
@@ -52,7 +53,8 @@ extern uint32_t sessiontoken_assign(const Credentials *credentials,
 /*
  * Keep the authenticator's reply.  After an error the credentials are not found
  * any more.  Returns true if the caller must end the running requests with
- * them: nobody would revoke these later, or their permissions have changed.
+ * them: the authenticator would not revoke these later, or their permissions
+ * have changed.
  */
 extern bool sessiontoken_keep(const Credentials *credentials,
 							  const AuthReply *reply);

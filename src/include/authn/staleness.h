@@ -1,6 +1,6 @@
 /*
  * staleness.h
- *	  How long ago this member knew all users and rights of the cluster.
+ *	  How long ago this member knew all users and permissions of the cluster.
  *
  * In a cluster the authenticator passes a read barrier from time to time, and
  * notes here when it began.  Backends can only read that.
@@ -25,12 +25,10 @@ extern void staleness_note_up_to_date(int64_t time_ms);
 /* The time since then; INT64_MAX if nothing was noted since the start. */
 extern int64_t staleness_ms(void);
 
-/* The member serves clients, and asks the leader from now on. */
+/* The member serves clients, and probes the leader from now on. */
 extern void staleness_note_probe(int64_t time_ms);
 
-/*
- * As staleness_ms(), but it counts from the first question at the earliest.
- */
+/* As staleness_ms(), but it counts from the first probe at the earliest. */
 extern int64_t staleness_silence_ms(void);
 
 #endif							/* AUTHN_STALENESS_H */

@@ -2,9 +2,9 @@
  * token_simple.h
  *	  The text of simple tokens.
  *
- * A token is 22 random letters and digits (131 bits), a point, and the log index of its
- * login, as in etcd: "<random>.<index>".  The store holds the SHA-256 of the random part,
- * never the token (authstore/simpletoken.h).
+ * A token is 22 random letters and digits (131 bits), a point, and the log
+ * index of its login, as in etcd: "<random>.<index>".  The store holds the
+ * SHA-256 of the random part, never the token (authstore/simpletoken.h).
  */
 #ifndef AUTHN_TOKEN_SIMPLE_H
 #define AUTHN_TOKEN_SIMPLE_H
@@ -16,7 +16,10 @@
 
 #define TOKEN_RANDOM_CHARS 22
 
-/* Make the random part of a new token, with a zero byte at its end, and its hash. */
+/*
+ * Make the random part of a new token, with a zero byte at its end, and its
+ * hash.
+ */
 extern void token_make_random(char random[TOKEN_RANDOM_CHARS + 1],
 							  uint8_t hash[TOKEN_HASH_BYTES]);
 
@@ -30,8 +33,8 @@ extern void token_digest(Bytes text, uint8_t digest[TOKEN_HASH_BYTES]);
 extern void token_prepare_digest(void);
 
 /*
- * The use of a token prolongs its life.  Backends report the use only once in this time, so
- * a token lives this much longer than its ttl.
+ * The use of a token prolongs its life.  Backends report the use only once in
+ * this time, so a token lives this much longer than its ttl.
  */
 static inline int64_t
 token_renewal_ms(int64_t ttl_ms)

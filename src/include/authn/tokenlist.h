@@ -1,9 +1,11 @@
 /*
  * tokenlist.h
- *	  The authenticator's list of valid tokens, as it answers AUTHREQ_LIST_TOKENS.
+ *	  The authenticator's list of valid tokens: the reply to
+ *	  AUTHREQ_LIST_TOKENS.
  *
- * The answer is the place to go on from (u64; 0: the list is complete), and then the tokens.  The inquiry's `user` is that
- * place, or empty.
+ * The reply has the position from which to continue (u64; 0: the list is
+ * complete), and then the tokens.  The request's `user` is that position, or
+ * empty.
  */
 #ifndef AUTHN_TOKENLIST_H
 #define AUTHN_TOKENLIST_H
@@ -18,13 +20,16 @@ typedef struct ListedToken
 {
 	uint8_t		hash[TOKEN_HASH_BYTES];
 	Bytes		user;
-	bool		is_granted;		/* a module has given it; else its user is stored */
+	bool		is_from_module;		/* false: its user is stored */
 	uint64_t	login_index;
 	int64_t		left_ms;		/* it ends after this time without use */
 } ListedToken;
 
 extern void tokenlist_put(const ListedToken *token, Buf *out);
-/* Take the first one off the list.  The user borrows from it.  False at the end, or if it makes no sense. */
+/*
+ * Take the first token off the list; its user borrows from the list.  Returns
+ * false at the end, or if the list is malformed.
+ */
 extern bool tokenlist_get(Cursor *list, ListedToken *token);
 
 #endif							/* AUTHN_TOKENLIST_H */

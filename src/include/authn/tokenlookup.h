@@ -2,10 +2,10 @@
  * tokenlookup.h
  *	  Finds the user of one of the server's own tokens in shared memory.
  *
- * A simple token is in the store (authstore/simpletoken.h), a verified JWT in the token
- * cache (authn/tokencache.h).  The authenticator and the backends run the same
- * lookup.  The authenticator adds what only that process has, so it accepts
- * every token that a backend accepts.
+ * A simple token is in the store (authstore/simpletoken.h), a verified JWT in
+ * the token cache (authn/tokencache.h).  The authenticator and the backends run
+ * the same lookup.  The authenticator adds what only that process has, so it
+ * accepts every token that a backend accepts.
  *
  * HBA rules and the policy of modules are left to the caller.
  */

@@ -1,17 +1,17 @@
 /*
  * auditqueue.c
- *	  Completes the events of backends, and gives them to the modules that keep
- *	  an audit. Also keeps what users have used (authz/keyusage.h).
+ *	  Completes the audit events of backends, and passes them to the modules
+ *	  with an audit sink.  Also records key usage (authz/keyusage.h).
  *
- *	backend: what was asked and decided    \
- *	this file: time, user, how, address     --> one JSON object --> each module with an audit sink
+ *	backend: request and decision      --+--> one JSON object
+ *	this file: time, user, by, address --'      --> each audit sink
  *
  * If events wait in a backend, it sends several at once, each on a line.
  *
- * The backend says as whom it has acted.  The event names that user only if the
- * client of the slot has proved that identity.  Otherwise the name stands under
- * "unproved": somebody has taken over the backend, or another token has taken
- * the place of the proof while the event waited.
+ * The backend says as which user it has acted.  The event names that user only
+ * if the slot's client is authenticated as that identity.  Otherwise the name
+ * goes into the member "unproved": an attacker controls the backend, or another
+ * token has replaced the session authorization while the event waited.
  */
 #include "server.h"
 
@@ -39,7 +39,8 @@
 typedef struct AuditWork
 {
 	AuthRequester		requester;
-	bool		is_own;			/* an event of the authenticator: there is no asker */
+	bool		is_own;			/* an event of the authenticator: no
+								 * requester */
 	Buf			events;			/* one on each line */
 	uint32_t	next_hook;
 	AuditDoneFn done;			/* of an own event; may be NULL */
@@ -52,10 +53,10 @@ static bool has_events;			/* since the last report_losses() */
 static int64_t report_losses(void);
 static bool complete_all(const AuthRequester *requester, const AuthRequest *authreq, Buf *events);
 static void begin_event(Buf *event);
-static void complete(const AuthRequester *requester, Bytes who, Bytes members, Buf *event);
+static void complete(const AuthRequester *requester, Bytes encoded_identity, Bytes members, Buf *event);
 static bool are_valid(Bytes members);
-static void put_user(const AuthRequester *requester, Bytes who, Buf *event);
-static void ask_next_sink(AuditWork *work);
+static void put_user(const AuthRequester *requester, Bytes encoded_identity, Buf *event);
+static void call_next_sink(AuditWork *work);
 static void on_sink(void *arg, const ModuleReport *report);
 static void finish(AuditWork *work, ErrCode error);
 
@@ -91,24 +92,27 @@ auditqueue_work(void)
 		}
 		if (authreq.kind != AUTHREQ_AUDIT || !complete_all(&work->requester, &authreq, &work->events))
 		{
-			elog_error("the event of slot %d for the audit makes no sense", work->requester.slot);
+			elog_error("the event of slot %d for the audit is malformed", work->requester.slot);
 			finish(work, ERR_INTERNAL);
 			continue;
 		}
-		ask_next_sink(work);
+		call_next_sink(work);
 	}
 	return report_losses();
 }
 
-/* For SUGGEST ROLE; only of users whom the client has proved to be. */
+/*
+ * Record key usage for SUGGEST ROLE, but only for a user as whom the client is
+ * authenticated.
+ */
 ErrCode
 auditqueue_keep_usage(const AuthRequester *requester, const AuthRequest *authreq)
 {
-	Bytes		who = authreq->user;
+	Bytes		encoded_identity = authreq->user;
 	Identity	identity;
 	UsageItem	item;
 
-	if (authreq->secret.len != sizeof(item) || !identity_decode(&who, &identity) ||
+	if (authreq->secret.len != sizeof(item) || !identity_decode(&encoded_identity, &identity) ||
 		!sessionauth_covers(requester->slot, requester->generation, &identity))
 		return ERR_INTERNAL;
 	memcpy(&item, authreq->secret.data, sizeof(item));
@@ -130,7 +134,7 @@ auditqueue_note_rescue(const char *requester)
 			   "\"decision\":\"permitted\",\"target_user\":\"" AUTH_ROOT_USER "\",\"name\":");
 	jsontext_put_string(&work->events, bytes_from_cstr(requester));
 	buf_put_u8(&work->events, '}');
-	ask_next_sink(work);
+	call_next_sink(work);
 }
 
 void
@@ -153,10 +157,13 @@ auditqueue_note_login(const HbaOrigin *origin, Bytes name, ErrCode error, AuditD
 		jsontext_put_string(&work->events, bytes_from_cstr(err_info(error)->text));
 	}
 	buf_put_u8(&work->events, '}');
-	ask_next_sink(work);
+	call_next_sink(work);
 }
 
-/* Backends lose events, too, and only count them.  Returns in how many ms to look again; -1: with the next event. */
+/*
+ * Log the number of lost events, including those that backends have lost and
+ * only counted.  Returns the ms until the next call; -1: after the next event.
+ */
 static int64_t
 report_losses(void)
 {
@@ -179,7 +186,7 @@ report_losses(void)
 	return -1;
 }
 
-/* Returns false if no backend in order sends this. */
+/* Returns false if the events are malformed or too many. */
 static bool
 complete_all(const AuthRequester *requester, const AuthRequest *authreq, Buf *events)
 {
@@ -220,13 +227,13 @@ begin_event(Buf *event)
  * that a backend cannot forge them.
  */
 static void
-complete(const AuthRequester *requester, Bytes who, Bytes members, Buf *event)
+complete(const AuthRequester *requester, Bytes encoded_identity, Bytes members, Buf *event)
 {
 	const HbaOrigin origin = sessionauth_origin(requester->slot);
 	char		text[ADDRESS_TEXT_BYTES];
 
 	begin_event(event);
-	put_user(requester, who, event);
+	put_user(requester, encoded_identity, event);
 	buf_printf(event, ",\"address\":");
 	jsontext_put_string(event, moduleuser_address_text(&origin, text));
 	buf_put_u8(event, ',');
@@ -234,7 +241,7 @@ complete(const AuthRequester *requester, Bytes who, Bytes members, Buf *event)
 	buf_put_u8(event, '}');
 }
 
-/* A backend that was taken over could end the object, or name another user. */
+/* A compromised backend could close the object early, or name another user. */
 static bool
 are_valid(Bytes members)
 {
@@ -258,20 +265,20 @@ are_valid(Bytes members)
 }
 
 /*
- * Append the user of an event.  A name that the client has not proved is
- * written as "unproved".
+ * Append the user of an event.  If the client is not authenticated as that
+ * user, the name is written as "unproved".
  */
 static void
-put_user(const AuthRequester *requester, Bytes who, Buf *event)
+put_user(const AuthRequester *requester, Bytes encoded_identity, Buf *event)
 {
-	static const char *const ways[] = {
+	static const char *const methods[] = {
 		[IDENTITY_TOKEN] = "token",
 		[IDENTITY_CN] = "connection",
 		[IDENTITY_GRANT] = "module",
 	};
 	Identity	identity;
 
-	if (!identity_decode(&who, &identity) || identity.kind == IDENTITY_NONE)
+	if (!identity_decode(&encoded_identity, &identity) || identity.kind == IDENTITY_NONE)
 		return;
 	if (!sessionauth_has_covered(requester->slot, requester->generation, &identity))
 	{
@@ -281,15 +288,15 @@ put_user(const AuthRequester *requester, Bytes who, Buf *event)
 	}
 	buf_printf(event, ",\"user\":");
 	jsontext_put_string(event, identity.user);
-	buf_printf(event, ",\"by\":\"%s\"", ways[identity.kind]);
+	buf_printf(event, ",\"by\":\"%s\"", methods[identity.kind]);
 }
 
 /*
  * Pass the events to the next module that keeps an audit.  After the last one,
- * answer the backend.
+ * reply to the backend.
  */
 static void
-ask_next_sink(AuditWork *work)
+call_next_sink(AuditWork *work)
 {
 	ModuleUse  *use;
 
@@ -297,9 +304,9 @@ ask_next_sink(AuditWork *work)
 	while ((use = authconfig_hook_module(work->next_hook)) != NULL)
 	{
 		work->next_hook++;
-		if (!module_have(use, MODULE_AUDIT))
+		if (!module_has_function(use, MODULE_AUDIT))
 			continue;
-		module_ask(use, &(ModuleRequest) {
+		module_send(use, &(ModuleRequest) {
 			.call = MODULE_AUDIT,
 			.event = buf_bytes(&work->events),
 		}, on_sink, work);
@@ -312,7 +319,7 @@ static void
 on_sink(void *arg, const ModuleReport *report)
 {
 	if (report->result == CLAV_OK)
-		ask_next_sink(arg);
+		call_next_sink(arg);
 	else
 		finish(arg, ERR_NOT_AUDITED);
 }

@@ -23,7 +23,9 @@ static uint64_t noted_hooks;
 
 static void take_rules(void);
 
-/* The postmaster has checked the setting, but the files may have changed since. */
+/*
+ * The postmaster has checked the setting, but the files may have changed since.
+ */
 void
 authconfig_open_jwt(uint64_t reload_generation)
 {
@@ -78,7 +80,7 @@ authconfig_choose_modules(void)
 		auxprocess_watch(module_fd());
 }
 
-/* Tell the backends what to ask for; see control_note_hooks(). */
+/* Tell the backends which hooks exist; see control_note_hooks(). */
 void
 authconfig_note_hooks(void)
 {
@@ -88,7 +90,7 @@ authconfig_note_hooks(void)
 	for (uint32_t i = 0; (use = authconfig_hook_module(i)) != NULL; i++)
 	{
 		for (uint32_t call = MODULE_START; call < MODULE_CALLS; call++)
-			functions |= module_have(use, call) ? MODULE_HAS(call) : 0;
+			functions |= module_has_function(use, call) ? MODULE_HAS(call) : 0;
 	}
 	if (functions != noted_hooks)
 		control_note_hooks(functions);
@@ -109,7 +111,7 @@ authconfig_hba_serial(void)
 	return serial;
 }
 
-/* Take over the host rules that the postmaster has published. */
+/* Take over the HBA rules that the postmaster has published. */
 static void
 take_rules(void)
 {
@@ -119,9 +121,9 @@ take_rules(void)
 	buf_init(&text, NULL);
 	/* the postmaster has parsed the same text */
 	if (!published_get(PUBLISHED_HBA, &text))
-		elog_error("the host rules could not be read again");
+		elog_error("the HBA rules could not be read again");
 	else if (!hba_install(buf_bytes(&text), error, sizeof(error)))
-		elog_error("the host rules stay as they were: %s", error);
+		elog_error("the HBA rules stay as they were: %s", error);
 	else
 		serial++;
 	buf_free(&text);

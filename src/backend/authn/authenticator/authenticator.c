@@ -2,9 +2,9 @@
  * authenticator.c
  *	  The process that checks passwords and tokens for all backends.
  *
- *	backend --mailbox--> authenticator --> hashing threads (authn/authenticator/hashpool.c)
- *	                          |      \--> logins in the store (authstore/simpletoken.c)
- *	                          |       \-> processes of modules (authn/module/manager.c)
+ *	backend --mailbox--> authenticator --> hashing threads (hashpool.c)
+ *	                          |      \--> the store (authstore/simpletoken.c)
+ *	                          |       \-> modules (authn/module/manager.c)
  *	                          v
  *	                     raft worker: log entries for tokens
  *
@@ -12,9 +12,10 @@
  * process may propose the log entry that makes a token known to all members
  * (raftworker/consensus.c).
  *
- * If this process dies, the logins that it was working on fail, and clients may repeat them.
- * Tokens are in the store and survive.  Backends go on with the tokens that
- * they know, unless modules have a say about tokens (revalidate_begin()).
+ * If this process dies, the logins that it was working on fail, and clients may
+ * repeat them.  Tokens are in the store and survive.  Backends go on with the
+ * tokens that they know, unless modules take part in validating tokens
+ * (revalidate_begin()).
  */
 #include "server.h"
 
@@ -34,7 +35,7 @@ static uint64_t reload_generation;
 static bool had_rbac;			/* the setting, at the last reload */
 
 static int64_t work(void);
-static void reload_if_asked(void);
+static void reload_if_requested(void);
 
 /* Check passwords and tokens for the backends until the server stops. */
 void
@@ -57,7 +58,7 @@ AuthenticatorMain(const AuxiliaryStart *start)
 }
 
 /*
- * Answer what can be answered.  Returns how long to sleep after that; -1: until
+ * Do all work that is due.  Returns how long to sleep after that; -1: until
  * woken.
  */
 static int64_t
@@ -65,7 +66,7 @@ work(void)
 {
 	int64_t		next_ms;
 
-	reload_if_asked();
+	reload_if_requested();
 	module_work();
 	authconfig_note_hooks();
 	next_ms = staleness_probe_work();
@@ -73,21 +74,21 @@ work(void)
 	if (!tokenqueue_is_empty())
 		next_ms = 0;
 	next_ms = clock_earlier(next_ms, token_ttl_work());
-	/* after the tokens, which may add a grant with an end */
+	/* after validate_work(), which may add a token that expires */
 	next_ms = clock_earlier(next_ms, revalidate_work());
 	next_ms = clock_earlier(next_ms, login_work());
 	next_ms = clock_earlier(next_ms, auditqueue_work());
 	next_ms = clock_earlier(next_ms, rescue_work());
-	/* last, because the steps above ask modules */
+	/* last, because the steps above send requests to modules */
 	return clock_earlier(next_ms, module_sleep_ms());
 }
 
 /*
- * After a reload, take over the new keys, host rules and modules, and revoke
- * the grants that depend on the old ones.
+ * After a reload, take over the new keys, HBA rules and modules, and revoke the
+ * session authorizations that depend on the old ones.
  */
 static void
-reload_if_asked(void)
+reload_if_requested(void)
 {
 	uint64_t	generation = control_reload_generation();
 	char	   *old_modules;

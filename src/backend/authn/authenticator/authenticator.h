@@ -26,19 +26,22 @@
 #include "claviger/module.h"
 #include "storage/ipc/mailbox.h"
 
-/* the mailbox that waits for an answer, and the id of its question */
+/* the mailbox that waits for a reply, and the id of its request */
 typedef struct AuthRequester
 {
 	MailboxChannel channel;
 	int			slot;
 	uint64_t	generation;		/* of the slot's owner */
 	uint64_t	id;
-	uint32_t	place;			/* TOKEN: see authn/sessionauth.h */
+	uint32_t	token_slot;			/* TOKEN: see authn/sessionauth.h */
 } AuthRequester;
 
 /* ---- authreply.c ---- */
 
-/* An error goes alone, but for ERR_PASSWORD_REFUSED, whose text says why. */
+/*
+ * A reply with an error has no other content, except for ERR_PASSWORD_REFUSED,
+ * whose text gives the reason.
+ */
 extern void authreply_send(const AuthRequester *requester, const AuthReply *reply);
 extern void authreply_send_error(const AuthRequester *requester, ErrCode error);
 
@@ -54,29 +57,32 @@ extern void authconfig_note_hooks(void);
 extern JwtProvider *authconfig_jwt(void);
 
 /*
- * The module at this place of the setting `modules`; NULL: there are no more.
+ * The module at this position of the setting `modules`; NULL: there are no
+ * more.
  */
 extern ModuleUse *authconfig_hook_module(uint32_t i);
 
 /*
- * Grows with each change of the host rules.  Pointers to older rules are void.
+ * Grows with each change of the HBA rules.  A change invalidates all pointers
+ * to rules.
  */
 extern uint64_t authconfig_hba_serial(void);
 
 /* ---- moduleuser.c ---- */
 
 /*
- * Turn the answer of a module into an identity, which borrows from it and is valid
- * until the next call.  It has only the roles that the server knows.  Returns
- * ERR_AUTH_FAILED after a log line if it names a stored user who does not exist,
- * gives roles to the name of a stored user, or gives more roles than fit.
+ * Turn the response of a module into an identity, which borrows from the
+ * response and is valid until the next call.  It has only the roles that the
+ * server knows.  Returns ERR_AUTH_FAILED after a log line if it names a stored
+ * user who does not exist, gives roles to the name of a stored user, or gives
+ * more roles than fit.
  */
-extern ErrCode moduleuser_identity(const ModuleReport *grant, const StoreVersion *v,
+extern ErrCode moduleuser_identity(const ModuleReport *response, const StoreVersion *v,
 								 Identity *identity);
 /* Does moduleuser_identity() keep a role of this name? */
 extern bool moduleuser_keeps_role(const StoreVersion *v, Bytes name);
 
-/* The origin of a client as modules are told it: "192.0.2.7", "local". */
+/* The address of a client as modules see it: "192.0.2.7", "local". */
 #define ADDRESS_TEXT_BYTES 48
 extern Bytes moduleuser_address_text(const HbaOrigin *origin, char text[ADDRESS_TEXT_BYTES]);
 
@@ -93,13 +99,15 @@ extern void faildelay_measure(void);
 /* The user will have this hash, besides the present one. */
 extern void faildelay_measure_change(Bytes user, const char *phc);
 /*
- * Each finished job.  Frees those that were submitted here; they have no owner.
+ * Called for each finished job.  Frees the jobs that faildelay.c has submitted;
+ * they have no owner.
  */
 extern void faildelay_note(HashJob *job);
 /*
- * When may a login be refused whose hash was begun then, and which might have
- * waited for max_rounds hashes from queued_ms on?  CLOCK_MONOTONIC; -1:
- * a measurement must end first, which wakes the authenticator.
+ * The earliest time (CLOCK_MONOTONIC) at which a login may be refused.  Its
+ * hash began at begun_ms, and it might have waited for max_rounds hashes from
+ * queued_ms on.  Returns -1 if a measurement must end first; its end wakes the
+ * authenticator.
  */
 extern int64_t faildelay_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t max_rounds);
 
@@ -115,10 +123,10 @@ extern bool tokenqueue_is_empty(void);
 
 /* ---- token_ttl.c ---- */
 /* For TokenLookupOps. */
-extern int64_t token_ttl_unreported_use_ms(const SimpleToken *login);
-/* The time until the login expires without use; 0 or less: it has. */
-extern int64_t token_ttl_left_ms(const StoreVersion *v, const SimpleToken *login);
-extern void token_ttl_note_use(const StoreVersion *v, const SimpleToken *login);
+extern int64_t token_ttl_unreported_use_ms(const SimpleToken *token);
+/* The time until the token expires without use; 0 or less: it has expired. */
+extern int64_t token_ttl_left_ms(const StoreVersion *v, const SimpleToken *token);
+extern void token_ttl_note_use(const StoreVersion *v, const SimpleToken *token);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t token_ttl_work(void);
 
@@ -130,7 +138,10 @@ extern int64_t staleness_probe_work(void);
 extern void auditqueue_begin(void);
 /* Take an AUTHREQ_USAGE.  Returns the error for the reply. */
 extern ErrCode auditqueue_keep_usage(const AuthRequester *requester, const AuthRequest *authreq);
-/* Root has a new password by `clav_ctl rescue`; asker: who has run it. */
+/*
+ * `clav_ctl rescue` has given root a new password.  requester: the person who
+ * ran it.
+ */
 extern void auditqueue_note_rescue(const char *requester);
 
 /* error: ERR_NONE, or ERR_NOT_AUDITED if a module has not kept the event. */
@@ -147,37 +158,43 @@ extern int64_t auditqueue_work(void);
 
 /* ---- revalidate.c ---- */
 
-/* A token about which modules are asked again, until the client is gone. */
+/* A token that modules check again and again, until the client is gone. */
 typedef struct Revalidation
 {
 	AuthRequester		requester;
-	ModuleUse  *use;			/* that has accepted the token; NULL: it is one of the server's */
-	bool		is_rechecked;	/* else nobody is asked, and the grant only ends */
+	ModuleUse  *use;			/* the module that has accepted the token; NULL:
+								 * a token of the server */
+	bool		is_rechecked;	/* false: no module checks it, it only
+								 * expires */
 	Bytes		token;
 	Identity	identity;
 	int64_t		expires_s;		/* 0: never */
 	int64_t		recheck_s;		/* 0: by default */
-	uint64_t	begun_rechecks; /* revalidate_rechecks() before the modules were asked */
+	uint64_t	begun_rechecks; /* revalidate_rechecks() before the modules got
+								 * the request */
 } Revalidation;
 
 /*
- * Ask the modules about the token again.  The argument stays valid until it is
- * passed to revalidate_rechecked() with their response.
+ * Have the modules check the token again.  The argument stays valid until it is
+ * passed to revalidate_rechecked() with their result.
  */
-typedef void (*RevalidateFn) (Revalidation *grant);
+typedef void (*RevalidateFn) (Revalidation *revalidation);
 
 /* How often modules have wanted all tokens to be checked again. */
 extern uint64_t revalidate_rechecks(void);
-/* Copies it.  Replaces that of the same slot and place. */
-extern void revalidate_keep(const Revalidation *grant);
-/* The place gets another token. */
-extern void revalidate_forget(int slot, uint32_t place);
+/* Keep a copy, which replaces the entry for the same slot and token slot. */
+extern void revalidate_keep(const Revalidation *revalidation);
+/* Drop the entry, because the token slot gets another token. */
+extern void revalidate_forget(int slot, uint32_t token_slot);
 /* The result of a RevalidateFn. */
-extern void revalidate_rechecked(Revalidation *grant, const AuthReply *reply,
+extern void revalidate_rechecked(Revalidation *revalidation, const AuthReply *reply,
 								 int64_t recheck_s);
-/* The host rules have changed: revoke what they do not permit any more. */
+/* The HBA rules have changed: revoke the tokens that they no longer permit. */
 extern void revalidate_apply_rules(void);
-/* Modules have come or gone: revoke all, so that clients ask again. */
+/*
+ * The set of modules has changed: revoke all tokens, so that backends have them
+ * validated again.
+ */
 extern void revalidate_revoke_all(void);
 extern void revalidate_begin(RevalidateFn revalidate);
 /* Returns how long to sleep at most; -1: until woken. */
@@ -186,6 +203,6 @@ extern int64_t revalidate_work(void);
 /* ---- validate.c ---- */
 
 /* The RevalidateFn. */
-extern void validate_recheck(Revalidation *grant);
+extern void validate_recheck(Revalidation *revalidation);
 
 #endif							/* AUTHN_AUTHENTICATOR_AUTHENTICATOR_H */

@@ -14,7 +14,7 @@
 void
 authreply_send(const AuthRequester *requester, const AuthReply *reply)
 {
-	/* static, so that all answers share one allocation */
+	/* static, so that all replies share one allocation */
 	static Buf	text;
 
 	Assert(reply->error == ERR_NONE || reply->error == ERR_PASSWORD_REFUSED ||

@@ -150,7 +150,9 @@ set_hashes(HashJob *job, const PasswordPair *pair)
 		memcpy(job->earlier_phc, pair->earlier.data, pair->earlier.len);
 }
 
-/* Nobody has asked, so there is no owner.  The password is one that no user has. */
+/*
+ * No backend waits for this job, so it has no owner.  No user has its password.
+ */
 static HashJob *
 make_job(void)
 {

@@ -11,7 +11,7 @@
  *
  * A VERIFY for an unknown user, or for one without a password, has no hash to
  * compare with.  The thread then compares with a hash of the same cost that no
- * password matches, so that the answer takes as long as for a wrong password.
+ * password matches, so that the check takes as long as for a wrong password.
  */
 #include "server.h"
 

@@ -2,34 +2,34 @@
  * login.c
  *	  Passwords: logins, and the hashes of new passwords.
  *
- *	login         admission: may it be tried?        (modules with admit)
+ *	login         admission: may it be tried?      (modules with admit)
  *	                |
- *	              rule of claviger_hba.conf <--------- the module answers "not mine"
+ *	              rule of claviger_hba.conf <----- module returns "not mine"
  *	                |            |
- *	              hash, compare  module's answer
+ *	              hash, compare  module's response
  *	                |            |
- *	              outcome: may it still succeed?     (modules with outcome)
+ *	              outcome: may it still succeed?   (modules with outcome)
  *	                |
  *	              event for the audit ---> refusal, when it is due
  *	                |
- *	              log entry that makes the token known to all members, or a signed JWT
+ *	              log entry of a simple token, or a signed JWT
  *
- *	new password  is it good enough?                 (modules with check_password)
+ *	new password  is it good enough?               (modules with check_password)
  *	                |
  *	              hash
  *
  * A login that must fail is hashed all the same, so that it takes as long as
- * one with a wrong password, and gets the same answer: an unknown user, a user
+ * one with a wrong password, and gets the same error: an unknown user, a user
  * without a password, a rule that refuses, a module that locks the user out.
  *
  * How long a hash takes differs between users.  So a refusal waits until the
  * slowest hash would be done (faildelay.c).  Without that, its time would tell
  * which users exist.
  *
- * Passwords wait for a hashing thread in authn/authenticator/loginqueue.c.  A refusal also waits
- * until the login's latest possible turn, which follows from the number of
- * unanswered logins at its arrival.  This slows down a flood, because a
- * connection's next login waits for the answer.
+ * Passwords wait for a hashing thread in loginqueue.c.  A refusal also waits
+ * until the login's latest possible turn in that queue, which follows from the
+ * number of pending logins at its arrival.  This slows down a flood, because a
+ * connection's next login waits for the reply.
  *
  * Each login that was taken from a mailbox passes decide() once, also if its
  * client has gone.  Right and wrong passwords take the same steps from there
@@ -74,7 +74,7 @@
 /* as retry_ms */
 #define RETRY_NOW 1
 
-/* an inquiry about a password, until it is answered; on the heap */
+/* a request with a password, until the reply is sent; on the heap */
 typedef struct PasswordWork
 {
 	TAILQ_ENTRY(PasswordWork) link;
@@ -84,7 +84,7 @@ typedef struct PasswordWork
 	Buf			name;			/* of the user; may be a token */
 	Buf			secret;
 	HashJob		job;
-	LoginQueueEntry ticket;
+	LoginQueueEntry queue_entry;
 	uint32_t	next_hook;		/* of the setting `modules`, */
 	uint64_t	hooks_serial;	/* as it was at this authconfig_hba_serial() */
 
@@ -92,54 +92,57 @@ typedef struct PasswordWork
 	HbaOrigin	origin;
 	const char *peer;			/* address and port, for the log */
 	uint32_t	nadmitted;		/* the first so many modules have admitted it */
-	int64_t		retry_ms;		/* a module has deferred it until then; 0: none has */
+	int64_t		retry_ms;		/* a module has deferred it until then; 0: none
+								 * has */
 	bool		was_deferred;
 	bool		is_locked_out;	/* a module has not admitted it */
 	bool		is_barred;		/* it fails, whatever the password */
 	bool		is_trusted;		/* it succeeds, whatever the password */
-	const HbaRule *rule;		/* whose module was asked last */
-	uint64_t	authconfig_hba_serial;	/* for which `rule` is valid */
+	const HbaRule *rule;		/* the last one whose module was called */
+	uint64_t	rule_serial;	/* for which `rule` is valid */
 	uint64_t	cred_rev;		/* credential revision of the user, */
 	uint64_t	auth_revision;	/* and auth revision, when the hash was read */
-	char		random[TOKEN_RANDOM_CHARS + 1]; /* first part of the new token */
+	/* first part of the new token */
+	char		random[TOKEN_RANDOM_CHARS + 1];
 	Identity	identity;		/* whose token it will be; in mcx */
 	Bytes		canonical_user; /* as a module has named it; in mcx */
-	ModuleProof proof;
-	int64_t		expires_s;		/* of a module's grant; 0: it has no end */
+	ModuleCredential credential;
+	int64_t		expires_s;		/* of a module's identity; 0: never */
 	int64_t		module_turn_ms; /* its latest possible turn at a module */
 
 	/* from begin_hash() on */
-	int64_t		queued_ms;		/* 0: it is not counted in nunanswered */
+	int64_t		queued_ms;		/* 0: it is not counted in npending */
 	int64_t		max_rounds;		/* hashes of each thread that may come first */
 	bool		is_hashed;
 
 	/* from decide() on */
 	ErrCode		error;
-	bool		is_refused;		/* answer_due() sends the error */
+	bool		is_refused;		/* process_due() sends the error */
 } PasswordWork;
 
-static TAILQ_HEAD(, PasswordWork) works = TAILQ_HEAD_INITIALIZER(works);	/* oldest first */
-static bool has_new_work;		/* for answer_due(), since it began */
-static int64_t nunanswered;		/* works between begin_hash() and their answer */
+/* oldest first */
+static TAILQ_HEAD(, PasswordWork) works = TAILQ_HEAD_INITIALIZER(works);
+static bool has_new_work;		/* for process_due(), since it began */
+static int64_t npending;		/* works between begin_hash() and their reply */
 static int64_t nthreads;
 static LoginQueue *hash_queue;
 
 static void set_cost(void);
-static int64_t answer_due(void);
+static int64_t process_due(void);
 static int64_t refusal_ms(const PasswordWork *work);
 static void send_refusal(PasswordWork *work);
 static void take_passwords(void);
 static ErrCode begin(PasswordWork *work, const AuthRequest *authreq);
 static ErrCode check_possible(void);
-static void ask_next_hook(PasswordWork *work);
-static void on_hook(void *arg, const ModuleReport *answer);
+static void call_next_hook(PasswordWork *work);
+static void on_hook(void *arg, const ModuleReport *response);
 static void resume_deferred(const PasswordWork *other);
 static void try_next_rule(PasswordWork *work);
 static Identity shown_user(const PasswordWork *work);
 static bool is_stored(Bytes name);
-static void on_method(void *arg, const ModuleReport *answer);
+static void on_method(void *arg, const ModuleReport *response);
 static bool may_name(const PasswordWork *work, const Identity *identity);
-static int64_t end_of_login(const ModuleReport *grant);
+static int64_t end_of_login(const ModuleReport *response);
 static void begin_hash(PasswordWork *work);
 static void look_up_user(PasswordWork *work);
 static void feed_threads(void);
@@ -154,7 +157,7 @@ static void on_audited(void *arg, ErrCode error);
 static Bytes loggable_name(const PasswordWork *work);
 static void issue_token(PasswordWork *work);
 static void return_token(PasswordWork *work, Bytes token);
-static void answer_jwt(PasswordWork *work, Bytes user);
+static void reply_with_jwt(PasswordWork *work, Bytes user);
 static bool propose_login(PasswordWork *work);
 static void on_login(void *arg, const Completion *done);
 static void refuse(PasswordWork *work, ErrCode error);
@@ -198,8 +201,8 @@ login_work(void)
 	int64_t		next_ms;
 
 	finish_hashes();
-	next_ms = answer_due();
-	/* after the answers, which free mailboxes for their next questions */
+	next_ms = process_due();
+	/* after the replies, which free mailboxes for their next requests */
 	take_passwords();
 	feed_threads();
 	return has_new_work ? 0 : next_ms;
@@ -210,7 +213,7 @@ login_work(void)
  * work of closed connections.  Returns the time until the next is due, or -1.
  */
 static int64_t
-answer_due(void)
+process_due(void)
 {
 	int64_t		now_ms = clock_monotonic_ms();
 	int64_t		next_ms = -1;
@@ -222,10 +225,13 @@ answer_due(void)
 		bool		is_gone = control_generation(work->requester.slot) != work->requester.generation;
 
 		next = TAILQ_NEXT(work, link);
-		/* the slot's next client can ask only when this question is answered */
-		if (is_gone && work->ticket.group != NULL)
+		/*
+		 * the mailbox is blocked for the slot's next client until this request
+		 * has a reply
+		 */
+		if (is_gone && work->queue_entry.group != NULL)
 		{
-			loginqueue_remove(hash_queue, &work->ticket);
+			loginqueue_remove(hash_queue, &work->queue_entry);
 			decide(work, ERR_NOT_CHECKED);
 		}
 		else if (work->retry_ms > now_ms && !is_gone)
@@ -236,7 +242,7 @@ answer_due(void)
 			if (is_gone)
 				decide(work, ERR_NOT_CHECKED);
 			else
-				ask_next_hook(work);
+				call_next_hook(work);
 		}
 		else if (work->is_refused)
 		{
@@ -299,13 +305,13 @@ take_passwords(void)
 			(authreq.kind == AUTHREQ_LOGIN || authreq.kind == AUTHREQ_HASH))
 			error = begin(work, &authreq);
 		if (error == ERR_NONE)
-			ask_next_hook(work);
+			call_next_hook(work);
 		else
 			decide(work, error);
 	}
 }
 
-/* Copy an inquiry into work.  Returns an error if no login can succeed now. */
+/* Copy a request into work.  Returns an error if no login can succeed now. */
 static ErrCode
 begin(PasswordWork *work, const AuthRequest *authreq)
 {
@@ -316,7 +322,7 @@ begin(PasswordWork *work, const AuthRequest *authreq)
 	buf_append(&work->name, authreq->user.data, authreq->user.len);
 	buf_init(&work->secret, NULL);
 	buf_append(&work->secret, authreq->secret.data, authreq->secret.len);
-	work->ticket = (LoginQueueEntry) {
+	work->queue_entry = (LoginQueueEntry) {
 		.origin = &work->origin,
 		/* a new password comes from an administrator */
 		.user = work->kind == AUTHREQ_LOGIN ? buf_bytes(&work->name) :
@@ -343,30 +349,32 @@ check_possible(void)
 		ERR_NONE;
 }
 
-/* ---- the modules that every login, or every new password, goes through ---- */
+/*
+ * ---- the modules that every login, or every new password, goes through ----
+ */
 
 /*
- * Ask the next module that may refuse this login or new password.  After the
- * last one, go on with the host rules or the hash.
+ * Call the next module that may refuse this login or new password.  After the
+ * last one, go on with the HBA rules or the hash.
  */
 static void
-ask_next_hook(PasswordWork *work)
+call_next_hook(PasswordWork *work)
 {
 	bool		is_login = work->kind == AUTHREQ_LOGIN;
 	ModuleCall	call = is_login ? MODULE_ADMIT : MODULE_CHECK_PASSWORD;
 	char		address[ADDRESS_TEXT_BYTES];
 	ModuleUse  *use;
 
-	/* if the modules have changed while one was asked, begin anew */
+	/* if the modules have changed during a call, start again */
 	if (work->hooks_serial != authconfig_hba_serial())
 		work->next_hook = 0;
 	work->hooks_serial = authconfig_hba_serial();
 	for (; (use = authconfig_hook_module(work->next_hook)) != NULL; work->next_hook++)
 	{
 		work->nadmitted = work->next_hook;
-		if (!module_have(use, call))
+		if (!module_has_function(use, call))
 			continue;
-		module_ask(use, &(ModuleRequest) {
+		module_send(use, &(ModuleRequest) {
 			.call = call,
 			.user = buf_bytes(&work->name),
 			.password = is_login ? BYTES_EMPTY : buf_bytes(&work->secret),
@@ -381,50 +389,52 @@ ask_next_hook(PasswordWork *work)
 		begin_hash(work);
 }
 
-/* A module has answered ask_next_hook(). */
+/* Handle a module's response to call_next_hook(). */
 static void
-on_hook(void *arg, const ModuleReport *answer_of_module)
+on_hook(void *arg, const ModuleReport *response)
 {
 	PasswordWork *work = arg;
 
-	if (answer_of_module->result == CLAV_DEFER && work->kind == AUTHREQ_LOGIN)
+	if (response->result == CLAV_DEFER && work->kind == AUTHREQ_LOGIN)
 	{
 		work->retry_ms = clock_monotonic_ms() + DEFER_MS;
 		work->was_deferred = true;
 		return;
 	}
-	/* the next one may have the same answer now */
+	/* the next deferred login may get the same response now */
 	if (work->was_deferred)
 		resume_deferred(work);
-	if (answer_of_module->result == CLAV_REFUSED && work->kind == AUTHREQ_HASH)
+	if (response->result == CLAV_REFUSED && work->kind == AUTHREQ_HASH)
 	{
 		authreply_send(&work->requester, &(AuthReply) {
 			.error = ERR_PASSWORD_REFUSED,
-			.text = answer_of_module->text,
+			.text = response->text,
 		});
 		end_work(work);
 	}
-	else if (answer_of_module->result == CLAV_REFUSED)
+	else if (response->result == CLAV_REFUSED)
 	{
 		work->is_locked_out = work->is_barred = true;
 		begin_hash(work);
 	}
-	else if (answer_of_module->result == CLAV_OK)
+	else if (response->result == CLAV_OK)
 	{
 		work->next_hook++;
-		ask_next_hook(work);
+		call_next_hook(work);
 	}
 	else
 	{
-		/* a module that is there to refuse must not be passed by when it fails */
+		/*
+		 * a module whose purpose is to refuse must not be skipped when it fails
+		 */
 		decide(work, ERR_NOT_CHECKED);
 	}
 }
 
 /*
- * Ask again about one deferred login from the address of another login: the
- * oldest with the same name, or else the oldest.  Asking about all of them each
- * time would take the square of their number.
+ * Retry one deferred login from the address of another login: the oldest with
+ * the same name, or else the oldest.  Retrying all of them each time would be
+ * quadratic in their number.
  */
 static void
 resume_deferred(const PasswordWork *other)
@@ -454,13 +464,13 @@ resume_deferred(const PasswordWork *other)
 /* ---- the rule that decides how the user is authenticated ---- */
 
 /*
- * Find the next host rule for this login, and ask its module.  With any other
+ * Find the next HBA rule for this login, and call its module.  With any other
  * method the password is hashed, even if the rule has decided already.
  */
 static void
 try_next_rule(PasswordWork *work)
 {
-	const Identity who = shown_user(work);
+	const Identity shown = shown_user(work);
 	const HbaRule *rule = NULL;
 	char		address[ADDRESS_TEXT_BYTES];
 	ModuleUse  *use;
@@ -470,30 +480,30 @@ try_next_rule(PasswordWork *work)
 		begin_hash(work);
 		return;
 	}
-	/* if the rules have changed while a module was asked, begin anew */
-	if (work->authconfig_hba_serial != authconfig_hba_serial())
+	/* if the rules have changed during a module's call, start again */
+	if (work->rule_serial != authconfig_hba_serial())
 		work->rule = NULL;
-	rule = hba_find_for_identity(store_pin(), &work->origin, &who, work->rule);
+	rule = hba_find_for_identity(store_pin(), &work->origin, &shown, work->rule);
 	store_unpin();
 	work->rule = rule;
-	work->authconfig_hba_serial = authconfig_hba_serial();
+	work->rule_serial = authconfig_hba_serial();
 	if (rule == NULL || rule->method != HBA_MODULE)
 	{
-		work->is_trusted = rule != NULL && rule->method == HBA_TRUST && is_stored(who.user);
+		work->is_trusted = rule != NULL && rule->method == HBA_TRUST && is_stored(shown.user);
 		work->is_barred = !work->is_trusted &&
 			(rule == NULL || rule->method != HBA_PASSWORD);
 		(void) moduleuser_address_text(&work->origin, address);
 		if (rule == NULL)
-			elog_info("a login from %s is refused: no host rule permits it", address);
+			elog_info("a login from %s is refused: no HBA rule permits it", address);
 		else if (work->is_barred)
-			elog_info("a login from %s is refused by the host rule in line %d", address, rule->line);
+			elog_info("a login from %s is refused by the HBA rule in line %d", address, rule->line);
 		begin_hash(work);
 		return;
 	}
 	use = module_use(rule->module, rule->settings);
 	work->module_turn_ms = clock_monotonic_ms() +
 		clock_earlier(module_latest_turn_ms(use), MAX_MODULE_TURN_MS);
-	module_ask_for(&work->ticket, use, &(ModuleRequest) {
+	module_send_for(&work->queue_entry, use, &(ModuleRequest) {
 		.call = MODULE_AUTHENTICATE,
 		.user = buf_bytes(&work->name),
 		.password = buf_bytes(&work->secret),
@@ -502,9 +512,9 @@ try_next_rule(PasswordWork *work)
 }
 
 /*
- * The name of a login, as host rules see it.  A token for a module may stand in
- * its place, and the time of a regular expression grows with its length.  So it
- * is cut, to one byte more than any user's name has.
+ * The name of a login, as HBA rules see it.  The name may be a token for a
+ * module, and the time of a regular expression grows with its length.  So the
+ * name is cut, to one byte more than any user's name has.
  */
 static Identity
 shown_user(const PasswordWork *work)
@@ -523,45 +533,48 @@ is_stored(Bytes name)
 	return is_there;
 }
 
-/* The module of a host rule has answered try_next_rule(). */
+/* Handle the response of an HBA rule's module to try_next_rule(). */
 static void
-on_method(void *arg, const ModuleReport *grant)
+on_method(void *arg, const ModuleReport *response)
 {
 	PasswordWork *work = arg;
 	Identity	identity;
 	ErrCode		error = ERR_AUTH_FAILED;
 
 	/*
-	 * also if the rules have changed meanwhile: the module may have no say any
-	 * more
+	 * If the rules have changed meanwhile, this module may no longer be the one
+	 * that decides.
 	 */
-	if (grant->result == CLAV_NOT_MINE || work->authconfig_hba_serial != authconfig_hba_serial())
+	if (response->result == CLAV_NOT_MINE || work->rule_serial != authconfig_hba_serial())
 	{
 		try_next_rule(work);
 		return;
 	}
 	/* a token says nothing about the password of its user */
-	if (grant->n == MODULE_PROOF_OTHER)
-		work->canonical_user = mcx_bytes_dup(work->mcx, grant->user);
-	if (grant->result == CLAV_OK)
+	if (response->n == MODULE_CREDENTIAL_OTHER)
+		work->canonical_user = mcx_bytes_dup(work->mcx, response->user);
+	if (response->result == CLAV_OK)
 	{
 		const StoreVersion *v = store_pin();
 
-		error = moduleuser_identity(grant, v, &identity);
+		error = moduleuser_identity(response, v, &identity);
 		if (error == ERR_NONE && !may_name(work, &identity))
 			error = ERR_AUTH_FAILED;
 		work->identity = identity_copy(work->mcx, &identity);
 		work->auth_revision = v->auth_revision;
-		work->proof = (ModuleProof) grant->n;
-		work->expires_s = end_of_login(grant);
+		work->credential = (ModuleCredential) response->n;
+		work->expires_s = end_of_login(response);
 		store_unpin();
 	}
-	else if (grant->result == CLAV_UNAVAILABLE)
+	else if (response->result == CLAV_UNAVAILABLE)
 		error = ERR_NOT_CHECKED;
 	decide(work, error);
 }
 
-/* The client may have logged in as "token", and the module says that it is root. */
+/*
+ * The client may have logged in as "token", and the module says that it is
+ * root.
+ */
 static bool
 may_name(const PasswordWork *work, const Identity *identity)
 {
@@ -571,20 +584,20 @@ may_name(const PasswordWork *work, const Identity *identity)
 
 	store_unpin();
 	if (!is_permitted)
-		elog_warning("module %s may not name the user %.*s: the host rule in line %d is not the first that fits this user",
+		elog_warning("module %s may not name the user %.*s: the HBA rule in line %d is not the first that fits this user",
 					 work->rule->module, (int) identity->user.len, identity->user.data, work->rule->line);
 	return is_permitted;
 }
 
 /*
- * Nobody can ask the module again about a password, so the login ends at some
- * time.
+ * The module cannot revalidate a password later, so a token from its login
+ * expires after module_login_lifetime.
  */
 static int64_t
-end_of_login(const ModuleReport *grant)
+end_of_login(const ModuleReport *response)
 {
-	if (grant->expires_s != 0 || guc_module_login_lifetime == 0)
-		return grant->expires_s;
+	if (response->expires_s != 0 || guc_module_login_lifetime == 0)
+		return response->expires_s;
 	return clock_realtime_ms() / 1000 + guc_module_login_lifetime;
 }
 
@@ -612,23 +625,26 @@ begin_hash(PasswordWork *work)
 	if (work->secret.len > 0)
 		memcpy(job->password, work->secret.data, work->secret.len);
 	work->queued_ms = clock_monotonic_ms();
-	work->max_rounds = nunanswered < nthreads ? 0 : 2 * nunanswered / nthreads;
-	nunanswered++;
-	loginqueue_add(hash_queue, &work->ticket);
+	work->max_rounds = npending < nthreads ? 0 : 2 * npending / nthreads;
+	npending++;
+	loginqueue_add(hash_queue, &work->queue_entry);
 	feed_threads();
 	if (loginqueue_count(hash_queue) > guc_auth_hash_queue)
-		decide(container_of(loginqueue_displace(hash_queue), PasswordWork, ticket),
+		decide(container_of(loginqueue_displace(hash_queue), PasswordWork, queue_entry),
 			   ERR_TOO_MANY_LOGINS);
 }
 
-/* The pool gets a job only for an idle thread, so that the queue decides the order. */
+/*
+ * The pool gets a job only for an idle thread, so that the queue decides the
+ * order.
+ */
 static void
 feed_threads(void)
 {
-	LoginQueueEntry *ticket;
+	LoginQueueEntry *queue_entry;
 
-	while (hashpool_count() < nthreads && (ticket = loginqueue_take(hash_queue)) != NULL)
-		hashpool_submit(&container_of(ticket, PasswordWork, ticket)->job);
+	while (hashpool_count() < nthreads && (queue_entry = loginqueue_take(hash_queue)) != NULL)
+		hashpool_submit(&container_of(queue_entry, PasswordWork, queue_entry)->job);
 }
 
 /*
@@ -702,7 +718,7 @@ finish_hash(PasswordWork *work)
 	}
 }
 
-/* If the log does not take it now, the next login tries again. */
+/* If the log does not accept the new hash now, the next login tries again. */
 static void
 renew_hash(const PasswordWork *work)
 {
@@ -747,9 +763,9 @@ tell_next_outcome(PasswordWork *work)
 
 	while (work->next_hook < work->nadmitted && (use = authconfig_hook_module(work->next_hook++)) != NULL)
 	{
-		if (!module_have(use, MODULE_OUTCOME))
+		if (!module_has_function(use, MODULE_OUTCOME))
 			continue;
-		module_ask(use, &(ModuleRequest) {
+		module_send(use, &(ModuleRequest) {
 			.call = MODULE_OUTCOME,
 			.result = (uint8_t) result,
 			.user = buf_bytes(&work->name),
@@ -761,7 +777,10 @@ tell_next_outcome(PasswordWork *work)
 	audit_login(work);
 }
 
-/* A guess that the module could not count tells the client nothing. */
+/*
+ * If the module could not count a guess, the client must not learn whether the
+ * password was right.
+ */
 static void
 on_outcome(void *arg, const ModuleReport *report)
 {
@@ -776,8 +795,9 @@ on_outcome(void *arg, const ModuleReport *report)
 }
 
 /*
- * With audit_required, the login goes on only when its event is kept.  A refusal
- * always waits for the sink, so that a flood of them displaces no other events.
+ * With audit_required, the login goes on only when its event is kept.  A
+ * refusal always waits for the sink, so that a flood of them displaces no other
+ * events.
  */
 static void
 audit_login(PasswordWork *work)
@@ -793,7 +813,10 @@ audit_login(PasswordWork *work)
 	}
 }
 
-/* Without the event, right and wrong passwords get the same error at the same time. */
+/*
+ * Without the event, right and wrong passwords get the same error at the same
+ * time.
+ */
 static void
 on_audited(void *arg, ErrCode error)
 {
@@ -819,14 +842,14 @@ static void
 issue_token(PasswordWork *work)
 {
 	Assert(work->kind == AUTHREQ_LOGIN && !work->is_barred);
-	if (work->proof == MODULE_PROOF_TOKEN_AS_PASSWORD)
+	if (work->credential == MODULE_TOKEN_AS_PASSWORD)
 		return_token(work, buf_bytes(&work->secret));
-	else if (work->proof == MODULE_PROOF_TOKEN_AS_NAME)
+	else if (work->credential == MODULE_TOKEN_AS_NAME)
 		return_token(work, buf_bytes(&work->name));
-	/* a JWT of the server names a stored user, who has the stored rights only */
+	/* a JWT of the server names a stored user, who has the stored roles only */
 	else if (authconfig_jwt() != NULL && work->identity.kind == IDENTITY_TOKEN && work->expires_s == 0)
 	{
-		answer_jwt(work, work->identity.user);
+		reply_with_jwt(work, work->identity.user);
 		end_work(work);
 	}
 	else if (!propose_login(work))
@@ -834,8 +857,8 @@ issue_token(PasswordWork *work)
 }
 
 /*
- * Answer a login with the token of another issuer that it has shown.  A token
- * of the server would stay valid after the issuer has revoked its own.
+ * Reply to a login with the other issuer's token that the client has presented.
+ * A token of the server would stay valid after the issuer has revoked its own.
  */
 static void
 return_token(PasswordWork *work, Bytes token)
@@ -849,7 +872,7 @@ return_token(PasswordWork *work, Bytes token)
 
 /* A JWT needs no log entry: each member can check it. */
 static void
-answer_jwt(PasswordWork *work, Bytes user)
+reply_with_jwt(PasswordWork *work, Bytes user)
 {
 	const StoreVersion *v = store_pin();
 	AuthReply		reply = {.revision = v->kv_revision,.identity.user = user};
@@ -859,8 +882,8 @@ answer_jwt(PasswordWork *work, Bytes user)
 
 	buf_init(&token, NULL);
 	/*
-	 * The revision of the credentials that were checked, not the current one: the
-	 * password may have been changed since.
+	 * The revision of the credentials that were checked, not the current one:
+	 * the password may have been changed since.
 	 */
 	is_signed = token_jwt_sign(authconfig_jwt(), user,
 							 work->auth_revision > 0 ? work->auth_revision : v->auth_revision,
@@ -902,7 +925,7 @@ propose_login(PasswordWork *work)
 }
 
 /*
- * The log entry of a simple token was applied or has failed: answer the
+ * The log entry of a simple token was applied or has failed: reply to the
  * backend.
  */
 static void
@@ -929,7 +952,7 @@ on_login(void *arg, const Completion *done)
 }
 
 /*
- * The work stays until answer_due() sends the error.  So one work may refuse
+ * The work stays until process_due() sends the error.  So one work may refuse
  * another, also within that function's loop.
  */
 static void
@@ -945,10 +968,10 @@ refuse(PasswordWork *work, ErrCode error)
 static void
 end_work(PasswordWork *work)
 {
-	Assert(work->ticket.group == NULL);
+	Assert(work->queue_entry.group == NULL);
 	TAILQ_REMOVE(&works, work, link);
 	if (work->queued_ms != 0)
-		nunanswered--;
+		npending--;
 	secret_wipe(work->secret.data, work->secret.len);
 	buf_free(&work->secret);
 	/* it may be a token */

@@ -1,11 +1,12 @@
 /*
  * loginqueue.c
- *	  The order in which waiting logins get a hashing thread or a module's process.
+ *	  The order in which waiting logins get a hashing thread or a module's
+ *	  process.
  *
- * Every second turn goes to the oldest ticket.  The other turns go down a tree
+ * Every second turn goes to the oldest entry.  The other turns go down a tree
  * of groups, in which the children of each group take turns:
  *
- *	all -> address -> user -> ticket
+ *	all -> address -> user -> entry
  *
  * So a flood is one group among others at the first level where it differs from
  * an honest login.  The order does not depend on whether a user exists.
@@ -26,8 +27,8 @@ typedef struct LoginGroup
 {
 	struct LoginGroup *parent;
 	uint64_t	key;			/* unique among the parent's children */
-	int64_t		ntickets;
-	LoginQueueEntry *ticket;		/* of a leaf */
+	int64_t		nentries;
+	LoginQueueEntry *entry;		/* of a leaf */
 	TAILQ_HEAD(, LoginGroup) children;	/* the first has the next turn */
 	TAILQ_ENTRY(LoginGroup) link;
 } LoginGroup;
@@ -60,94 +61,94 @@ loginqueue_create(void)
 void
 loginqueue_destroy(LoginQueue *queue)
 {
-	Assert(queue->all.ntickets == 0);
+	Assert(queue->all.nentries == 0);
 	free(queue);
 }
 
 void
-loginqueue_add(LoginQueue *queue, LoginQueueEntry *ticket)
+loginqueue_add(LoginQueue *queue, LoginQueueEntry *entry)
 {
 	uint64_t	path[] = {
-		address_key(ticket->origin),
-		hash_of(ticket->user.data, ticket->user.len),
-		(uintptr_t) ticket,
+		address_key(entry->origin),
+		hash_of(entry->user.data, entry->user.len),
+		(uintptr_t) entry,
 	};
 
-	Assert(ticket->group == NULL);
-	queue->all.ntickets++;
-	ticket->group = &queue->all;
+	Assert(entry->group == NULL);
+	queue->all.nentries++;
+	entry->group = &queue->all;
 	for (size_t i = 0; i < lengthof(path); i++)
-		ticket->group = enter_group(ticket->group, path[i]);
-	ticket->group->ticket = ticket;
-	/* The newest of equal tickets comes first, so that it can pass a burst. */
-	TAILQ_REMOVE(&ticket->group->parent->children, ticket->group, link);
-	TAILQ_INSERT_HEAD(&ticket->group->parent->children, ticket->group, link);
-	TAILQ_INSERT_TAIL(&queue->by_age, ticket, link);
+		entry->group = enter_group(entry->group, path[i]);
+	entry->group->entry = entry;
+	/* The newest of equal entries comes first, so that it can pass a burst. */
+	TAILQ_REMOVE(&entry->group->parent->children, entry->group, link);
+	TAILQ_INSERT_HEAD(&entry->group->parent->children, entry->group, link);
+	TAILQ_INSERT_TAIL(&queue->by_age, entry, link);
 }
 
 /* Also frees the groups that become empty. */
 void
-loginqueue_remove(LoginQueue *queue, LoginQueueEntry *ticket)
+loginqueue_remove(LoginQueue *queue, LoginQueueEntry *entry)
 {
 	LoginGroup *parent;
 
-	Assert(ticket->group != NULL);
-	for (LoginGroup *group = ticket->group; group != &queue->all; group = parent)
+	Assert(entry->group != NULL);
+	for (LoginGroup *group = entry->group; group != &queue->all; group = parent)
 	{
 		parent = group->parent;
-		if (--group->ntickets > 0)
+		if (--group->nentries > 0)
 			continue;
 		TAILQ_REMOVE(&parent->children, group, link);
 		free(group);
 	}
-	queue->all.ntickets--;
-	ticket->group = NULL;
-	TAILQ_REMOVE(&queue->by_age, ticket, link);
+	queue->all.nentries--;
+	entry->group = NULL;
+	TAILQ_REMOVE(&queue->by_age, entry, link);
 }
 
 LoginQueueEntry *
 loginqueue_take(LoginQueue *queue)
 {
-	LoginQueueEntry *ticket;
+	LoginQueueEntry *entry;
 
-	if (queue->all.ntickets == 0)
+	if (queue->all.nentries == 0)
 		return NULL;
-	ticket = queue->nturns++ % 2 == 0 ? TAILQ_FIRST(&queue->by_age) : rotate(queue);
-	loginqueue_remove(queue, ticket);
-	return ticket;
+	entry = queue->nturns++ % 2 == 0 ? TAILQ_FIRST(&queue->by_age) : rotate(queue);
+	loginqueue_remove(queue, entry);
+	return entry;
 }
 
-/* Of equally large groups, the one whose turn is last loses a ticket. */
+/* Of equally large groups, the one whose turn is last loses an entry. */
 LoginQueueEntry *
 loginqueue_displace(LoginQueue *queue)
 {
 	LoginGroup *group = &queue->all;
-	LoginQueueEntry *ticket;
+	LoginQueueEntry *entry;
 
-	Assert(queue->all.ntickets > 0);
-	while ((ticket = group->ticket) == NULL)
+	Assert(queue->all.nentries > 0);
+	while ((entry = group->entry) == NULL)
 	{
 		LoginGroup *largest = TAILQ_FIRST(&group->children);
 		LoginGroup *child;
 
 		TAILQ_FOREACH(child, &group->children, link)
 		{
-			if (child->ntickets >= largest->ntickets)
+			if (child->nentries >= largest->nentries)
 				largest = child;
 		}
 		group = largest;
 	}
-	loginqueue_remove(queue, ticket);
-	return ticket;
+	loginqueue_remove(queue, entry);
+	return entry;
 }
 
 int64_t
 loginqueue_count(const LoginQueue *queue)
 {
-	return queue->all.ntickets;
+	return queue->all.nentries;
 }
 
-/* Count a ticket in the child with this key.  A new child has the last turn. */
+/* Count an entry in the child with this key.  A new child has the last turn. */
 static LoginGroup *
 enter_group(LoginGroup *parent, uint64_t key)
 {
@@ -163,17 +164,19 @@ enter_group(LoginGroup *parent, uint64_t key)
 		TAILQ_INIT(&group->children);
 		TAILQ_INSERT_TAIL(&parent->children, group, link);
 	}
-	group->ntickets++;
+	group->nentries++;
 	return group;
 }
 
-/* Follow the first children to a ticket, and give each of them the last turn. */
+/*
+ * Follow the first children to an entry, and give each of them the last turn.
+ */
 static LoginQueueEntry *
 rotate(LoginQueue *queue)
 {
 	LoginGroup *group = &queue->all;
 
-	while (group->ticket == NULL)
+	while (group->entry == NULL)
 	{
 		LoginGroup *first = TAILQ_FIRST(&group->children);
 
@@ -181,7 +184,7 @@ rotate(LoginQueue *queue)
 		TAILQ_INSERT_TAIL(&group->children, first, link);
 		group = first;
 	}
-	return group->ticket;
+	return group->entry;
 }
 
 /* All clients of Unix sockets count as one address. */

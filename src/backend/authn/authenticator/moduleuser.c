@@ -22,38 +22,38 @@
 static Bytes known_roles(const StoreVersion *v, Bytes roles);
 
 /*
- * Host rules, limits, leases and the console know a user by name.  So a name
- * belongs either to a stored user or to the user of a module, never to both.
- * authorize() enforces the same for a user who is added later.
+ * HBA rules, the limits of roles, leases and the console know a user by name.
+ * So a name belongs either to a stored user or to the user of a module, never
+ * to both.  authorize() enforces the same for a user who is added later.
  */
 ErrCode
-moduleuser_identity(const ModuleReport *grant, const StoreVersion *v, Identity *identity)
+moduleuser_identity(const ModuleReport *response, const StoreVersion *v, Identity *identity)
 {
-	const UserEntry *user = auth_user(v, grant->user);
+	const UserEntry *user = auth_user(v, response->user);
 	const char *reason;
 
 	*identity = (Identity) {
-		.kind = grant->is_stored ? IDENTITY_TOKEN : IDENTITY_GRANT,
-		.user = grant->user,
+		.kind = response->is_stored ? IDENTITY_TOKEN : IDENTITY_GRANT,
+		.user = response->user,
 		.cred_rev = user == NULL ? 0 : user->cred_rev,
-		.roles = grant->is_stored ? BYTES_EMPTY : grant->roles,
+		.roles = response->is_stored ? BYTES_EMPTY : response->roles,
 	};
 	if (!simpletoken_owner_fits(identity->user, identity->roles))
 		identity->roles = known_roles(v, identity->roles);
-	if (grant->is_stored && user == NULL)
+	if (response->is_stored && user == NULL)
 		reason = "no stored user has this name";
-	else if (!grant->is_stored && user != NULL)
+	else if (!response->is_stored && user != NULL)
 		reason = "the module gives roles of its own, but a stored user has this name";
 	else if (!simpletoken_owner_fits(identity->user, identity->roles))
 		reason = "the name and the roles have more than 1024 bytes together";
 	else
 		return ERR_NONE;
-	elog_warning("user \"%.*s\" of a module is refused: %s", (int) grant->user.len,
-				 grant->user.data, reason);
+	elog_warning("user \"%.*s\" of a module is refused: %s", (int) response->user.len,
+				 response->user.data, reason);
 	return ERR_AUTH_FAILED;
 }
 
-/* A name that only a host rule has is kept, because the rule may reject it. */
+/* A name that only an HBA rule has is kept, because the rule may reject it. */
 bool
 moduleuser_keeps_role(const StoreVersion *v, Bytes name)
 {
@@ -75,8 +75,8 @@ moduleuser_address_text(const HbaOrigin *origin, char text[ADDRESS_TEXT_BYTES])
 }
 
 /*
- * Leave out the names that mean nothing here, such as most groups of a directory.
- * The result is valid until the next call.
+ * Leave out the names that mean nothing here, such as most groups of a
+ * directory.  The result is valid until the next call.
  */
 static Bytes
 known_roles(const StoreVersion *v, Bytes roles)

@@ -1,6 +1,7 @@
 /*
  * rescue.c
- *	  Gives root a new password at the start, if `clav_ctl rescue` has asked for it.
+ *	  Gives root a new password at the start, if `clav_ctl rescue` has asked for
+ *	  it.
  *
  * The authenticator does it, one log entry after the other:
  *

@@ -1,18 +1,21 @@
 /*
  * revalidate.c
- *	  Tokens of other issuers that clients go on using, and grants that have an end.
+ *	  Revalidates the tokens that modules have accepted or given a policy, and
+ *	  revokes session authorizations that expire.
  *
- * A module may change its mind about a token: a key was removed, a user was
- * locked out.  So the module is asked again from time to time, and at once if
- * it calls clav_recheck_all().  If it refuses, or the grant has come to its
- * end, the proof is revoked (authn/sessionauth.h).  The raft worker then takes no more
- * operations for it, and the backend ends the watches of this token.
+ * A module may change its decision about a token: a key was removed, a user was
+ * locked out.  So the module checks the token again from time to time, and at
+ * once if it calls clav_recheck_all().  If the module refuses, or the identity
+ * has expired, the session authorization is revoked (authn/sessionauth.h).  The
+ * raft worker then accepts no more operations for it, and the backend ends the
+ * watches of this token.
  *
- * Host rules and the limits of modules can depend on the roles of a user.  Then they are applied again after each
- * change of users and roles.
+ * HBA rules and the policies of modules can depend on the roles of a user.
+ * Then they are applied again after each change of users and roles.
  *
- * If the module cannot be reached, the grant stays until its next check, at most UNCHECKED_MAX of
- * them in a row: a short failure of an identity service must not cut off everybody.
+ * If the module cannot be reached, the token stays valid until its next check,
+ * but UNCHECKED_MAX such checks in a row revoke it.  A short failure of an
+ * identity service must not cut off all clients.
  */
 #include "server.h"
 
@@ -33,26 +36,26 @@
 
 #define RECHECK_S 60
 #define UNCHECKED_MAX 3
-/* grants end, roles change, and clients go: look this often */
+/* how often to look for expired tokens, changed roles and closed connections */
 #define LOOK_MS 200
 /* modules have a limited queue, and logins wait in it, too */
-#define ASKED_MAX 100
+#define RUNNING_MAX 100
 
 typedef struct RevalidationEntry
 {
 	LIST_ENTRY(RevalidationEntry) link;
-	Revalidation grant;			/* its texts are in mcx */
+	Revalidation revalidation;			/* its texts are in mcx */
 	MemContext *mcx;
-	int64_t		due_ms;			/* next question; CLOCK_MONOTONIC */
-	uint32_t	unchecked;		/* checks in a row that gave no answer */
-	bool		is_asked;		/* the module works on it */
-	bool		is_void;		/* forgotten while it was asked */
+	int64_t		due_ms;			/* of the next check; CLOCK_MONOTONIC */
+	uint32_t	unchecked;		/* checks in a row that gave no result */
+	bool		is_running;		/* a module is checking the token */
+	bool		is_forgotten;		/* forgotten during that check */
 } RevalidationEntry;
 
 static LIST_HEAD(, RevalidationEntry) entries;
-static uint32_t nasked;
+static uint32_t nrunning;
 static uint64_t rechecks;
-static RevalidateFn ask_modules;
+static RevalidateFn start_check;
 
 static bool follow_roles(void);
 static void follow_new_roles(void);
@@ -67,9 +70,12 @@ static void forget(RevalidationEntry *entry);
 void
 revalidate_begin(RevalidateFn revalidate)
 {
-	ask_modules = revalidate;
+	start_check = revalidate;
 	module_on_recheck(recheck_all);
-	/* an authenticator that has died took its entries along, so nobody would revoke these grants later */
+	/*
+	 * The entries of an earlier authenticator died with it, so no process would
+	 * revoke those tokens later.
+	 */
 	if (hba_uses_method(HBA_MODULE) || (hba_hook_module(0) != NULL && control_hooks_have(MODULE_LIMIT)))
 		revalidate_revoke_all();
 }
@@ -81,30 +87,30 @@ revalidate_rechecks(void)
 }
 
 void
-revalidate_keep(const Revalidation *grant)
+revalidate_keep(const Revalidation *revalidation)
 {
 	RevalidationEntry *entry = xcalloc(1, sizeof(*entry));
 
-	revalidate_forget(grant->requester.slot, grant->requester.place);
-	entry->mcx = mcx_create(NULL, "live grant");
-	entry->grant = *grant;
-	entry->grant.token = mcx_bytes_dup(entry->mcx, grant->token);
-	entry->grant.identity = identity_copy(entry->mcx, &grant->identity);
-	if (grant->recheck_s == 0)
-		entry->grant.recheck_s = RECHECK_S;
+	revalidate_forget(revalidation->requester.slot, revalidation->requester.token_slot);
+	entry->mcx = mcx_create(NULL, "revalidation");
+	entry->revalidation = *revalidation;
+	entry->revalidation.token = mcx_bytes_dup(entry->mcx, revalidation->token);
+	entry->revalidation.identity = identity_copy(entry->mcx, &revalidation->identity);
+	if (revalidation->recheck_s == 0)
+		entry->revalidation.recheck_s = RECHECK_S;
 	set_due(entry);
 	LIST_INSERT_HEAD(&entries, entry, link);
 }
 
 void
-revalidate_forget(int slot, uint32_t place)
+revalidate_forget(int slot, uint32_t token_slot)
 {
 	RevalidationEntry *entry;
 
 	LIST_FOREACH(entry, &entries, link)
 	{
-		if (entry->grant.requester.slot == slot && entry->grant.requester.place == place &&
-			!entry->is_void)
+		if (entry->revalidation.requester.slot == slot && entry->revalidation.requester.token_slot == token_slot &&
+			!entry->is_forgotten)
 		{
 			forget(entry);
 			return;
@@ -121,7 +127,7 @@ revalidate_apply_rules(void)
 	{
 		RevalidationEntry *next = LIST_NEXT(entry, link);
 
-		if (entry->grant.use != NULL && !module_is_needed(entry->grant.use))
+		if (entry->revalidation.use != NULL && !module_is_needed(entry->revalidation.use))
 			revoke(entry, "no rule names its module any more");
 		entry = next;
 	}
@@ -132,8 +138,8 @@ revalidate_apply_rules(void)
 }
 
 /*
- * Forget the grants of clients that have gone, revoke expired grants, and begin
- * the checks that are due.
+ * Forget the tokens of closed connections, revoke expired tokens, and begin the
+ * checks that are due.
  */
 int64_t
 revalidate_work(void)
@@ -147,20 +153,20 @@ revalidate_work(void)
 	while (entry != NULL)
 	{
 		RevalidationEntry *next = LIST_NEXT(entry, link);
-		const Revalidation *grant = &entry->grant;
+		const Revalidation *revalidation = &entry->revalidation;
 
-		if (entry->is_asked)
+		if (entry->is_running)
 			;
-		else if (control_generation(grant->requester.slot) != grant->requester.generation)
+		else if (control_generation(revalidation->requester.slot) != revalidation->requester.generation)
 			forget(entry);
-		else if (grant->expires_s != 0 && grant->expires_s <= now_s)
+		else if (revalidation->expires_s != 0 && revalidation->expires_s <= now_s)
 			revoke(entry, "its time is over");
-		else if (grant->is_rechecked && entry->due_ms <= now_ms && nasked < ASKED_MAX)
+		else if (revalidation->is_rechecked && entry->due_ms <= now_ms && nrunning < RUNNING_MAX)
 		{
-			entry->is_asked = true;
-			entry->grant.begun_rechecks = rechecks;
-			nasked++;
-			ask_modules(&entry->grant);
+			entry->is_running = true;
+			entry->revalidation.begun_rechecks = rechecks;
+			nrunning++;
+			start_check(&entry->revalidation);
 		}
 		entry = next;
 	}
@@ -172,10 +178,10 @@ revalidate_revoke_all(void)
 {
 	for (int slot = 0; slot < (int) control_sizes()->nslots; slot++)
 	{
-		for (uint32_t place = sessionauth_count(slot); place > 0; place--)
+		for (uint32_t token_slot = sessionauth_count(slot); token_slot > 0; token_slot--)
 		{
-			revalidate_forget(slot, place - 1);
-			sessionauth_revoke_token(slot, place - 1);
+			revalidate_forget(slot, token_slot - 1);
+			sessionauth_revoke_token(slot, token_slot - 1);
 		}
 		if (sessionauth_count(slot) > 0)
 			wakeup_send(slot);
@@ -183,50 +189,53 @@ revalidate_revoke_all(void)
 }
 
 /*
- * Revoke the grant if the module refuses it, gives other rights, or has not
- * answered UNCHECKED_MAX times in a row.
+ * Revoke the token if a module refuses it, gives its user other permissions, or
+ * was unavailable UNCHECKED_MAX times in a row.
  */
 void
-revalidate_rechecked(Revalidation *grant, const AuthReply *reply, int64_t recheck_s)
+revalidate_rechecked(Revalidation *revalidation, const AuthReply *reply, int64_t recheck_s)
 {
-	RevalidationEntry *entry = container_of(grant, RevalidationEntry, grant);
+	RevalidationEntry *entry = container_of(revalidation, RevalidationEntry, revalidation);
 
-	Assert(entry->is_asked && nasked > 0);
-	entry->is_asked = false;
-	nasked--;
-	if (entry->is_void)
+	Assert(entry->is_running && nrunning > 0);
+	entry->is_running = false;
+	nrunning--;
+	if (entry->is_forgotten)
 	{
 		forget(entry);
 		return;
 	}
 	if (recheck_s != 0)
-		entry->grant.recheck_s = recheck_s;
+		entry->revalidation.recheck_s = recheck_s;
 	set_due(entry);
 	if (reply->error == ERR_NOT_CHECKED && ++entry->unchecked < UNCHECKED_MAX)
 		return;
 	if (reply->error != ERR_NONE)
 		revoke(entry, "a module does not accept it any more");
-	else if (!is_same_identity(&reply->identity, &entry->grant.identity))
-		revoke(entry, "a module gives its user other rights now");
+	else if (!is_same_identity(&reply->identity, &entry->revalidation.identity))
+		revoke(entry, "a module gives its user other permissions now");
 	else
 	{
 		entry->unchecked = 0;
-		/* the end of a login is not asked again */
-		if (entry->grant.use != NULL)
-			entry->grant.expires_s = reply->expires_s;
+		/* only a token's issuer can change its expiry */
+		if (entry->revalidation.use != NULL)
+			entry->revalidation.expires_s = reply->expires_s;
 	}
 }
 
-/* Apply rules and limits again if users or roles have changed.  Returns false if neither can depend on roles. */
+/*
+ * Apply HBA rules and policies again if users or roles have changed.  Returns
+ * false if neither can depend on roles.
+ */
 static bool
 follow_roles(void)
 {
 	static uint64_t seen_stamp;
-	bool		has_limits = control_hooks_have(MODULE_LIMIT);
+	bool		has_policy = control_hooks_have(MODULE_LIMIT);
 	uint64_t	stamp;
 	RevalidationEntry *entry;
 
-	if (!has_limits && !hba_uses_roles())
+	if (!has_policy && !hba_uses_roles())
 		return false;
 	stamp = store_auth_stamp(store_pin());
 	store_unpin();
@@ -239,19 +248,22 @@ follow_roles(void)
 		/* a backend itself checks the user of its connection */
 		wakeup_send(slot);
 	}
-	if (!has_limits)
+	if (!has_policy)
 		return true;
 	rechecks++;
 	LIST_FOREACH(entry, &entries, link)
 	{
-		/* the roles of a grant are not stored */
-		if (entry->grant.identity.kind != IDENTITY_GRANT)
+		/* the roles of a module identity do not come from the store */
+		if (entry->revalidation.identity.kind != IDENTITY_GRANT)
 			entry->due_ms = 0;
 	}
 	return true;
 }
 
-/* A role that is added while another is deleted counts from the next regular check. */
+/*
+ * A role that is added while another is deleted counts from the next regular
+ * check.
+ */
 static void
 follow_new_roles(void)
 {
@@ -264,7 +276,10 @@ follow_new_roles(void)
 	seen_roles = nroles;
 }
 
-/* The issuer of a token may give a role that moduleuser_identity() has left out so far. */
+/*
+ * The issuer of a token may give a role that moduleuser_identity() has left out
+ * so far.
+ */
 static void
 recheck_roles(void)
 {
@@ -273,12 +288,15 @@ recheck_roles(void)
 	rechecks++;
 	LIST_FOREACH(entry, &entries, link)
 	{
-		if (entry->grant.use != NULL && entry->grant.identity.kind == IDENTITY_GRANT)
+		if (entry->revalidation.use != NULL && entry->revalidation.identity.kind == IDENTITY_GRANT)
 			entry->due_ms = 0;
 	}
 }
 
-/* Look at all tokens that the client of a slot has shown, also those of the server. */
+/*
+ * Apply the HBA rules to all tokens of a slot's client, including those of the
+ * server.
+ */
 static void
 apply_rules_to(int slot)
 {
@@ -286,45 +304,53 @@ apply_rules_to(int slot)
 	const HbaOrigin origin = sessionauth_origin(slot);
 	uint32_t	n = sessionauth_count(slot);
 
-	for (uint32_t place = 0; place < n; place++)
+	for (uint32_t token_slot = 0; token_slot < n; token_slot++)
 	{
 		Identity	identity;
 		bool		is_permitted;
 
-		/* the backend itself looks whether its connection still has this user */
-		if (!sessionauth_get(slot, place, &copy, &identity) || identity.kind == IDENTITY_CN)
+		/*
+		 * the backend itself looks whether its connection still has this user
+		 */
+		if (!sessionauth_get(slot, token_slot, &copy, &identity) || identity.kind == IDENTITY_CN)
 			continue;
 		is_permitted = hba_permits_token(store_pin(), &origin, &identity);
 		store_unpin();
 		if (is_permitted)
 			continue;
-		revalidate_forget(slot, place);
-		sessionauth_revoke_token(slot, place);
+		revalidate_forget(slot, token_slot);
+		sessionauth_revoke_token(slot, token_slot);
 		wakeup_send(slot);
 	}
 }
 
-/* A module asks for it: make each grant that depends on the module due now. */
+/*
+ * A module has called clav_recheck_all(): make each token that depends on it
+ * due now.
+ */
 static void
 recheck_all(ModuleUse *use)
 {
 	RevalidationEntry *entry;
 
 	rechecks++;
-	/* the module may be the issuer of a token, or limit all of them */
+	/* the module may be the issuer of a token, or give all tokens a policy */
 	LIST_FOREACH(entry, &entries, link)
 	{
-		if (entry->grant.use == use || module_have(use, MODULE_LIMIT))
+		if (entry->revalidation.use == use || module_has_function(use, MODULE_LIMIT))
 			entry->due_ms = 0;
 	}
 }
 
-/* At once if the answer may be older than the last wish of a module. */
+/*
+ * The next check is due at once if a recheck was requested after the last check
+ * began.
+ */
 static void
 set_due(RevalidationEntry *entry)
 {
-	entry->due_ms = entry->grant.begun_rechecks != rechecks ? 0 :
-		clock_monotonic_ms() + entry->grant.recheck_s * 1000;
+	entry->due_ms = entry->revalidation.begun_rechecks != rechecks ? 0 :
+		clock_monotonic_ms() + entry->revalidation.recheck_s * 1000;
 }
 
 static bool
@@ -332,34 +358,34 @@ is_same_identity(const Identity *a, const Identity *b)
 {
 	return a->kind == b->kind && a->cred_rev == b->cred_rev &&
 		bytes_equal(a->user, b->user) && bytes_equal(a->roles, b->roles) &&
-		bytes_equal(a->limits, b->limits);
+		bytes_equal(a->policy, b->policy);
 }
 
-/* Void the proof of a grant, wake its backend, and forget the grant. */
+/* Revoke the session authorization, wake its backend, and forget the entry. */
 static void
 revoke(RevalidationEntry *entry, const char *why)
 {
-	const AuthRequester *requester = &entry->grant.requester;
+	const AuthRequester *requester = &entry->revalidation.requester;
 
 	if (control_generation(requester->slot) == requester->generation)
 	{
-		elog_info("a token of user %.*s is void: %s", (int) entry->grant.identity.user.len,
-				  entry->grant.identity.user.data, why);
-		sessionauth_revoke_token(requester->slot, requester->place);
+		elog_info("a token of user %.*s is no longer valid: %s", (int) entry->revalidation.identity.user.len,
+				  entry->revalidation.identity.user.data, why);
+		sessionauth_revoke_token(requester->slot, requester->token_slot);
 		wakeup_send(requester->slot);
 	}
 	forget(entry);
 }
 
-/* While the module works on it, it only becomes void. */
+/* During a check the entry is only marked; revalidate_rechecked() frees it. */
 static void
 forget(RevalidationEntry *entry)
 {
-	entry->is_void = true;
-	if (entry->is_asked)
+	entry->is_forgotten = true;
+	if (entry->is_running)
 		return;
 	LIST_REMOVE(entry, link);
-	secret_wipe((void *) entry->grant.token.data, entry->grant.token.len);
+	secret_wipe((void *) entry->revalidation.token.data, entry->revalidation.token.len);
 	mcx_destroy(entry->mcx);
 	free(entry);
 }

@@ -1,7 +1,7 @@
 /*
  * staleness_probe.c
- *	  The authenticator asks the leader each second whether this member is
- *	  up to date, and tells the backends (authn/staleness.h).
+ *	  Each second the authenticator probes the leader with a read barrier, and
+ *	  tells the backends when this member was up to date (authn/staleness.h).
  */
 #include "server.h"
 
@@ -18,11 +18,11 @@
 
 #define AGAIN_MS 100
 
-static bool is_asking;
-static int64_t asked_ms;
+static bool is_probing;
+static int64_t probed_ms;
 static int64_t due_ms;
 
-static void on_answer(void *arg, const Completion *done);
+static void on_barrier(void *arg, const Completion *done);
 static void note_current(void);
 
 int64_t
@@ -31,25 +31,25 @@ staleness_probe_work(void)
 	const RaftStatus *status = raftstatus_get();
 	int64_t		now_ms = clock_monotonic_ms();
 
-	if (!is_asking && now_ms >= due_ms)
+	if (!is_probing && now_ms >= due_ms)
 	{
-		asked_ms = now_ms;
+		probed_ms = now_ms;
 		due_ms = now_ms + AGAIN_MS;
 		if (atomic_load(&status->reads_are_local))
 			note_current();
 		else if (atomic_load(&status->is_ready))
 		{
 			staleness_note_probe(now_ms);
-			is_asking = auxprocess_read_barrier(on_answer, NULL);
+			is_probing = auxprocess_read_barrier(on_barrier, NULL);
 		}
 	}
-	return is_asking ? -1 : due_ms - now_ms;
+	return is_probing ? -1 : due_ms - now_ms;
 }
 
 static void
-on_answer(void *arg, const Completion *done)
+on_barrier(void *arg, const Completion *done)
 {
-	is_asking = false;
+	is_probing = false;
 	if (done->error == ERR_NONE)
 		note_current();
 }
@@ -57,8 +57,8 @@ on_answer(void *arg, const Completion *done)
 static void
 note_current(void)
 {
-	staleness_note_up_to_date(asked_ms);
-	due_ms = asked_ms + STALENESS_INTERVAL_MS;
+	staleness_note_up_to_date(probed_ms);
+	due_ms = probed_ms + STALENESS_INTERVAL_MS;
 	tokenlookup_note_up_to_date(store_pin()->applied_index);
 	store_unpin();
 }

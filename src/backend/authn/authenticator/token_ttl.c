@@ -3,12 +3,13 @@
  *	  The authenticator measures for how long simple tokens have not been used.
  *
  *	use at this member --> list of uses --LOGOP_LOGINS_USED--> all members
- *	the leader finds idle logins --LOGOP_LOGINS_EXPIRED--> all members
+ *	the leader finds idle tokens --LOGOP_LOGINS_EXPIRED--> all members
  *
- * Members speak of a use as the age that the login had then.  Each measures
- * ages with its own monotonic clock, so their clocks need not agree, and a
- * report that arrives late prolongs nothing.  Only for logins that were made
- * while this process was not there, the time of day must tell the age.
+ * A member reports a use as the age that the token had then.  Each member
+ * measures ages with its own monotonic clock, so the clocks need not agree, and
+ * a report that arrives late prolongs nothing.  Only for tokens that were
+ * issued while this process was not running does the age come from the time of
+ * day.
  *
  * A use is reported when the one in the store is a quarter of the ttl old.  So
  * a busy token costs four rows in each ttl, and if this process dies, a token
@@ -32,8 +33,11 @@
 
 #define NBUCKETS 1024
 #define REPORTS_PER_TTL 4
-/* logins that the leader looks at in one turn, and most in one log entry */
-#define TURN_LOGINS 2048
+/*
+ * the most tokens that the leader looks at in one iteration, and the most in
+ * one log entry
+ */
+#define ITERATION_TOKENS 2048
 /* the leader waits so long for the report of a use at the last moment */
 #define GRACE_MS 2000
 
@@ -49,11 +53,11 @@ static LIST_HEAD(, Use) uses[NBUCKETS];
 
 static int64_t due_ms;
 static uint32_t nproposed;
-static bool has_more;			/* a list of the last turn was full */
+static bool has_more;			/* a list of the last iteration was full */
 static uint64_t swept_index;
 
 static void list_uses(const StoreVersion *v, Buf *list);
-static bool needs_report(const StoreVersion *v, const SimpleToken *login);
+static bool needs_report(const StoreVersion *v, const SimpleToken *token);
 static void list_expired(const StoreVersion *v, Buf *list);
 static bool is_full(const Buf *list);
 static void propose(LogOpKind kind, Buf *list);
@@ -61,31 +65,31 @@ static void on_applied(void *arg, const Completion *done);
 static Use *find_use(uint64_t index);
 
 int64_t
-token_ttl_unreported_use_ms(const SimpleToken *login)
+token_ttl_unreported_use_ms(const SimpleToken *token)
 {
-	const Use  *use = find_use(login->index);
+	const Use  *use = find_use(token->index);
 
 	return use != NULL ? use->age_ms : 0;
 }
 
 int64_t
-token_ttl_left_ms(const StoreVersion *v, const SimpleToken *login)
+token_ttl_left_ms(const StoreVersion *v, const SimpleToken *token)
 {
-	return tokenlookup_left_ms(v, login, token_ttl_unreported_use_ms(login));
+	return tokenlookup_left_ms(v, token, token_ttl_unreported_use_ms(token));
 }
 
 void
-token_ttl_note_use(const StoreVersion *v, const SimpleToken *login)
+token_ttl_note_use(const StoreVersion *v, const SimpleToken *token)
 {
-	Use		   *use = find_use(login->index);
+	Use		   *use = find_use(token->index);
 
 	if (use == NULL)
 	{
 		use = xcalloc(1, sizeof(*use));
-		use->index = login->index;
+		use->index = token->index;
 		LIST_INSERT_HEAD(&uses[use->index % NBUCKETS], use, link);
 	}
-	use->age_ms = tokenlookup_age_ms(v, login);
+	use->age_ms = tokenlookup_age_ms(v, token);
 }
 
 int64_t
@@ -122,54 +126,55 @@ list_uses(const StoreVersion *v, Buf *list)
 
 		for (Use *use = LIST_FIRST(&uses[i]); use != NULL && !is_full(list); use = next)
 		{
-			const SimpleToken *login = simpletoken_find(v, use->index);
+			const SimpleToken *token = simpletoken_find(v, use->index);
 
 			next = LIST_NEXT(use, link);
-			if (login == NULL || login->used_age_ms >= use->age_ms)
+			if (token == NULL || token->used_age_ms >= use->age_ms)
 			{
 				LIST_REMOVE(use, link);
 				free(use);
 			}
-			else if (needs_report(v, login))
+			else if (needs_report(v, token))
 				login_uses_add(list, use->index, use->age_ms);
 		}
 	}
 }
 
-/* Is the login on its way to expire, or to give way to newer ones? */
+/* Is the token on its way to expiring, or to being evicted by newer ones? */
 static bool
-needs_report(const StoreVersion *v, const SimpleToken *login)
+needs_report(const StoreVersion *v, const SimpleToken *token)
 {
-	int64_t		fresher = (int64_t) simpletoken_count_newer(v, login);
+	int64_t		nnewer = (int64_t) simpletoken_count_newer(v, token);
 
-	return tokenlookup_age_ms(v, login) - login->used_age_ms >= (int64_t) login->ttl_sec * 1000 / REPORTS_PER_TTL ||
-		2 * fresher >= guc_token_max_per_user || 2 * fresher >= guc_token_cache_size;
+	return tokenlookup_age_ms(v, token) - token->used_age_ms >= (int64_t) token->ttl_sec * 1000 / REPORTS_PER_TTL ||
+		2 * nnewer >= guc_token_max_per_user || 2 * nnewer >= guc_token_cache_size;
 }
 
-/* Goes on where the last turn has stopped. */
+/* Continues where the last iteration has stopped. */
 static void
 list_expired(const StoreVersion *v, Buf *list)
 {
-	for (int i = 0; i < TURN_LOGINS && !is_full(list); i++)
+	for (int i = 0; i < ITERATION_TOKENS && !is_full(list); i++)
 	{
-		const SimpleToken *login = simpletoken_after(v, swept_index);
+		const SimpleToken *token = simpletoken_after(v, swept_index);
 
-		swept_index = login == NULL ? 0 : login->index;
-		if (login == NULL)
+		swept_index = token == NULL ? 0 : token->index;
+		if (token == NULL)
 			return;
-		if (token_ttl_left_ms(v, login) <= -GRACE_MS)
-			login_uses_add(list, login->index, login->used_age_ms);
+		if (token_ttl_left_ms(v, token) <= -GRACE_MS)
+			login_uses_add(list, token->index, token->used_age_ms);
 	}
 }
 
 static bool
 is_full(const Buf *list)
 {
-	return list->len >= size_min(TURN_LOGINS * LOGIN_USE_BYTES, (size_t) guc_max_request_bytes / 2);
+	return list->len >= size_min(ITERATION_TOKENS * LOGIN_USE_BYTES, (size_t) guc_max_request_bytes / 2);
 }
 
 /*
- * Empties the list.  If the log does not take it, a later turn makes it again.
+ * Empties the list.  If the log does not accept the entry, a later iteration
+ * builds the list again.
  */
 static void
 propose(LogOpKind kind, Buf *list)

@@ -4,8 +4,8 @@
  *
  * Any client can send forged JWTs, and each takes the main thread about a
  * millisecond for each key (doc/design/jwt.md).  So requests about tokens wait
- * in a fair queue (authn/authenticator/loginqueue.h), in which client addresses take turns.
- * The thread works on that queue in short time slices, and serves logins and
+ * in a fair queue (loginqueue.h), in which client addresses take turns.  The
+ * thread works on that queue in short time slices, and serves logins and
  * modules between them.
  *
  * The queue needs no limit, because a process slot has one request at a time.
@@ -26,7 +26,7 @@
 
 typedef struct QueuedToken
 {
-	LoginQueueEntry ticket;
+	LoginQueueEntry queue_entry;
 	HbaOrigin	origin;
 	MailboxRequest request;
 	LIST_ENTRY(QueuedToken) link;
@@ -66,7 +66,7 @@ tokenqueue_next(MailboxRequest *request)
 		slice_end_us = 0;
 		return false;
 	}
-	current = container_of(loginqueue_take(queue), QueuedToken, ticket);
+	current = container_of(loginqueue_take(queue), QueuedToken, queue_entry);
 	LIST_REMOVE(current, link);
 	*request = current->request;
 	return true;
@@ -87,13 +87,13 @@ enqueue(const MailboxRequest *request)
 	token->request = *request;
 	token->request.text.data = token->text;
 	token->origin = sessionauth_origin(request->slot);
-	token->ticket = (LoginQueueEntry) {
+	token->queue_entry = (LoginQueueEntry) {
 		.origin = &token->origin,
 		.user = BYTES_EMPTY,
 		.slot = request->slot,
 		.generation = request->generation,
 	};
-	loginqueue_add(queue, &token->ticket);
+	loginqueue_add(queue, &token->queue_entry);
 	LIST_INSERT_HEAD(&waiting, token, link);
 }
 
@@ -114,7 +114,7 @@ drop_abandoned(void)
 		if (control_generation(request->slot) == request->generation)
 			continue;
 		mailbox_reply(MAILBOX_TOKENS, request->slot, request->id, BYTES_EMPTY);
-		loginqueue_remove(queue, &token->ticket);
+		loginqueue_remove(queue, &token->queue_entry);
 		LIST_REMOVE(token, link);
 		destroy(token);
 	}

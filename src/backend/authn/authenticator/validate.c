@@ -1,26 +1,29 @@
 /*
  * validate.c
- *	  Whose token is this?
+ *	  Validates tokens: finds the user of a token, and that user's policy.
  *
- *	token --> simple? its login ----.
- *	      \-> JWT of the server? ---+--> may its user come from there? --> verdict, proof
- *	       \-> rules with modules --'        (claviger_hba.conf)
- *	                                                 what else does a module say?
+ *	token --> simple token ---------.
+ *	      \-> JWT of the server ----+--> HBA rules --> policy of modules
+ *	       \-> module of a rule ----'                      |
+ *	                                 session authorization, reply
  *
- * authn/tokenlookup.c finds the user of one of the server's own tokens.  In a cluster this
- * member may lag behind, so that it has not yet applied the login that made the token, or the
- * new password of its user.  So a backend first asks with AUTHREQ_TOKEN_IF_KNOWN, which refuses
- * nothing, and asks again after a read barrier (request/authbarrier.c).
+ * authn/tokenlookup.c finds the user of one of the server's own tokens.  In a
+ * cluster this member may lag behind, so that it has not yet applied the login
+ * that made the token, or the new password of its user.  So a backend first
+ * sends AUTHREQ_TOKEN_IF_KNOWN, which refuses nothing, and repeats its request
+ * after a read barrier (request/authbarrier.c).
  *
- * A token that is not the server's own may be one of another issuer.  The modules that the rules
- * name are asked in their order, until one does not answer "not mine".  The rule counts only if
- * it is also the first one for the user whom the module names.
+ * A token that is not the server's own may be one of another issuer.  The
+ * modules that the rules name are called in their order, until one does not
+ * return "not mine".  The rule counts only if it is also the first one for the
+ * user whom the module names.
  *
- * Then the modules of the setting `modules` may limit what the user can do.  They
+ * Then the modules of the setting `modules` may give the user a policy.  They
  * also get the user of a connection without a token (AUTHREQ_CONNECTION_USER).
  *
- * Snapshot.  Backends cannot read the password hashes of users (authstore/hashcipher.h).  For a
- * client that may take a snapshot, the authenticator decrypts them.
+ * Snapshot.  Backends cannot read the password hashes of users
+ * (authstore/hashcipher.h).  For a client that may take a snapshot, the
+ * authenticator decrypts them.
  */
 #include "server.h"
 
@@ -51,7 +54,7 @@
 /* of a list of tokens, which must fit into a mailbox with one token more */
 #define MAX_LIST_BYTES (16 * 1024)
 
-/* a token that modules are asked about; on the heap */
+/* a token that modules are checking; on the heap */
 typedef struct TokenWork
 {
 	AuthRequester		requester;
@@ -61,39 +64,39 @@ typedef struct TokenWork
 	uint64_t	begun_serial;	/* authconfig_hba_serial() at its begin */
 	uint64_t	begun_rechecks; /* revalidate_rechecks() at its begin */
 	AuthReply		reply;		/* its texts are in mcx */
-	Revalidation *recheck;	/* NULL: a client waits for the answer */
+	Revalidation *recheck;	/* NULL: a client waits for the reply */
 
 	/* a token of another issuer */
 	ModuleUse  *issuer;			/* the module that has accepted it */
-	const HbaRule *rule;		/* whose module is asked */
-	uint64_t	authconfig_hba_serial;	/* for which `rule` is valid */
+	const HbaRule *rule;		/* the one whose module is called */
+	uint64_t	rule_serial;	/* for which `rule` is valid */
 
-	/* the modules that may limit the user */
+	/* the modules that may add a policy */
 	uint32_t	next_hook;
-	Buf			limits;
+	Buf			policy;
 	int64_t		recheck_s;
 } TokenWork;
 
 static void end_revoked(const StoreVersion *v);
 static void take_tokens(void);
-static void judge(const AuthRequester *requester, const Credentials *credentials, bool may_lag);
+static void check_credentials(const AuthRequester *requester, const Credentials *credentials, bool may_lag);
 static void list_tokens(const AuthRequester *requester, const AuthRequest *authreq);
-static void put_tokens(const StoreVersion *v, uint64_t place, Buf *list);
+static void put_tokens(const StoreVersion *v, uint64_t after_index, Buf *list);
 static void check_connection(const AuthRequester *requester, Bytes user, AuthReply *reply);
-static void answer_hashes(const AuthRequester *requester, Bytes list);
+static void send_hashes(const AuthRequester *requester, Bytes list);
 static bool check_token(Bytes token, const StoreVersion *v, AuthReply *reply);
 static bool verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims);
 static void conclude(const AuthRequester *requester, const Credentials *credentials, AuthReply *reply);
 static TokenWork *begin_work(const AuthRequester *requester, const Credentials *credentials);
-static void ask_next_issuer(TokenWork *work);
-static void on_issuer(void *arg, const ModuleReport *grant);
-static void accept_grant(TokenWork *work, const ModuleReport *grant);
-static void ask_next_limit(TokenWork *work);
-static void on_limit(void *arg, const ModuleReport *policy);
+static void call_next_issuer(TokenWork *work);
+static void on_issuer(void *arg, const ModuleReport *response);
+static void accept_module_user(TokenWork *work, const ModuleReport *response);
+static void call_next_policy(TokenWork *work);
+static void on_policy(void *arg, const ModuleReport *response);
 static bool are_all_kept(Bytes roles);
 static void put_roles(const Identity *identity, Buf *roles);
 static void finish(TokenWork *work);
-static void answer_token(const AuthRequester *requester, const AuthReply *reply);
+static void send_token_reply(const AuthRequester *requester, const AuthReply *reply);
 static void log_refusal(const HbaOrigin *origin, const char *reason);
 
 void
@@ -120,7 +123,10 @@ validate_preload(Bytes token)
 	store_unpin();
 }
 
-/* End what runs with revoked tokens.  Each revocation has a new auth revision. */
+/*
+ * Revoke the session authorizations of revoked simple tokens.  Each revocation
+ * has a new auth revision.
+ */
 static void
 end_revoked(const StoreVersion *v)
 {
@@ -131,15 +137,17 @@ end_revoked(const StoreVersion *v)
 	auth_revision = v->auth_revision;
 	for (int slot = 0; slot < (int) control_sizes()->nslots; slot++)
 	{
-		for (uint32_t place = 0; place < sessionauth_count(slot); place++)
+		for (uint32_t token_slot = 0; token_slot < sessionauth_count(slot); token_slot++)
 		{
-			if (!simpletoken_is_revoked(v, sessionauth_login(slot, place)))
+			if (!simpletoken_is_revoked(v, sessionauth_login(slot, token_slot)))
 				continue;
-			revalidate_forget(slot, place);
-			sessionauth_revoke_token(slot, place);
+			revalidate_forget(slot, token_slot);
+			sessionauth_revoke_token(slot, token_slot);
 			wakeup_send(slot);
-			/* last, so that a restarted authenticator repeats the steps above */
-			sessionauth_set_login(slot, place, 0);
+			/*
+			 * last, so that a restarted authenticator repeats the steps above
+			 */
+			sessionauth_set_login(slot, token_slot, 0);
 		}
 	}
 }
@@ -157,20 +165,20 @@ take_tokens(void)
 			.generation = request.generation,
 			.id = request.id,
 		};
-		AuthRequest		authreq = {.place = 0};
+		AuthRequest		authreq = {.token_slot = 0};
 		Credentials credentials;
 
 		if (!authmsg_decode_request(request.text, &authreq))
-			authreq = (AuthRequest) {.place = 0};
-		requester.place = authreq.place;
+			authreq = (AuthRequest) {.token_slot = 0};
+		requester.token_slot = authreq.token_slot;
 		credentials = credentials_make(authreq.kind != AUTHREQ_CONNECTION_USER,
 									   authreq.secret);
 		if (authreq.kind == AUTHREQ_STORED_HASHES)
-			answer_hashes(&requester, authreq.secret);
+			send_hashes(&requester, authreq.secret);
 		else if (authreq.kind == AUTHREQ_TOKEN || authreq.kind == AUTHREQ_CONNECTION_USER)
-			judge(&requester, &credentials, false);
+			check_credentials(&requester, &credentials, false);
 		else if (authreq.kind == AUTHREQ_TOKEN_IF_KNOWN)
-			judge(&requester, &credentials, true);
+			check_credentials(&requester, &credentials, true);
 		else if (authreq.kind == AUTHREQ_LIST_TOKENS)
 			list_tokens(&requester, &authreq);
 		else if (authreq.kind == AUTHREQ_USAGE)
@@ -181,11 +189,12 @@ take_tokens(void)
 }
 
 /*
- * A token from this member's future gets no verdict while the member cannot
- * catch up.  It may be valid, so no module must see it either.
+ * A token that is newer than this member's state is neither accepted nor
+ * refused while the member cannot catch up.  The token may be valid, so no
+ * module must see it either.
  */
 static void
-judge(const AuthRequester *requester, const Credentials *credentials, bool may_lag)
+check_credentials(const AuthRequester *requester, const Credentials *credentials, bool may_lag)
 {
 	const StoreVersion *v = store_pin();
 	bool		has_leader = atomic_load(&raftstatus_get()->leader_id) != 0;
@@ -207,7 +216,7 @@ static void
 list_tokens(const AuthRequester *requester, const AuthRequest *authreq)
 {
 	AccessOp	need = {.need = NEED_ADMIN};
-	uint64_t	place = 0;
+	uint64_t	after_index = 0;
 	Buf			list;
 
 	if (!sessionauth_permits(requester->slot, requester->generation, &(AccessList) {.ops = &need,.n = 1}))
@@ -215,8 +224,8 @@ list_tokens(const AuthRequester *requester, const AuthRequest *authreq)
 		authreply_send_error(requester, ERR_PERMISSION_DENIED);
 		return;
 	}
-	if (authreq->user.len == sizeof(place))
-		memcpy(&place, authreq->user.data, sizeof(place));
+	if (authreq->user.len == sizeof(after_index))
+		memcpy(&after_index, authreq->user.data, sizeof(after_index));
 	if (authreq->secret.len == TOKEN_HASH_BYTES)
 	{
 		authreply_send_error(requester, simpletoken_find_hash(store_pin(), authreq->secret.data) != NULL ?
@@ -225,42 +234,45 @@ list_tokens(const AuthRequester *requester, const AuthRequest *authreq)
 		return;
 	}
 	buf_init(&list, NULL);
-	put_tokens(store_pin(), place, &list);
+	put_tokens(store_pin(), after_index, &list);
 	store_unpin();
 	authreply_send(requester, &(AuthReply) {.text = buf_bytes(&list)});
 	buf_free(&list);
 }
 
-/* One part of the list: the valid tokens whose login index is above `place`. */
+/*
+ * One part of the list: the valid tokens whose login index is above
+ * after_index.
+ */
 static void
-put_tokens(const StoreVersion *v, uint64_t place, Buf *list)
+put_tokens(const StoreVersion *v, uint64_t after_index, Buf *list)
 {
-	const SimpleToken *login = NULL;
+	const SimpleToken *simple = NULL;
 
 	buf_put_u64(list, 0);
-	while (list->len < MAX_LIST_BYTES && (login = simpletoken_after(v, place)) != NULL)
+	while (list->len < MAX_LIST_BYTES && (simple = simpletoken_after(v, after_index)) != NULL)
 	{
 		ListedToken token = {
-			.user = login->owner.user,
-			.is_granted = login->owner.kind == IDENTITY_GRANT,
-			.login_index = login->index,
-			.left_ms = token_ttl_left_ms(v, login),
+			.user = simple->owner.user,
+			.is_from_module = simple->owner.kind == IDENTITY_GRANT,
+			.login_index = simple->index,
+			.left_ms = token_ttl_left_ms(v, simple),
 		};
 
-		place = login->index;
-		memcpy(token.hash, login->hash, TOKEN_HASH_BYTES);
+		after_index = simple->index;
+		memcpy(token.hash, simple->hash, TOKEN_HASH_BYTES);
 		if (token.left_ms > 0)
 			tokenlist_put(&token, list);
 	}
-	if (login != NULL)
-		memcpy(list->data, &place, sizeof(place));
+	if (simple != NULL)
+		memcpy(list->data, &after_index, sizeof(after_index));
 }
 
-/* Is this the user whom the connection has proved? */
+/* Is the connection authenticated as this user? */
 static void
 check_connection(const AuthRequester *requester, Bytes user, AuthReply *reply)
 {
-	static SessionAuthCopy copy;		/* the verdict borrows from it */
+	static SessionAuthCopy copy;		/* the reply borrows from it */
 	Identity	identity;
 
 	*reply = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
@@ -270,8 +282,9 @@ check_connection(const AuthRequester *requester, Bytes user, AuthReply *reply)
 }
 
 /*
- * The server's own tokens have been looked at.  Ask the modules about a token that is none of
- * them, and rules and modules about the user of one that is.
+ * Continue after the lookup among the server's own tokens.  An unknown token
+ * goes to the modules of the HBA rules.  The user of a known token must pass
+ * the HBA rules, and gets a policy from modules.
  */
 static void
 conclude(const AuthRequester *requester, const Credentials *credentials, AuthReply *reply)
@@ -282,31 +295,31 @@ conclude(const AuthRequester *requester, const Credentials *credentials, AuthRep
 	if (reply->error == ERR_INVALID_AUTH_TOKEN && credentials->has_token &&
 		hba_uses_method(HBA_MODULE))
 	{
-		ask_next_issuer(begin_work(requester, credentials));
+		call_next_issuer(begin_work(requester, credentials));
 		return;
 	}
 	if (reply->error == ERR_NONE && reply->identity.kind != IDENTITY_CN)
 	{
 		if (!hba_permits_token(store_pin(), &origin, &reply->identity))
 		{
-			log_refusal(&origin, "no host rule permits its user there");
+			log_refusal(&origin, "no HBA rule permits its user there");
 			*reply = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
 		}
 		store_unpin();
 	}
 	if (reply->error != ERR_NONE || !control_hooks_have(MODULE_LIMIT))
 	{
-		answer_token(requester, reply);
+		send_token_reply(requester, reply);
 		return;
 	}
 	work = begin_work(requester, credentials);
 	work->reply = *reply;
 	work->reply.identity = identity_copy(work->mcx, &reply->identity);
-	ask_next_limit(work);
+	call_next_policy(work);
 }
 
 static void
-answer_hashes(const AuthRequester *requester, Bytes list)
+send_hashes(const AuthRequester *requester, Bytes list)
 {
 	AccessOp	need = {
 		.need = NEED_ROLE_OR_ADMIN,
@@ -337,10 +350,10 @@ check_token(Bytes token, const StoreVersion *v, AuthReply *reply)
 
 	if (reply->error == ERR_NONE && reply->identity.login_index != 0)
 	{
-		const SimpleToken *login = simpletoken_find(v, reply->identity.login_index);
+		const SimpleToken *simple = simpletoken_find(v, reply->identity.login_index);
 
-		token_ttl_note_use(v, login);
-		reply->good_ms = token_ttl_left_ms(v, login);
+		token_ttl_note_use(v, simple);
+		reply->good_ms = token_ttl_left_ms(v, simple);
 	}
 	return is_up_to_date;
 }
@@ -376,36 +389,36 @@ begin_work(const AuthRequester *requester, const Credentials *credentials)
 	work->mcx = mcx_create(NULL, "token");
 	work->credentials = credentials_make(credentials->has_token,
 										 mcx_bytes_dup(work->mcx, credentials_text(credentials)));
-	buf_init(&work->limits, work->mcx);
+	buf_init(&work->policy, work->mcx);
 	return work;
 }
 
 void
-validate_recheck(Revalidation *grant)
+validate_recheck(Revalidation *revalidation)
 {
-	const Credentials credentials = credentials_make(true, grant->token);
-	TokenWork  *work = begin_work(&grant->requester, &credentials);
+	const Credentials credentials = credentials_make(true, revalidation->token);
+	TokenWork  *work = begin_work(&revalidation->requester, &credentials);
 	char		address[ADDRESS_TEXT_BYTES];
 
-	work->recheck = grant;
-	work->issuer = grant->use;
-	if (grant->use == NULL)
+	work->recheck = revalidation;
+	work->issuer = revalidation->use;
+	if (revalidation->use == NULL)
 	{
-		work->reply.identity = identity_copy(work->mcx, &grant->identity);
-		work->reply.identity.limits = BYTES_EMPTY;
-		ask_next_limit(work);
+		work->reply.identity = identity_copy(work->mcx, &revalidation->identity);
+		work->reply.identity.policy = BYTES_EMPTY;
+		call_next_policy(work);
 		return;
 	}
-	module_ask(grant->use, &(ModuleRequest) {
+	module_send(revalidation->use, &(ModuleRequest) {
 		.call = MODULE_AUTHENTICATE,
-		.token = grant->token,
+		.token = revalidation->token,
 		.address = moduleuser_address_text(&work->origin, address),
 	}, on_issuer, work);
 }
 
-/* Ask the module of the next rule that has one. */
+/* Call the module of the next rule that has one. */
 static void
-ask_next_issuer(TokenWork *work)
+call_next_issuer(TokenWork *work)
 {
 	const LoginQueueEntry client = {
 		.origin = &work->origin,
@@ -414,10 +427,10 @@ ask_next_issuer(TokenWork *work)
 	};
 	char		address[ADDRESS_TEXT_BYTES];
 
-	/* if the rules have changed while a module was asked, begin anew */
-	if (work->authconfig_hba_serial != authconfig_hba_serial())
+	/* if the rules have changed during a module's call, start again */
+	if (work->rule_serial != authconfig_hba_serial())
 		work->rule = NULL;
-	work->authconfig_hba_serial = authconfig_hba_serial();
+	work->rule_serial = authconfig_hba_serial();
 	do
 		work->rule = hba_current() == NULL ? NULL :
 			hba_next(hba_current(), &work->origin, work->rule);
@@ -430,7 +443,7 @@ ask_next_issuer(TokenWork *work)
 		return;
 	}
 	work->issuer = module_use(work->rule->module, work->rule->settings);
-	module_ask_for(&client, work->issuer, &(ModuleRequest) {
+	module_send_for(&client, work->issuer, &(ModuleRequest) {
 		.call = MODULE_AUTHENTICATE,
 		.token = work->credentials.token,
 		.address = moduleuser_address_text(&work->origin, address),
@@ -438,39 +451,42 @@ ask_next_issuer(TokenWork *work)
 }
 
 static void
-on_issuer(void *arg, const ModuleReport *grant)
+on_issuer(void *arg, const ModuleReport *response)
 {
 	TokenWork  *work = arg;
 
-	if (grant->result == CLAV_NOT_MINE && work->recheck == NULL)
+	if (response->result == CLAV_NOT_MINE && work->recheck == NULL)
 	{
-		ask_next_issuer(work);
+		call_next_issuer(work);
 		return;
 	}
-	if (grant->result == CLAV_OK)
-		accept_grant(work, grant);
+	if (response->result == CLAV_OK)
+		accept_module_user(work, response);
 	else
-		work->reply.error = grant->result == CLAV_UNAVAILABLE ? ERR_NOT_CHECKED :
+		work->reply.error = response->result == CLAV_UNAVAILABLE ? ERR_NOT_CHECKED :
 			ERR_INVALID_AUTH_TOKEN;
 	if (work->reply.error == ERR_NONE)
-		ask_next_limit(work);
+		call_next_policy(work);
 	else
 		finish(work);
 }
 
 static void
-accept_grant(TokenWork *work, const ModuleReport *grant)
+accept_module_user(TokenWork *work, const ModuleReport *response)
 {
 	const StoreVersion *v = store_pin();
 	Identity	identity;
-	ErrCode		error = moduleuser_identity(grant, v, &identity);
+	ErrCode		error = moduleuser_identity(response, v, &identity);
 
-	/* the rule may have gone while the module worked, or another one decides about this user */
+	/*
+	 * the rule may have gone while the module worked, or another one decides
+	 * about this user
+	 */
 	if (error == ERR_NONE && work->recheck == NULL &&
-		(work->authconfig_hba_serial != authconfig_hba_serial() ||
+		(work->rule_serial != authconfig_hba_serial() ||
 		 !hba_permits_module_user(v, &work->origin, &identity, NULL, work->rule)))
 	{
-		log_refusal(&work->origin, "the host rule of its module does not decide about its user");
+		log_refusal(&work->origin, "the HBA rule of its module does not decide about its user");
 		error = ERR_AUTH_FAILED;
 	}
 	store_unpin();
@@ -479,14 +495,14 @@ accept_grant(TokenWork *work, const ModuleReport *grant)
 		.identity = identity_copy(work->mcx, &identity),
 		.good_ms = TOKEN_RECHECK_MS,
 		.is_revocable = true,
-		.expires_s = grant->expires_s,
+		.expires_s = response->expires_s,
 	};
-	work->recheck_s = grant->recheck_s;
+	work->recheck_s = response->recheck_s;
 }
 
-/* Ask the next module that may limit the user. */
+/* Call the next module that may add to the user's policy. */
 static void
-ask_next_limit(TokenWork *work)
+call_next_policy(TokenWork *work)
 {
 	Identity   *identity = &work->reply.identity;
 	char		address[ADDRESS_TEXT_BYTES];
@@ -497,24 +513,24 @@ ask_next_limit(TokenWork *work)
 		Buf			roles;
 
 		work->next_hook++;
-		if (!module_have(use, MODULE_LIMIT))
+		if (!module_has_function(use, MODULE_LIMIT))
 			continue;
 		buf_init(&roles, work->mcx);
 		put_roles(identity, &roles);
-		module_ask(use, &(ModuleRequest) {
+		module_send(use, &(ModuleRequest) {
 			.call = MODULE_LIMIT,
 			.user = identity->user,
 			.roles = buf_bytes(&roles),
 			.address = moduleuser_address_text(&work->origin, address),
-		}, on_limit, work);
+		}, on_policy, work);
 		return;
 	}
 	if (!guc_rbac)
-		policy_begin(&work->limits, POLICY_REPLACE_ROLES);
-	identity->limits = buf_bytes(&work->limits);
-	if (identity->roles.len + identity->limits.len > SESSIONAUTH_MAX_PRIVILEGE_BYTES)
+		policy_begin(&work->policy, POLICY_REPLACE_ROLES);
+	identity->policy = buf_bytes(&work->policy);
+	if (identity->roles.len + identity->policy.len > SESSIONAUTH_MAX_PRIVILEGE_BYTES)
 	{
-		elog_error("the modules limit a user by more than %d bytes of ranges and roles",
+		elog_error("the modules give a user more than %d bytes of ranges and roles",
 				   SESSIONAUTH_MAX_PRIVILEGE_BYTES);
 		work->reply.error = ERR_PERMISSION_DENIED;
 	}
@@ -522,36 +538,37 @@ ask_next_limit(TokenWork *work)
 }
 
 static void
-on_limit(void *arg, const ModuleReport *policy)
+on_policy(void *arg, const ModuleReport *response)
 {
 	TokenWork  *work = arg;
 
-	if (policy->result != CLAV_OK)
+	if (response->result != CLAV_OK)
 	{
-		if (policy->result == CLAV_REFUSED)
+		if (response->result == CLAV_REFUSED)
 			log_refusal(&work->origin, "a module denies its user all access");
-		work->reply.error = policy->result == CLAV_REFUSED ? ERR_PERMISSION_DENIED :
+		work->reply.error = response->result == CLAV_REFUSED ? ERR_PERMISSION_DENIED :
 			ERR_NOT_CHECKED;
 		finish(work);
 		return;
 	}
-	if (work->reply.identity.kind == IDENTITY_GRANT && !are_all_kept(policy->roles))
+	if (work->reply.identity.kind == IDENTITY_GRANT && !are_all_kept(response->roles))
 	{
 		work->reply.error = ERR_PERMISSION_DENIED;
 		finish(work);
 		return;
 	}
-	policy_join(&work->limits, policy->limits);
-	if (policy->recheck_s != 0 &&
-		(work->recheck_s == 0 || policy->recheck_s < work->recheck_s))
-		work->recheck_s = policy->recheck_s;
+	policy_join(&work->policy, response->policy);
+	if (response->recheck_s != 0 &&
+		(work->recheck_s == 0 || response->recheck_s < work->recheck_s))
+		work->recheck_s = response->recheck_s;
 	work->reply.is_revocable = true;
-	ask_next_limit(work);
+	call_next_policy(work);
 }
 
 /*
- * A module has found that the user lacks these roles.  Returns false after a log line
- * if the user may have one of them after all, as a group that was left out.
+ * A module has found that the user lacks these roles.  Returns false after a
+ * log line if the user may have one of them after all, as a group that was left
+ * out.
  */
 static bool
 are_all_kept(Bytes roles)
@@ -571,7 +588,7 @@ are_all_kept(Bytes roles)
 	return is_kept;
 }
 
-/* Of the grant, or of the stored user. */
+/* Append the roles of a module identity, or of the stored user. */
 static void
 put_roles(const Identity *identity, Buf *roles)
 {
@@ -594,7 +611,7 @@ put_roles(const Identity *identity, Buf *roles)
 	store_unpin();
 }
 
-/* All modules have answered, or one has refused. */
+/* All modules have responded, or one has refused. */
 static void
 finish(TokenWork *work)
 {
@@ -602,15 +619,18 @@ finish(TokenWork *work)
 		revalidate_rechecked(work->recheck, &work->reply, work->recheck_s);
 
 	/*
-	 * After a reload, the module that has accepted the token may have gone, and those that limit the user are
-	 * others.
+	 * After a reload, the module that has accepted the token may be gone, and
+	 * other modules may give the policy.
 	 */
 	else if (work->begun_serial != authconfig_hba_serial())
-		judge(&work->requester, &work->credentials, false);
+		check_credentials(&work->requester, &work->credentials, false);
 	else
 	{
-		answer_token(&work->requester, &work->reply);
-		/* after answer_token(), which forgets the token that was at this place */
+		send_token_reply(&work->requester, &work->reply);
+		/*
+		 * after send_token_reply(), which forgets the earlier token in this
+		 * token slot
+		 */
 		if (work->reply.error == ERR_NONE)
 			revalidate_keep(&(Revalidation) {
 				.requester = work->requester,
@@ -628,38 +648,44 @@ finish(TokenWork *work)
 	free(work);
 }
 
-/* ---- the answer ---- */
+/* ---- the reply ---- */
 
-/* The proof stands before the backend can use it. */
+/* The session authorization is written before the backend gets the reply. */
 static void
-answer_token(const AuthRequester *requester, const AuthReply *reply)
+send_token_reply(const AuthRequester *requester, const AuthReply *reply)
 {
-	AuthReply		limited = *reply;
+	AuthReply		capped = *reply;
 
 	if (reply->expires_s != 0)
 	{
 		int64_t		left_ms = reply->expires_s * 1000 - clock_realtime_ms();
 
 		if (left_ms <= 0)
-			limited = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
-		else if (left_ms < limited.good_ms)
-			limited.good_ms = left_ms;
+			capped = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
+		else if (left_ms < capped.good_ms)
+			capped.good_ms = left_ms;
 	}
-	/* if a renewal could not be checked, the backend goes on with the earlier grant */
-	if (limited.error != ERR_NOT_CHECKED)
-		revalidate_forget(requester->slot, requester->place);
-	if (limited.error == ERR_NONE)
+	/*
+	 * if a renewal could not be checked, the backend goes on with the earlier
+	 * identity
+	 */
+	if (capped.error != ERR_NOT_CHECKED)
+		revalidate_forget(requester->slot, requester->token_slot);
+	if (capped.error == ERR_NONE)
 	{
-		sessionauth_set_login(requester->slot, requester->place, reply->identity.login_index);
-		sessionauth_set_token(requester->slot, requester->generation, requester->place,
-						&limited.identity);
+		sessionauth_set_login(requester->slot, requester->token_slot, reply->identity.login_index);
+		sessionauth_set_token(requester->slot, requester->generation, requester->token_slot,
+						&capped.identity);
 	}
-	authreply_send(requester, &limited);
-	/* the grant of a login has an end, too; for this one, no module can be asked again */
-	if (limited.error == ERR_NONE && reply->expires_s != 0)
+	authreply_send(requester, &capped);
+	/*
+	 * a token from a module's login expires too, but no module can revalidate
+	 * it
+	 */
+	if (capped.error == ERR_NONE && reply->expires_s != 0)
 		revalidate_keep(&(Revalidation) {
 			.requester = *requester,
-			.identity = limited.identity,
+			.identity = capped.identity,
 			.expires_s = reply->expires_s,
 		});
 }

@@ -1,6 +1,6 @@
 /*
  * hba.c
- *	  Host rules: reads claviger_hba.conf, and finds the rule for a connection
+ *	  HBA rules: reads claviger_hba.conf, and finds the rule for a connection
  *	  and user.
  *
  *	# TYPE     USER          ADDRESS        METHOD     OPTIONS
@@ -60,7 +60,8 @@ typedef struct Rule
 	ConnectionType type;
 	UserItem   *users;
 	uint32_t	nusers;
-	bool		is_local;		/* the type local, or the address local of the type console */
+	bool		is_local;		/* the type local, or the address local of the
+								 * type console */
 	bool		is_any_address;
 	uint8_t		address[16];
 	unsigned	prefix_bits;	/* of 128 */
@@ -133,7 +134,7 @@ hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error, size_t error_si
 	return error[0] == '\0' ? hba : NULL;
 }
 
-/* Each module is read like the method and options of a host rule. */
+/* Each module is read like the method and options of an HBA rule. */
 bool
 hba_parse_modules(const char *text, MemContext *mcx, HbaModule **list, uint32_t *n,
 				  char *error, size_t error_size)
@@ -437,7 +438,7 @@ read_address(HbaReader *reader, const HbaLine *line, uint32_t *at, Rule *rule)
 		(*at)++;
 	rule->prefix_bits = bits + (is_ipv4 ? 96 : 0);
 	if (!fits_address(rule, rule->address))
-		return tokenize_complain(reader, line, word->column, "the network is not sound");
+		return tokenize_complain(reader, line, word->column, "the network is invalid");
 	for (unsigned bit = rule->prefix_bits; bit < 128; bit++)
 	{
 		if ((rule->address[bit / 8] & (0x80 >> bit % 8)) != 0)

@@ -1,6 +1,6 @@
 /*
  * hba_check.c
- *	  The host rules in force, and what they permit.
+ *	  The HBA rules in force, and what they permit.
  *
  *	text  has_rules u8, rules, maps, modules        with their lengths
  */
@@ -15,11 +15,11 @@
 #include "storage/ipc/control.h"
 
 /* for the has_role function of HbaUser */
-typedef struct Person
+typedef struct RoleLookup
 {
 	const StoreVersion *v;
-	const Identity *who;
-} Person;
+	const Identity *identity;
+} RoleLookup;
 
 /* of this process; inherited by its children */
 static const Hba *current;
@@ -30,8 +30,8 @@ static uint32_t nhooks;
 static MemContext *current_mcx; /* of all of them */
 static uint64_t generation = UINT64_MAX;	/* see hba_set_generation() */
 
-static bool person_has_role(const HbaUser *user, Bytes role);
-static bool proves(const StoreVersion *v, const HbaOrigin *origin,
+static bool identity_has_role(const HbaUser *user, Bytes role);
+static bool rule_decides(const StoreVersion *v, const HbaOrigin *origin,
 				   const HbaRule *rule, Bytes name);
 static bool find_mapped_user(const StoreVersion *v, const HbaOrigin *origin,
 							 const HbaRule *rule, Bytes names, Buf *user);
@@ -51,7 +51,7 @@ hba_encode_files(bool has_rules, Bytes rules, Bytes maps, Bytes modules, Buf *ou
 bool
 hba_install(Bytes text, char *error, size_t error_size)
 {
-	MemContext *mcx = mcx_create(NULL, "host rules");
+	MemContext *mcx = mcx_create(NULL, "HBA rules");
 	Cursor		cur = cursor_make(text);
 	uint8_t		has_rules;
 	Bytes		rules;
@@ -64,7 +64,7 @@ hba_install(Bytes text, char *error, size_t error_size)
 
 	if (!cursor_get_u8(&cur, &has_rules) || !cursor_get_bytes(&cur, &rules) ||
 		!cursor_get_bytes(&cur, &maps) || !cursor_get_bytes(&cur, &modules))
-		snprintf(error, error_size, "the host rules cannot be read");
+		snprintf(error, error_size, "the HBA rules cannot be read");
 	else if ((fresh_text = mcx_strndup(mcx, modules.data, modules.len)) != NULL &&
 			 hba_parse_modules(fresh_text, mcx, &fresh_hooks, &n, error, error_size) &&
 			 (has_rules == 0 ||
@@ -114,49 +114,51 @@ hba_hook_module(uint32_t i)
 }
 
 const HbaRule *
-hba_find_for_identity(const StoreVersion *v, const HbaOrigin *origin, const Identity *who,
+hba_find_for_identity(const StoreVersion *v, const HbaOrigin *origin, const Identity *identity,
 		   const HbaRule *after)
 {
-	const Person person = {v, who};
-	const HbaUser user = {who->user, person_has_role, &person};
+	const RoleLookup lookup = {v, identity};
+	const HbaUser user = {identity->user, identity_has_role, &lookup};
 
 	Assert(current != NULL);
 	return hba_find(current, origin, &user, after);
 }
 
 bool
-hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin, const Identity *who,
+hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin, const Identity *identity,
 				   const Identity *shown, const HbaRule *rule)
 {
-	const HbaRule *first = hba_find_for_identity(v, origin, who, NULL);
+	const HbaRule *first = hba_find_for_identity(v, origin, identity, NULL);
 
 	while (first != NULL && first != rule && first->method == HBA_MODULE)
 	{
-		const HbaRule *asked = shown == NULL ? first : hba_find_for_identity(v, origin, shown, NULL);
+		const HbaRule *called = shown == NULL ? first : hba_find_for_identity(v, origin, shown, NULL);
 
-		while (asked != NULL && asked != first)
-			asked = hba_find_for_identity(v, origin, shown, asked);
-		if (asked == NULL)
+		while (called != NULL && called != first)
+			called = hba_find_for_identity(v, origin, shown, called);
+		if (called == NULL)
 			return false;
-		first = hba_find_for_identity(v, origin, who, first);
+		first = hba_find_for_identity(v, origin, identity, first);
 	}
 	return first == rule;
 }
 
 bool
 hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
-				   const Identity *who)
+				   const Identity *identity)
 {
 	const HbaRule *rule;
 
 	if (current == NULL)
 		return true;
-	rule = hba_find_for_identity(v, origin, who, NULL);
+	rule = hba_find_for_identity(v, origin, identity, NULL);
 	if (rule == NULL)
 		return false;
-	/* these are for users who are stored, not for those whom a module has named */
+	/*
+	 * these are for users who are stored, not for those whom a module has named
+	 */
 	if (rule->method == HBA_PASSWORD || rule->method == HBA_TRUST)
-		return who->kind != IDENTITY_GRANT;
+		return identity->kind != IDENTITY_GRANT;
 	return rule->method == HBA_TOKEN || rule->method == HBA_MODULE;
 }
 
@@ -176,7 +178,7 @@ hba_connection_user(const StoreVersion *v, const HbaOrigin *origin, Bytes names,
 		if ((rule->method == HBA_CERT || rule->method == HBA_PEER) &&
 			find_mapped_user(v, origin, rule, names, user))
 			return;
-		if (rule->method == HBA_TRUST && only.len > 0 && proves(v, origin, rule, only))
+		if (rule->method == HBA_TRUST && only.len > 0 && rule_decides(v, origin, rule, only))
 		{
 			buf_append(user, only.data, only.len);
 			return;
@@ -197,24 +199,23 @@ hba_uses_roles(void)
 }
 
 /*
- * A module's grant brings its own roles; all other users have their stored
- * ones.
+ * A module identity has its own roles; all other users have their stored ones.
  */
 static bool
-person_has_role(const HbaUser *user, Bytes role)
+identity_has_role(const HbaUser *user, Bytes role)
 {
-	const Person *person = user->arg;
+	const RoleLookup *lookup = user->arg;
 	const UserEntry *stored;
 
-	if (person->who->kind == IDENTITY_GRANT)
-		return role_names_contain(role_names_begin(person->who->roles), role);
-	stored = auth_user(person->v, user->name);
+	if (lookup->identity->kind == IDENTITY_GRANT)
+		return role_names_contain(role_names_begin(lookup->identity->roles), role);
+	stored = auth_user(lookup->v, user->name);
 	return stored != NULL && role_names_contain(user_roles(stored), role);
 }
 
 /* Is this rule the one that decides about the user? */
 static bool
-proves(const StoreVersion *v, const HbaOrigin *origin, const HbaRule *rule,
+rule_decides(const StoreVersion *v, const HbaOrigin *origin, const HbaRule *rule,
 	   Bytes name)
 {
 	return hba_find_for_identity(v, origin, &(Identity) {.kind = IDENTITY_CN,.user = name}, NULL) == rule;
@@ -249,7 +250,7 @@ find_mapped_user(const StoreVersion *v, const HbaOrigin *origin, const HbaRule *
 		cur = cursor_make(buf_bytes(&mapped));
 		while (!is_decided && cursor_get_bytes(&cur, &name))
 		{
-			is_decided = name.len > 0 && proves(v, origin, rule, name);
+			is_decided = name.len > 0 && rule_decides(v, origin, rule, name);
 			if (is_decided)
 				buf_append(user, name.data, name.len);
 		}

@@ -1,6 +1,7 @@
 /*
  * ident.c
- *	  Identity maps: which user a certificate or a user of the operating system is.
+ *	  Identity maps: which user a certificate or a user of the operating system
+ *	  is.
  *
  *	# MAP     SYSTEM-NAME                          USER
  *	people    alice.smith                          alice
@@ -9,7 +10,7 @@
  *
  * A system name without a kind is a CN, or a user of the operating system.  The
  * kinds DNS, URI and email are names in the certificate's subjectAltName.  The
- * kind is kept apart from the name, so that nobody gets the name of another
+ * kind is kept apart from the name, so that no client gets the name of another
  * kind by putting "URI:" into a CN.
  */
 #include "server.h"

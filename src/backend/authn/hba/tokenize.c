@@ -1,6 +1,7 @@
 /*
  * tokenize.c
- *	  Cuts claviger_hba.conf and claviger_ident.conf into lines, fields and words.
+ *	  Cuts claviger_hba.conf and claviger_ident.conf into lines, fields and
+ *	  words.
  */
 #include "server.h"
 

@@ -1,6 +1,7 @@
 /*
  * tokenize.h
- *	  Cuts claviger_hba.conf and claviger_ident.conf into lines, fields and words.
+ *	  Cuts claviger_hba.conf and claviger_ident.conf into lines, fields and
+ *	  words.
  *
  * For hba.c and ident.c.  The form is that of PostgreSQL's files: fields are
  * separated by blanks, the words of a field by commas, a # begins a comment,
@@ -30,13 +31,14 @@ typedef struct HbaField
 
 typedef struct HbaLine
 {
-	int			number;			/* from 1; of its first line, if it is continued */
+	int			number;			/* from 1; of its first line, if it is
+								 * continued */
 	Bytes		text;
 	HbaField   *fields;
 	uint32_t	n;				/* at least 1 */
 } HbaLine;
 
-/* The place in a file, and where an error goes. */
+/* The position in a file, and where an error goes. */
 typedef struct HbaReader
 {
 	const char *name;			/* of the file, for messages */

@@ -28,8 +28,8 @@ typedef struct JwtOptions
 } JwtOptions;
 
 /*
- * Read the options; cuts the setting into pieces.  On failure returns false with
- * the reason in text; otherwise text holds a warning or is empty.
+ * Read the options; cuts the setting into pieces.  On failure returns false
+ * with the reason in text; otherwise text holds a warning or is empty.
  */
 extern bool token_jwt_parse_options(char *setting, JwtOptions *options, char *text,
 							size_t text_size);
@@ -51,7 +51,8 @@ typedef struct JwtKeys
 
 /*
  * Read the files that the options name, and check that each key fits the alg.
- * On failure returns false with option, file and reason in error, and keys empty.
+ * On failure returns false with option, file and reason in error, and keys
+ * empty.
  */
 extern bool token_jwt_load_keys(const JwtOptions *options, JwtKeys *keys, char *error,
 						size_t error_size);

@@ -5,10 +5,10 @@
  * A faulty key is reported when it is loaded, not when the first user logs in.
  * For that the private key makes one signature, and its public key verifies it.
  *
- * The file of pub-key may hold several public keys, so that good tokens stay valid
- * while keys are exchanged (doc/design/jwt.md).  A certificate must come first,
- * and is then the only key: the certificates after it are its chain, and a
- * certificate authority must not be able to sign tokens.
+ * The file of pub-key may hold several public keys, so that good tokens stay
+ * valid while keys are exchanged (doc/design/jwt.md).  A certificate must come
+ * first, and is then the only key: the certificates after it are its chain, and
+ * a certificate authority must not be able to sign tokens.
  */
 #include "server.h"
 
@@ -257,8 +257,8 @@ pair_keys(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey)
 }
 
 /*
- * Takes a reference to pkey.  Its name is the start of the SHA-256 of the public
- * key in DER, so all members derive the same name.
+ * Takes a reference to pkey.  Its name is the start of the SHA-256 of the
+ * public key in DER, so all members derive the same name.
  */
 static bool
 add_key(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey)
@@ -365,8 +365,8 @@ free_file(KeyFile *file)
 
 /*
  * Read the next key or certificate; skips other blocks, such as EC PARAMETERS.
- * Returns false at the end of the file.  The caller frees *pkey, which is NULL if
- * the block is damaged, encrypted or of an unknown kind.
+ * Returns false at the end of the file.  The caller frees *pkey, which is NULL
+ * if the block is damaged, encrypted or of an unknown kind.
  */
 static bool
 next_key(BIO *bio, PemPart *part, EVP_PKEY **pkey)
@@ -388,7 +388,9 @@ next_key(BIO *bio, PemPart *part, EVP_PKEY **pkey)
 		}
 		if (form != NULL)
 		{
-			/* PKCS#1 and SEC1 keys say in their header that they are encrypted */
+			/*
+			 * PKCS#1 and SEC1 keys say in their header that they are encrypted
+			 */
 			*part = strstr(header, "ENCRYPTED") ? PEM_ENCRYPTED : form->part;
 			if (*part != PEM_ENCRYPTED)
 				*pkey = form->read(data, len);

@@ -1,10 +1,11 @@
 /*
  * option.c
- *	  The options of auth_token = "jwt,pub-key=F,priv-key=F,sign-method=M,ttl=5m".
+ *	  The options of auth_token =
+ *	  "jwt,pub-key=F,priv-key=F,sign-method=M,ttl=5m".
  *
- * As in etcd, an empty value counts as a missing option, and an unknown option is
- * a warning.  Unlike etcd we refuse a ttl below one second, because its tokens
- * would expire before the client could use them.
+ * As in etcd, an empty value counts as a missing option, and an unknown option
+ * is a warning.  Unlike etcd we refuse a ttl below one second, because its
+ * tokens would expire before the client could use them.
  */
 #include "server.h"
 

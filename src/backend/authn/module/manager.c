@@ -1,21 +1,22 @@
 /*
  * manager.c
- *	  Hands questions to the processes of modules, and their answers back.
+ *	  Sends requests to the processes of modules, and passes their responses
+ *	  back.
  *
- *	PROC_NONE --start--> PROC_STARTING --settings are good--> PROC_IDLE <----> PROC_BUSY
- *	    ^                     |                                   |                |
- *	    '---- is gone ---- PROC_ENDING <----- died, was killed, or is not needed --'
+ *	PROC_NONE --start--> PROC_STARTING --settings ok--> PROC_IDLE <-> PROC_BUSY
+ *	    ^                     |                             |             |
+ *	    '---- is gone ---- PROC_ENDING <-- died, killed, or not needed ---'
  *
- * Each process has one question at a time, so a module that crashes or hangs
- * fails that question only.  The next one starts another process.
+ * Each process has one request at a time, so a module that crashes or hangs
+ * fails that request only.  The next one starts another process.
  *
- * Anybody can have a module check a password or a token, so these questions take
- * fair turns (authn/authenticator/loginqueue.c).  All others keep the order of their arrival.
- * A long queue is no fault of the module: a waiting question fails only when
- * the module has decided nothing for module_timeout.
+ * Any client can have a module check a password or a token, so these requests
+ * take fair turns (authn/authenticator/loginqueue.c).  All others keep the
+ * order of their arrival.  A long queue is no fault of the module: a waiting
+ * request fails only when the module has decided nothing for module_timeout.
  *
  * The authenticator never waits for a process: a killed one may hang in the
- * kernel for a while, and keeps its place until it is gone.
+ * kernel for a while, and keeps its slot until it is gone.
  */
 #include "server.h"
 
@@ -52,9 +53,11 @@
 typedef struct WaitingRequest
 {
 	TAILQ_ENTRY(WaitingRequest) link;
-	LoginQueueEntry client;			/* of module_ask_for(); else its origin is NULL */
+	LoginQueueEntry client;			/* of module_send_for(); else its origin is
+									 * NULL */
 	Buf			text;
-	int64_t		since_ms;		/* when it was queued; later: given to a process */
+	int64_t		since_ms;		/* when it was queued; later: given to a
+								 * process */
 	ModuleResponseFn done;
 	void	   *arg;
 } WaitingRequest;
@@ -65,7 +68,8 @@ typedef enum ProcState
 	PROC_STARTING,
 	PROC_IDLE,
 	PROC_BUSY,
-	PROC_ENDING					/* killed or gone; its exit status is not yet known */
+	PROC_ENDING					/* killed or gone; its exit status is not yet
+								 * known */
 } ProcState;
 
 typedef struct Proc
@@ -83,14 +87,16 @@ struct ModuleUse
 	char	   *module;
 	Buf			settings;
 	bool		is_needed;		/* named since module_begin_choice() */
-	uint64_t	functions;		/* MODULE_HAS_x; all until a process has started */
+	uint64_t	functions;		/* MODULE_HAS_x; all until a process has
+								 * started */
 	uint32_t	max_processes;	/* of the module; 0: no limit of its own */
 	int64_t		pause_until_ms; /* start no process before */
 	TAILQ_HEAD(, WaitingRequest) queue;	/* all that wait, the oldest first */
 	uint32_t	nqueued;
 	LoginQueue *turns;			/* those of them that have a client */
-	int64_t		decided_ms;		/* the last answer that was not CLAV_UNAVAILABLE */
-	double		mean_response_ms; /* of recent questions that had a client */
+	int64_t		decided_ms;		/* the last response that was not
+								 * CLAV_UNAVAILABLE */
+	double		mean_response_ms; /* of recent requests that had a client */
 	Proc		procs[MAX_PROCESSES];
 };
 
@@ -106,15 +112,15 @@ static uint32_t limit_of(const ModuleUse *use);
 static Proc *find(ModuleUse *use, ProcState state);
 static void give_request(Proc *proc, WaitingRequest *request);
 static void receive(ModuleUse *use, Proc *proc);
-static void on_answer(ModuleUse *use, Proc *proc, const ModuleReport *answer);
-static void on_started(ModuleUse *use, Proc *proc, const ModuleReport *answer);
+static void on_response(ModuleUse *use, Proc *proc, const ModuleReport *response);
+static void on_started(ModuleUse *use, Proc *proc, const ModuleReport *response);
 static void end_process(ModuleUse *use, Proc *proc, bool is_expected);
 static void reap(ModuleUse *use, Proc *proc);
-static void look_at_time(ModuleUse *use, int64_t now_ms);
+static void handle_timeouts(ModuleUse *use, int64_t now_ms);
 static void drop_abandoned(ModuleUse *use);
 static int64_t queue_deadline_ms(const ModuleUse *use);
 static void fail_queue(ModuleUse *use, int64_t until_ms);
-static void finish(WaitingRequest *request, const ModuleReport *answer);
+static void finish(WaitingRequest *request, const ModuleReport *response);
 static void end_if_unused(ModuleUse *use);
 
 /* ---- which modules ---- */
@@ -182,26 +188,26 @@ module_on_recheck(void (*recheck) (ModuleUse *use))
 }
 
 bool
-module_have(const ModuleUse *use, ModuleCall call)
+module_has_function(const ModuleUse *use, ModuleCall call)
 {
 	return (use->functions & MODULE_HAS(call)) != 0;
 }
 
-/* ---- questions ---- */
+/* ---- requests ---- */
 
 void
-module_ask(ModuleUse *use, const ModuleRequest *request, ModuleResponseFn done,
+module_send(ModuleUse *use, const ModuleRequest *request, ModuleResponseFn done,
 			void *arg)
 {
-	module_ask_for(&(LoginQueueEntry) {.origin = NULL}, use, request, done, arg);
+	module_send_for(&(LoginQueueEntry) {.origin = NULL}, use, request, done, arg);
 }
 
 /*
- * Queue a question.  It fails at once if it is too large.  If the queue is full,
- * this question fails, or one of the largest group of clients.
+ * Queue a request.  It fails at once if it is too large.  If the queue is full,
+ * this request fails, or one of the largest group of clients.
  */
 void
-module_ask_for(const LoginQueueEntry *client, ModuleUse *use, const ModuleRequest *request,
+module_send_for(const LoginQueueEntry *client, ModuleUse *use, const ModuleRequest *request,
 				ModuleResponseFn done, void *arg)
 {
 	WaitingRequest *waiting = xcalloc(1, sizeof(*waiting));
@@ -214,7 +220,7 @@ module_ask_for(const LoginQueueEntry *client, ModuleUse *use, const ModuleReques
 	waiting->arg = arg;
 	if (waiting->text.len > MODULE_MAX_BYTES)
 	{
-		elog_error("module %s: the question about user \"%.*s\" is too large (%zu bytes)",
+		elog_error("module %s: the request for user \"%.*s\" is too large (%zu bytes)",
 				   use->module, (int) request->user.len, request->user.data, waiting->text.len);
 		finish(waiting, NULL);
 		return;
@@ -226,13 +232,15 @@ module_ask_for(const LoginQueueEntry *client, ModuleUse *use, const ModuleReques
 	serve_queue(use);
 	if (use->nqueued <= MAX_QUEUE)
 		return;
-	elog_warning("module %s: too many questions wait for it", use->module);
+	elog_warning("module %s: too many requests wait for it", use->module);
 	if (client->origin != NULL)
 		waiting = container_of(loginqueue_displace(use->turns), WaitingRequest, client);
 	finish(dequeue(use, waiting), NULL);
 }
 
-/* Behind n others, a question has its turn after at most 2 n + 2 (loginqueue.h). */
+/*
+ * Behind n others, a request has its turn after at most 2 n + 2 (loginqueue.h).
+ */
 int64_t
 module_latest_turn_ms(const ModuleUse *use)
 {
@@ -257,7 +265,7 @@ module_work(void)
 
 	if (waitset < 0)
 		return;
-	/* only to empty the set: it costs little to ask each process */
+	/* only to empty the set: it costs little to poll each process */
 	(void) waitset_wait(waitset, 0, ready);
 	now_ms = clock_monotonic_ms();
 	for (ModuleUse *use = LIST_FIRST(&uses); use != NULL; use = next)
@@ -270,7 +278,7 @@ module_work(void)
 			else if (proc->state != PROC_NONE)
 				receive(use, proc);
 		}
-		look_at_time(use, now_ms);
+		handle_timeouts(use, now_ms);
 		serve_queue(use);
 		next = LIST_NEXT(use, link);
 		end_if_unused(use);
@@ -301,7 +309,7 @@ module_sleep_ms(void)
 	return next_ms < 0 ? -1 : next_ms <= now_ms ? 0 : next_ms - now_ms;
 }
 
-/* Give waiting questions to processes; start one if there are too few. */
+/* Give waiting requests to processes; start one if there are too few. */
 static void
 serve_queue(ModuleUse *use)
 {
@@ -323,7 +331,7 @@ serve_queue(ModuleUse *use)
 		use->pause_until_ms = clock_monotonic_ms() + START_PAUSE_MS;
 }
 
-/* Take a question out of the queue, and return it. */
+/* Take a request out of the queue, and return it. */
 static WaitingRequest *
 dequeue(ModuleUse *use, WaitingRequest *request)
 {
@@ -358,7 +366,7 @@ start_process(ModuleUse *use)
 	proc->state = PROC_STARTING;
 	proc->until_ms = clock_monotonic_ms() + TRY_TIMEOUT_MS;
 	/* if it is gone already, receive() notices */
-	(void) module_process_ask(&proc->process, &request);
+	(void) module_process_send(&proc->process, &request);
 	return true;
 }
 
@@ -393,9 +401,7 @@ find(ModuleUse *use, ProcState state)
 	return NULL;
 }
 
-/*
- * Send a question to a process, and wipe the copy, which may hold a password.
- */
+/* Send a request to a process, and wipe the copy, which may hold a password. */
 static void
 give_request(Proc *proc, WaitingRequest *request)
 {
@@ -403,9 +409,9 @@ give_request(Proc *proc, WaitingRequest *request)
 
 	/* this process has encoded it */
 	if (!module_request_decode(buf_bytes(&request->text), &decoded))
-		elog_fatal("a question for a module has changed in memory");
-	/* if the process is gone, receive() notices and ends the question */
-	(void) module_process_ask(&proc->process, &decoded);
+		elog_fatal("a request for a module has changed in memory");
+	/* if the process is gone, receive() notices and ends the request */
+	(void) module_process_send(&proc->process, &decoded);
 	secret_wipe(request->text.data, request->text.len);
 	proc->state = PROC_BUSY;
 	proc->request = request;
@@ -436,7 +442,7 @@ receive(ModuleUse *use, Proc *proc)
 		switch (report.kind)
 		{
 			case MODULE_RESPONSE:
-				on_answer(use, proc, &report);
+				on_response(use, proc, &report);
 				break;
 			case MODULE_LOG:
 				module_process_log(use->module, &report);
@@ -455,20 +461,20 @@ receive(ModuleUse *use, Proc *proc)
 }
 
 /*
- * Pass an answer to the function that waits for it; the process is idle again.
+ * Pass a response to the function that waits for it; the process is idle again.
  */
 static void
-on_answer(ModuleUse *use, Proc *proc, const ModuleReport *answer)
+on_response(ModuleUse *use, Proc *proc, const ModuleReport *response)
 {
 	WaitingRequest *request = proc->request;
 	int64_t		now_ms = clock_monotonic_ms();
 
 	if (proc->state == PROC_STARTING)
 	{
-		on_started(use, proc, answer);
+		on_started(use, proc, response);
 		return;
 	}
-	/* an answer without a question: the process is out of step */
+	/* a response without a request: the process is out of step */
 	if (proc->state != PROC_BUSY)
 	{
 		end_process(use, proc, false);
@@ -476,26 +482,26 @@ on_answer(ModuleUse *use, Proc *proc, const ModuleReport *answer)
 	}
 	proc->state = PROC_IDLE;
 	proc->request = NULL;
-	if (answer->result != CLAV_UNAVAILABLE)
+	if (response->result != CLAV_UNAVAILABLE)
 		use->decided_ms = now_ms;
 	if (request->client.origin != NULL &&
-		(answer->result == CLAV_OK || answer->result == CLAV_REFUSED))
+		(response->result == CLAV_OK || response->result == CLAV_REFUSED))
 		use->mean_response_ms += ((double) (now_ms - request->since_ms) - use->mean_response_ms) / 8;
-	finish(request, answer);
+	finish(request, response);
 }
 
 /*
- * A new process has answered its settings.  If it refuses them, all waiting
- * questions fail.
+ * A new process has responded to its settings.  If it refuses them, all waiting
+ * requests fail.
  */
 static void
-on_started(ModuleUse *use, Proc *proc, const ModuleReport *answer)
+on_started(ModuleUse *use, Proc *proc, const ModuleReport *response)
 {
-	if (answer->result == CLAV_OK)
+	if (response->result == CLAV_OK)
 	{
 		proc->state = PROC_IDLE;
-		use->functions = answer->n;
-		use->max_processes = answer->max_processes;
+		use->functions = response->n;
+		use->max_processes = response->max_processes;
 		return;
 	}
 	/* the module has logged why */
@@ -505,7 +511,7 @@ on_started(ModuleUse *use, Proc *proc, const ModuleReport *answer)
 	fail_queue(use, INT64_MAX);
 }
 
-/* Kill the process if it still runs.  Its question fails. */
+/* Kill the process if it still runs.  Its request fails. */
 static void
 end_process(ModuleUse *use, Proc *proc, bool is_expected)
 {
@@ -543,18 +549,18 @@ reap(ModuleUse *use, Proc *proc)
 /* ---- time ---- */
 
 /*
- * Kill processes that answer too late, and fail questions that have waited too
+ * Kill processes that respond too late, and fail requests that have waited too
  * long.
  */
 static void
-look_at_time(ModuleUse *use, int64_t now_ms)
+handle_timeouts(ModuleUse *use, int64_t now_ms)
 {
 	for (Proc *proc = use->procs; proc < use->procs + MAX_PROCESSES; proc++)
 	{
 		if ((proc->state != PROC_BUSY && proc->state != PROC_STARTING) ||
 			proc->until_ms > now_ms)
 			continue;
-		elog_error("module %s has not answered in time: its process is killed",
+		elog_error("module %s has not responded in time: its process is killed",
 				   use->module);
 		end_process(use, proc, true);
 	}
@@ -562,8 +568,8 @@ look_at_time(ModuleUse *use, int64_t now_ms)
 }
 
 /*
- * End the waiting questions of closed connections.  The next client of the slot
- * can ask only after that (storage/ipc/mailbox.c).
+ * Fail the waiting requests of closed connections.  Until then, the mailbox is
+ * blocked for the slot's next client (storage/ipc/mailbox.c).
  */
 static void
 drop_abandoned(ModuleUse *use)
@@ -585,7 +591,9 @@ drop_abandoned(ModuleUse *use)
 	}
 }
 
-/* When the oldest waiting question fails, unless the module decides one before. */
+/*
+ * When the oldest waiting request fails, unless the module decides one before.
+ */
 static int64_t
 queue_deadline_ms(const ModuleUse *use)
 {
@@ -594,7 +602,7 @@ queue_deadline_ms(const ModuleUse *use)
 	return (since_ms > use->decided_ms ? since_ms : use->decided_ms) + guc_module_timeout;
 }
 
-/* End the questions that may not wait longer than until_ms. */
+/* End the requests that may not wait longer than until_ms. */
 static void
 fail_queue(ModuleUse *use, int64_t until_ms)
 {
@@ -602,24 +610,24 @@ fail_queue(ModuleUse *use, int64_t until_ms)
 		finish(dequeue(use, TAILQ_FIRST(&use->queue)), NULL);
 }
 
-/* answer: NULL if there is none. */
+/* response: NULL if there is none. */
 static void
-finish(WaitingRequest *request, const ModuleReport *answer)
+finish(WaitingRequest *request, const ModuleReport *response)
 {
 	static const ModuleReport none = {
 		.kind = MODULE_RESPONSE,
 		.result = CLAV_UNAVAILABLE,
 	};
 
-	request->done(request->arg, answer == NULL ? &none : answer);
+	request->done(request->arg, response == NULL ? &none : response);
 	secret_wipe(request->text.data, request->text.len);
 	buf_free(&request->text);
 	free(request);
 }
 
 /*
- * End the processes of a module that is no longer needed, once it has answered
- * all questions.  Frees `use` when the last process is gone.
+ * End the processes of a module that is no longer needed, once it has finished
+ * all requests.  Frees `use` when the last process is gone.
  */
 static void
 end_if_unused(ModuleUse *use)
@@ -664,7 +672,7 @@ module_try(const char *module, Bytes settings, bool is_method, char *error,
 		return errtext_fail(error, error_size, "could not start a process: %s",
 							strerror(errno));
 	fd.fd = process.fd;
-	(void) module_process_ask(&process, &request);
+	(void) module_process_send(&process, &request);
 	/* it may log for ever */
 	while ((left_ms = until_ms - clock_monotonic_ms()) > 0 &&
 		   poll(&fd, 1, (int) left_ms) > 0 &&

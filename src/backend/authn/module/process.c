@@ -110,7 +110,7 @@ spawn(const char *module, int its_end, pid_t *pid)
 }
 
 bool
-module_process_ask(const ModuleProcess *process, const ModuleRequest *request)
+module_process_send(const ModuleProcess *process, const ModuleRequest *request)
 {
 	Buf			text;
 	bool		is_sent;

@@ -20,17 +20,18 @@ typedef struct ModuleProcess
 extern bool module_process_start(const char *module, ModuleProcess *process);
 
 /*
- * Never blocks.  False if the process does not take it: it has ended or is
- * stopped.
+ * Never blocks.  Returns false if the process does not take the request: it has
+ * ended or is stopped.
  */
-extern bool module_process_ask(const ModuleProcess *process,
+extern bool module_process_send(const ModuleProcess *process,
 							  const ModuleRequest *request);
 
 typedef enum ModuleReceipt
 {
 	MODULE_NOTHING,				/* no report waits */
 	MODULE_REPORTED,
-	MODULE_ENDED				/* the process has ended, or writes nonsense */
+	MODULE_ENDED				/* the process has ended, or its report is
+								 * malformed */
 } ModuleReceipt;
 
 /* Never blocks.  The report is valid until the next call. */

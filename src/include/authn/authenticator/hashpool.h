@@ -30,16 +30,21 @@ typedef struct HashJob
 	void	   *owner;			/* the caller's */
 	char		password[AUTH_MAX_PASSWORD_BYTES];	/* wiped by the thread */
 	size_t		password_len;
-	char		phc[PASSWORD_PHC_BYTES];	/* MAKE: the result; VERIFY: the stored
-											 * hash; empty: no password matches */
-	char		earlier_phc[PASSWORD_PHC_BYTES];	/* VERIFY: matches as well; empty: none */
+	char		phc[PASSWORD_PHC_BYTES];	/* MAKE: the result; VERIFY: the
+											 * stored hash; empty: no password
+											 * matches */
+	/* VERIFY: matches as well; empty: none */
+	char		earlier_phc[PASSWORD_PHC_BYTES];
 	PasswordCost cost;			/* set by hashpool_submit() */
 	ErrCode		error;			/* result; if set, there is no other result */
 	bool		matches;		/* VERIFY: the result */
-	char		new_phc[PASSWORD_PHC_BYTES];	/* VERIFY: if the password matches and its
-												 * hash is outdated, a new one; else
-												 * empty */
-	int64_t		begun_ms;		/* result: when a thread has taken the job; CLOCK_MONOTONIC */
+	/*
+	 * VERIFY: if the password matches and its hash is outdated, a new one; else
+	 * empty
+	 */
+	char		new_phc[PASSWORD_PHC_BYTES];
+	int64_t		begun_ms;		/* result: when a thread has taken the job;
+								 * CLOCK_MONOTONIC */
 	int64_t		took_ms;
 	STAILQ_ENTRY(HashJob) link;
 } HashJob;

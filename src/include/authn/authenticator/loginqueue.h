@@ -1,8 +1,9 @@
 /*
  * loginqueue.h
- *	  The order in which waiting logins get a hashing thread or a module's process.
+ *	  The order in which waiting logins get a hashing thread or a module's
+ *	  process.
  *
- * A ticket that finds n others waiting is taken within 2 n + 2 turns, whatever
+ * An entry that finds n others waiting is taken within 2 n + 2 turns, whatever
  * arrives later.  For the main thread of the authenticator.
  */
 #ifndef AUTHN_AUTHENTICATOR_LOGINQUEUE_H
@@ -21,8 +22,8 @@ typedef struct LoginQueueEntry
 	int			slot;			/* the connection */
 	uint64_t	generation;
 
-	/* the queue's */
-	struct LoginGroup *group;	/* NULL: the ticket does not wait */
+	/* private to the queue */
+	struct LoginGroup *group;	/* NULL: the entry is not queued */
 	TAILQ_ENTRY(LoginQueueEntry) link;
 } LoginQueueEntry;
 
@@ -32,14 +33,14 @@ typedef struct LoginQueue LoginQueue;
 extern LoginQueue *loginqueue_create(void);
 extern void loginqueue_destroy(LoginQueue *queue);
 
-/* The ticket must stay in place until it is taken or removed. */
-extern void loginqueue_add(LoginQueue *queue, LoginQueueEntry *ticket);
-extern void loginqueue_remove(LoginQueue *queue, LoginQueueEntry *ticket);
+/* The entry must not move until it is taken or removed. */
+extern void loginqueue_add(LoginQueue *queue, LoginQueueEntry *entry);
+extern void loginqueue_remove(LoginQueue *queue, LoginQueueEntry *entry);
 
-/* Remove and return the ticket whose turn it is; NULL: none waits. */
+/* Remove and return the entry whose turn it is; NULL: none waits. */
 extern LoginQueueEntry *loginqueue_take(LoginQueue *queue);
 
-/* Remove and return a ticket of the largest group.  One must be waiting. */
+/* Remove and return an entry of the largest group.  One must be waiting. */
 extern LoginQueueEntry *loginqueue_displace(LoginQueue *queue);
 
 extern int64_t loginqueue_count(const LoginQueue *queue);

@@ -1,13 +1,14 @@
 /*
  * rescue.h
- *	  Carries out what `clav_ctl rescue` has left in the data directory.
+ *	  Carries out the request that `clav_ctl rescue` has left in the data
+ *	  directory.
  */
 #ifndef AUTHN_AUTHENTICATOR_RESCUE_H
 #define AUTHN_AUTHENTICATOR_RESCUE_H
 
 #include <stdint.h>
 
-/* first line: the new hash of root's password; second line: who asked for it */
+/* first line: the new hash of root's password; second line: the requester */
 #define RESCUE_FILE "claviger.rescue"
 
 /*

@@ -1,6 +1,6 @@
 /*
  * hba.h
- *	  Host rules: which user may connect from where, and with which proof.
+ *	  HBA rules: which user may connect from where, and by which method.
  *
  * The rules are those of claviger_hba.conf, as in PostgreSQL's pg_hba.conf.
  * The first rule that fits connection, user and address decides.  Rules with a
@@ -27,11 +27,14 @@
 
 typedef enum HbaMethod
 {
-	HBA_TRUST,					/* any password; without one, the rule's one user */
+	HBA_TRUST,					/* any password; without one, the rule's one
+								 * user */
 	HBA_CERT,					/* the client's certificate */
-	HBA_PASSWORD,				/* the password that is stored in the server, then a token */
+	HBA_PASSWORD,				/* the password that is stored in the server,
+								 * then a token */
 	HBA_TOKEN,					/* a token of the server, but no login */
-	HBA_PEER,					/* the operating system's user behind a Unix socket */
+	HBA_PEER,					/* the operating system's user behind a Unix
+								 * socket */
 	HBA_REJECT,
 	HBA_MODULE
 } HbaMethod;
@@ -42,8 +45,9 @@ typedef struct HbaOrigin
 	bool		is_local;		/* a Unix socket */
 	bool		is_console;		/* a listener of listen_console */
 	bool		is_tls;
-	bool		is_plain;		/* neither: the listener takes both, and the client has not
-								 * begun; then only the type host fits */
+	bool		is_plain;		/* neither: the listener takes both, and the
+								 * client has not begun; then only the type host
+								 * fits */
 	uint8_t		address[16];	/* IPv6; IPv4 as ::ffff:a.b.c.d */
 } HbaOrigin;
 
@@ -55,7 +59,8 @@ typedef struct HbaRule
 	HbaMethod	method;
 	const char *module;			/* MODULE */
 	Bytes		settings;		/* MODULE: its options, module_setting_add() */
-	const char *map;			/* CERT, PEER: in claviger_ident.conf; NULL: names are equal */
+	const char *map;			/* CERT, PEER: in claviger_ident.conf; NULL:
+								 * names are equal */
 } HbaRule;
 
 typedef struct Hba Hba;
@@ -126,7 +131,9 @@ extern bool hba_map(const Hba *hba, const HbaRule *rule, Bytes system, Buf *user
 
 extern const char *hba_method_name(const HbaRule *rule);
 
-/* Read an address as in a rule, without a length.  Returns false if it is none. */
+/*
+ * Read an address as in a rule, without a length.  Returns false if it is none.
+ */
 extern bool hba_parse_address(const char *text, uint8_t address[16]);
 extern bool hba_address_is_ipv4(const uint8_t address[16]);
 

@@ -1,6 +1,6 @@
 /*
  * hba_check.h
- *	  The host rules in force, and what they permit.
+ *	  The HBA rules in force, and what they permit.
  *
  *	files --postmaster--> hba_install() --fork--> backends, authenticator
  *	                  \-- PUBLISHED_HBA --at a reload--> hba_install()
@@ -28,8 +28,8 @@ extern void hba_encode_files(bool has_rules, Bytes rules, Bytes maps, Bytes modu
 
 /*
  * Put rules into force in this process.  On a mistake returns false with a line
- * in error, and the old rules stay.  All results of the functions below are
- * then void.
+ * in error, and the old rules stay.  Success invalidates all earlier results of
+ * the functions below.
  */
 extern bool hba_install(Bytes text, char *error, size_t error_size);
 
@@ -47,43 +47,43 @@ extern const Hba *hba_current(void);
 /* The setting `modules`, as it is in force. */
 extern const char *hba_modules_setting(void);
 
-/* The module at this place of the setting `modules`; NULL: there are no more. */
+/*
+ * The module at this position of the setting `modules`; NULL: there are no
+ * more.
+ */
 extern const HbaModule *hba_hook_module(uint32_t i);
 
 /*
- * The first rule behind `after` for a user who comes from there; see
- * hba_find().  The roles of who are those of the grant, or of the stored user.
+ * The first rule behind `after` for this identity and origin; see hba_find().
+ * The roles are those of a module identity, or of the stored user.
  */
 extern const HbaRule *hba_find_for_identity(const StoreVersion *v, const HbaOrigin *origin,
-								 const Identity *who, const HbaRule *after);
+								 const Identity *identity, const HbaRule *after);
 
 /*
  * May the module of this rule let this user in?  No earlier rule may decide
- * about the user: each one that fits must name a module that was asked as well,
- * and has answered "not mine".  Asked were those that fit the user `shown`;
- * NULL: all, because a token shows no name.
+ * about the user: each one that fits must name a module that was called too,
+ * and has returned "not mine".  The modules that were called are those of the
+ * rules that fit the user `shown`; NULL: all, because a token shows no name.
  */
 extern bool hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin,
-							   const Identity *who, const Identity *shown,
+							   const Identity *identity, const Identity *shown,
 							   const HbaRule *rule);
 
-/* May a client that comes from there use a token of this user? */
+/* May a client with this origin use a token of this user? */
 extern bool hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
-							   const Identity *who);
+							   const Identity *identity);
 
 /*
- * The user of a connection that shows no token: whom its certificate, the
- * operating system or a rule with trust names.  names: system names as
+ * The user of a connection that shows no token: the user whom its certificate,
+ * the operating system or a rule with trust names.  names: system names as
  * hba_map() takes them, written by buf_put_bytes().  The user is appended to
  * `user`; nothing: there is none.
  */
 extern void hba_connection_user(const StoreVersion *v, const HbaOrigin *origin,
 								  Bytes names, Buf *user);
 
-/*
- * Does a rule need the names of certificates, or of the operating system's
- * users?
- */
+/* Does any rule have this method? */
 extern bool hba_uses_method(HbaMethod method);
 
 /* Can a change of roles change which rule decides? */

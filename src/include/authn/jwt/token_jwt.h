@@ -6,7 +6,8 @@
  * the key files.  A verified token proves that a key holder wrote its claims.
  * The caller still compares the revision with that of the user's credentials.
  *
- * Only one thread may use a provider: the main thread of the authenticator does.
+ * Only one thread may use a provider: the main thread of the authenticator
+ * does.
  *
  * claviger/jose.h does the signatures.  doc/design/jwt.md explains the checks,
  * and how keys are exchanged.
@@ -37,8 +38,8 @@ typedef struct JwtClaims
  * Make a provider from the setting auth_token,
  * "jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=5m".
  *
- * Returns NULL if the setting or a key is wrong; text then names the option, the
- * file and the reason.  Otherwise text holds a warning, or is empty.
+ * Returns NULL if the setting or a key is wrong; text then names the option,
+ * the file and the reason.  Otherwise text holds a warning, or is empty.
  */
 extern JwtProvider *token_jwt_open(const char *setting, char *text,
 								 size_t text_size);
@@ -56,17 +57,17 @@ extern bool token_jwt_can_sign(const JwtProvider *provider);
 
 /*
  * Append a token for user to *token.  It expires ttl after now_s, a time in
- * seconds since 1970.  On failure returns false, appends nothing, and points *why
- * to a text that is never freed.
+ * seconds since 1970.  On failure returns false, appends nothing, and points
+ * *why to a text that is never freed.
  */
 extern bool token_jwt_sign(const JwtProvider *provider, Bytes user,
 						 uint64_t revision, int64_t now_s, Buf *token,
 						 const char **why);
 
 /*
- * Check a token that a client sent.  On failure returns false, and points *why to
- * a text that is never freed.  The text is for the log; the client learns only
- * that the token is invalid.
+ * Check a token that a client sent.  On failure returns false, and points *why
+ * to a text that is never freed.  The text is for the log; the client learns
+ * only that the token is invalid.
  */
 extern bool token_jwt_verify(const JwtProvider *provider, Bytes token,
 						   int64_t now_s, JwtClaims *claims, const char **why);

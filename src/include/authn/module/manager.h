@@ -2,12 +2,12 @@
  * manager.h
  *	  The processes in which modules run, below the authenticator.
  *
- *	module_ask() --> queue of the module --> process that is free --> ModuleResponseFn
+ *	module_send() --> module's queue --> idle process --> ModuleResponseFn
  *
  * A ModuleUse is a module with its settings.  It has one process at least, and
- * starts further ones while questions wait, up to module_processes.  A process
- * that does not answer in module_timeout is killed; the wait in the queue does
- * not count for that.
+ * starts further ones while requests wait, up to module_processes.  A process
+ * that does not respond within module_timeout is killed; the wait in the queue
+ * does not count for that.
  *
  * Thread: the main thread of the authenticator.
  */
@@ -24,15 +24,15 @@
 typedef struct ModuleUse ModuleUse;
 
 /*
- * Receives the answer, which is valid until the function returns.  Its result
- * is CLAV_UNAVAILABLE if the process died, took too long, too many questions
- * wait, or the client of a waiting question has gone.
+ * Receives the response, which is valid until the function returns.  Its result
+ * is CLAV_UNAVAILABLE if the process died or took too long, if too many
+ * requests wait, or if the client of a waiting request has gone.
  */
-typedef void (*ModuleResponseFn) (void *arg, const ModuleReport *answer);
+typedef void (*ModuleResponseFn) (void *arg, const ModuleReport *response);
 
 /*
- * Between these two calls, module_use() names all that are needed from now on.
- * The others end when their questions are answered.
+ * Between these two calls, module_use() names all modules that are needed from
+ * now on.  The others end when they have finished their requests.
  */
 extern void module_begin_choice(void);
 extern void module_end_choice(void);
@@ -47,26 +47,28 @@ extern bool module_is_needed(const ModuleUse *use);
 /* Called when the module wants all tokens to be checked again. */
 extern void module_on_recheck(void (*recheck) (ModuleUse *use));
 
-/* Copies the question.  May call done before it returns. */
-extern void module_ask(ModuleUse *use, const ModuleRequest *request,
+/* Copies the request.  May call done before it returns. */
+extern void module_send(ModuleUse *use, const ModuleRequest *request,
 						ModuleResponseFn done, void *arg);
 
 /*
- * As module_ask(), for a password or a token that a client has shown.  These
- * questions take turns as authn/authenticator/loginqueue.h says.  Copies the ticket, whose
- * origin and user must stay valid until done is called.
+ * As module_send(), for a password or a token that a client has presented.
+ * These requests take turns as authn/authenticator/loginqueue.h says.  Copies
+ * *client, whose origin and user must stay valid until done is called.
  */
-extern void module_ask_for(const LoginQueueEntry *client, ModuleUse *use,
+extern void module_send_for(const LoginQueueEntry *client, ModuleUse *use,
 							const ModuleRequest *request, ModuleResponseFn done, void *arg);
 
 /*
- * In how many ms the module would answer module_ask_for() at the question's
- * latest possible turn.  An estimate, which is 0 if no such question waits.
+ * In how many ms the module would respond to module_send_for() at the request's
+ * latest possible turn.  An estimate, which is 0 if no such request waits.
  */
 extern int64_t module_latest_turn_ms(const ModuleUse *use);
 
-/* False if its process has said that the module has no function for this call. */
-extern bool module_have(const ModuleUse *use, ModuleCall call);
+/*
+ * False if its process has said that the module has no function for this call.
+ */
+extern bool module_has_function(const ModuleUse *use, ModuleCall call);
 
 /*
  * A descriptor that can be read when module_work() has something to do; -1: no
@@ -74,15 +76,15 @@ extern bool module_have(const ModuleUse *use, ModuleCall call);
  */
 extern int	module_fd(void);
 
-/* Take answers and look at the time. */
+/* Receive responses, and handle timeouts. */
 extern void module_work(void);
 
-/* How long to sleep at most after the last question, in ms; -1: until woken. */
+/* How long to sleep at most after the last request, in ms; -1: until woken. */
 extern int64_t module_sleep_ms(void);
 
 /*
  * Postmaster, before the start and at a reload: does the module accept these
- * settings?  Waits for its answer, 10 s at most.  is_method: for a rule; else
+ * settings?  Waits for its response, 10 s at most.  is_method: for a rule; else
  * for the setting `modules`.  Returns its functions, as bits MODULE_HAS(call);
  * 0 with its complaint in error.
  */
