@@ -66,7 +66,7 @@ static void tell_user(const Change *change, Bytes name,
 static void tell_role(const Change *change, Bytes name,
 					  const RoleEntry *entry);
 static void tell_auth(const Change *change);
-static void tell_tokens_void(const Change *change, Bytes user);
+static void tell_tokens_invalid(const Change *change, Bytes user);
 
 /* Such a role works by its name, even if it was not added. */
 bool
@@ -153,7 +153,7 @@ auth_enable(const Change *change)
 	return ERR_NONE;
 }
 
-/* All tokens become void. */
+/* All tokens become invalid. */
 static ErrCode
 auth_disable(const Change *change)
 {
@@ -162,7 +162,7 @@ auth_disable(const Change *change)
 	change->draft->auth_enabled = false;
 	permhistory_clear(change->draft);
 	bump_revision(change);
-	tell_tokens_void(change, BYTES_EMPTY);
+	tell_tokens_invalid(change, BYTES_EMPTY);
 	return ERR_NONE;
 }
 
@@ -196,7 +196,7 @@ user_add(const Change *change, const LogOp *op)
 }
 
 /*
- * Delete a user and void the user's tokens.  root cannot be deleted while
+ * Delete a user and invalidate the user's tokens.  root cannot be deleted while
  * authentication is on.
  */
 static ErrCode
@@ -215,7 +215,7 @@ user_delete(const Change *change, const LogOp *op)
 	tell_user(change, name, NULL);
 	permhistory_add(change->draft, (PermChange) {.user = name});
 	bump_revision(change);
-	tell_tokens_void(change, name);
+	tell_tokens_invalid(change, name);
 	return ERR_NONE;
 }
 
@@ -238,7 +238,7 @@ user_change_password(const Change *change, const LogOp *op)
 	replace_hash(change, old, change->draft->auth_revision,
 				 old->no_password ? BYTES_EMPTY :
 				 passwordpair_change(op->user.phc, user_phc(old, plain), both));
-	tell_tokens_void(change, op->user.name);
+	tell_tokens_invalid(change, op->user.name);
 	return ERR_NONE;
 }
 
@@ -455,7 +455,9 @@ take_role_from_everybody(const Change *change, Bytes role)
 	free(holders);
 }
 
-/* One permission of a role has changed.  Note it if it was or is one to read. */
+/*
+ * One permission of a role has changed.  Note it if it was or is one to read.
+ */
 static void
 note_read_change(const Change *change, const RoleEntry *old,
 				 const RoleEntry *role, const KeyRange *range)
@@ -590,7 +592,7 @@ bump_revision(const Change *change)
 	tell_auth(change);
 }
 
-/* ---- static: telling; a callback that is NULL does not want to know ---- */
+/* ---- static: callbacks; each may be NULL ---- */
 
 static void
 tell_user(const Change *change, Bytes name, const UserEntry *entry)
@@ -614,7 +616,7 @@ tell_auth(const Change *change)
 }
 
 static void
-tell_tokens_void(const Change *change, Bytes user)
+tell_tokens_invalid(const Change *change, Bytes user)
 {
 	if (change->sink != NULL && change->sink->on_tokens_void != NULL)
 		change->sink->on_tokens_void(change->sink->arg, user);

@@ -2,7 +2,8 @@
  * entry.c
  *	  Creates, copies and reads users, roles and permissions in store memory.
  *
- *	UserEntry   header | name | encrypted password hash | roles: (u32 length, bytes)...
+ *	UserEntry   header | name | encrypted password hash |
+ *	            roles: (u32 length, bytes)...
  *	RoleEntry   header | name          and four trees:
  *		perms   exactly what was granted, by (key, range_end)
  *		read    the intervals of READ and READWRITE
@@ -51,7 +52,7 @@ static const CowItem *get_named(const CowTree *tree, Bytes name);
 static uint8_t *put(uint8_t *out, Bytes b);
 static KeyRange permentry_range(const PermEntry *perm);
 
-/* ---- looking ---- */
+/* ---- reading ---- */
 
 const UserEntry *
 auth_user(const StoreVersion *v, Bytes name)

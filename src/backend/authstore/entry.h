@@ -45,7 +45,8 @@ typedef struct PermEntry
 	uint32_t	perm_type;		/* PermType, or unknown: grants nothing */
 	uint32_t	begin_offset;
 	uint32_t	begin_len;
-	uint32_t	end_len;		/* etcd's range_end: the end of the item's key */
+	uint32_t	end_len;		/* etcd's range_end: the end of the item's
+								 * key */
 	uint8_t		bytes[];
 } PermEntry;
 

@@ -30,7 +30,9 @@ typedef struct CipherPage
 	_Atomic uint64_t next_nonce;
 } CipherPage;
 
-/* set before the first fork, the same in all processes; NULL: hashes are plain */
+/*
+ * set before the first fork, the same in all processes; NULL: hashes are plain
+ */
 static CipherPage *page;
 
 size_t

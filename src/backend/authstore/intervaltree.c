@@ -8,8 +8,8 @@
  *	           /      \                         and the node itself
  *	      [a, b)      [c]
  *
- * intervaltree_reach(key) walks down one path.  If a node begins at or before the
- * key, then so do all nodes to its left.  Their greatest end (low_max) is a
+ * intervaltree_reach(key) walks down one path.  If a node begins at or before
+ * the key, then so do all nodes to its left.  Their greatest end (low_max) is a
  * candidate, and the walk continues to the right.  Otherwise it continues to
  * the left.
  *
@@ -20,7 +20,7 @@
  *
  * Each node has the number of the draft that made it.  A node of the current
  * draft was never published, so it is changed in place and freed at once.  So
- * two PermTrees of one draft must not share nodes.  They do not, because a
+ * two IntervalTrees of one draft must not share nodes.  They do not, because a
  * changed RoleEntry replaces the old one.
  */
 #include "server.h"
@@ -298,7 +298,7 @@ drop_subtree(const PermNode *node)
 }
 
 /*
- * Balance a node of this draft.  Its subtrees are sound, and their heights
+ * Balance a node of this draft.  Its subtrees are valid, and their heights
  * differ by at most two.  Returns the new root of the subtree.
  */
 static PermNode *
@@ -406,7 +406,7 @@ node_size(const PermNode *node)
 	return sizeof(*node) + node->begin_len + node->end_len;
 }
 
-/* ---- asking ---- */
+/* ---- queries ---- */
 
 /*
  * The node with the greatest end among those that begin at or before `at`, or

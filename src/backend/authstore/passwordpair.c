@@ -34,12 +34,12 @@ passwordpair_split(Bytes text)
 Bytes
 passwordpair_change(Bytes change, Bytes old, uint8_t out[AUTH_MAX_PHC_BYTES])
 {
-	PasswordPair wish = passwordpair_split(change);
+	PasswordPair requested = passwordpair_split(change);
 	Bytes		earlier = passwordpair_split(old).current;
 
-	if (wish.until_s == 0 || earlier.len == 0 || wish.current.len == 0 ||
+	if (requested.until_s == 0 || earlier.len == 0 || requested.current.len == 0 ||
 		change.len + 1 + earlier.len > AUTH_MAX_PHC_BYTES)
-		return wish.current;
+		return requested.current;
 	(void) join(change, BYTES_LITERAL(" "), out);
 	return join(bytes_make(out, change.len + 1), earlier, out);
 }

@@ -5,15 +5,17 @@
  * A backend does not see every state of the store: apply publishes once for a
  * batch, and the backend may miss versions.  If it misses a revocation, a write
  * and a new grant, then both versions that it sees permit the watch, and the
- * watch would report that write.  The history tells the backend what lay between.
+ * watch would report that write.  The history tells the backend what lay
+ * between.
  *
  * Up to the first revocation that concerns the watch, its permissions have only
  * grown.  From then on, each role that has got no grant had at least the
  * permissions that it has now.  So the watch goes on if these roles are enough.
  *
- * So a watch may be ended needlessly if, between two of its checks, a revocation
- * is followed by a grant of its keys through a role that it needs.  It also ends
- * if it has missed a revocation and the history lacks some of the changes.
+ * So a watch may be ended needlessly if, between two of its checks, a
+ * revocation is followed by a grant of its keys through a role that it needs.
+ * It also ends if it has missed a revocation and the history lacks some of the
+ * changes.
  *
  * The history is not replicated and not stored, because no watch outlives the
  * store memory of its member.

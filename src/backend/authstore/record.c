@@ -136,7 +136,7 @@ user_load(StoreVersion *draft, Bytes name, Bytes record)
 	Cursor		cur;
 	uint64_t	nroles;
 	Bytes	   *roles;
-	bool		sound;
+	bool		is_valid;
 
 	if (!authrecord_open(name, record, &cur) ||
 		(draft != NULL && auth_user(draft, name) != NULL) ||
@@ -147,12 +147,12 @@ user_load(StoreVersion *draft, Bytes name, Bytes record)
 	roles = xmalloc(nroles * sizeof(*roles) + 1);
 	parts.roles = roles;
 	parts.nroles = (uint32_t) nroles;
-	sound = get_role_names(&cur, roles, parts.nroles) &&
+	is_valid = get_role_names(&cur, roles, parts.nroles) &&
 		cursor_left(&cur) == 0;
-	if (sound && draft != NULL)
+	if (is_valid && draft != NULL)
 		cowtree_put(&draft->users, &user_make(&parts)->item);
 	free(roles);
-	return sound;
+	return is_valid;
 }
 
 /* A record comes from disk or a snapshot, so everything is checked. */
@@ -162,7 +162,7 @@ role_load(StoreVersion *draft, Bytes name, Bytes record)
 	Cursor		cur;
 	uint64_t	nperms;
 	RolePerm   *perms;
-	bool		sound;
+	bool		is_valid;
 
 	if (!authrecord_open(name, record, &cur) ||
 		(draft != NULL && auth_role(draft, name) != NULL) ||
@@ -170,8 +170,8 @@ role_load(StoreVersion *draft, Bytes name, Bytes record)
 		return false;
 
 	perms = xmalloc((size_t) nperms * sizeof(*perms) + 1);
-	sound = get_perms(&cur, perms, (size_t) nperms) && get_limits(cur, NULL);
-	if (sound && draft != NULL)
+	is_valid = get_perms(&cur, perms, (size_t) nperms) && get_limits(cur, NULL);
+	if (is_valid && draft != NULL)
 	{
 		RoleEntry  *role = role_make(name);
 
@@ -180,7 +180,7 @@ role_load(StoreVersion *draft, Bytes name, Bytes record)
 		cowtree_put(&draft->roles, &role->item);
 	}
 	free(perms);
-	return sound;
+	return is_valid;
 }
 
 /* ---- the frame ---- */
@@ -253,7 +253,9 @@ put_limits(Buf *out, const CowTree *limits)
 	}
 }
 
-/* Read the rest of a record as limits.  Without a role they are only checked. */
+/*
+ * Read the rest of a record as limits.  Without a role they are only checked.
+ */
 static bool
 get_limits(Cursor cur, RoleEntry *role)
 {

@@ -1,13 +1,13 @@
 /*
  * simpletoken.c
- *	  The logins behind simple tokens, in the store and in the table "auth".
+ *	  Simple tokens, in the store and in the table "auth".
  *
  * One piece of store memory is an item of three trees.  Their keys are ends of
  * the same text, with big-endian numbers:
  *
  *	kind of owner, name | index of last use | index of login
  *	|                   |                   `-- by_index: finds a token
- *	|                   `-- by_use: the first one gives way when all is full
+ *	|                   `-- by_use: the first is evicted when the table is full
  *	`-- by_owner: the same for one user
  *
  * Rows have a name of 8 bytes and a log index as their key.  Records are
@@ -35,10 +35,10 @@
 #define INDEX_BYTES sizeof(uint64_t)
 #define ROW_NAME_BYTES (LOGIN_ROW_KEY_BYTES - INDEX_BYTES)
 
-/* times beyond this are nonsense, and sums of them could overflow */
+/* times beyond this are invalid, and sums of them could overflow */
 #define MAX_TIME (UINT64_C(1) << 52)
 
-typedef struct LoginEntry
+typedef struct SimpleTokenEntry
 {
 	CowItem		by_index;
 	CowItem		by_use;
@@ -46,7 +46,7 @@ typedef struct LoginEntry
 	size_t		size;
 	SimpleToken info;			/* its texts are in text[] */
 	uint8_t		text[];			/* the key of by_owner, then the roles */
-} LoginEntry;
+} SimpleTokenEntry;
 
 typedef struct RevokedEntry
 {
@@ -56,21 +56,21 @@ typedef struct RevokedEntry
 
 typedef enum RowKind
 {
-	ROW_LOGIN,
+	ROW_TOKEN,
 	ROW_REVOKED,
-	ROW_VOID,
+	ROW_INVALID_UP_TO,
 	ROW_KINDS
 } RowKind;
 
 static const char *const row_names[ROW_KINDS] = {"login///", "revoked/", "voidupto"};
 
-static const char *read_row(Bytes key, Bytes record, uint64_t applied_index, SimpleToken *login);
+static const char *read_row(Bytes key, Bytes record, uint64_t applied_index, SimpleToken *token);
 static const SimpleToken *next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms);
 static void trim_all(const LoginChange *change, uint64_t keep);
 static void trim_owner(const LoginChange *change, const Identity *owner, uint64_t keep);
-static void remove_login(const LoginChange *change, const SimpleToken *login);
-static void link_login(StoreVersion *draft, const SimpleToken *login);
-static void unlink_login(StoreVersion *draft, const SimpleToken *login);
+static void remove_token(const LoginChange *change, const SimpleToken *token);
+static void link_token(StoreVersion *draft, const SimpleToken *token);
+static void unlink_token(StoreVersion *draft, const SimpleToken *token);
 static void link_revoked(StoreVersion *draft, uint64_t index);
 static void put_owner_key(const Identity *owner, Buf *out);
 static const CowItem *item_at(const CowTree *tree, uint64_t index);
@@ -81,18 +81,18 @@ static void remove_row(const LoginChange *change, RowKind kind, uint64_t index);
 static Bytes row_key(RowKind kind, uint64_t index, uint8_t key[LOGIN_ROW_KEY_BYTES]);
 static RowKind row_kind(Bytes key);
 static void encode_row(const StoreVersion *v, Bytes key, Buf *out);
-static bool decode_login(Cursor *cur, SimpleToken *login);
+static bool decode_token(Cursor *cur, SimpleToken *token);
 static bool get_time(Cursor *cur, int64_t *time);
 static int64_t bounded_time(uint64_t time);
 
-/* ---- looking ---- */
+/* ---- reading ---- */
 
 const SimpleToken *
 simpletoken_find(const StoreVersion *v, uint64_t index)
 {
 	const CowItem *item = item_at(&v->logins.by_index, index);
 
-	return item == NULL ? NULL : &container_of(item, LoginEntry, by_index)->info;
+	return item == NULL ? NULL : &container_of(item, SimpleTokenEntry, by_index)->info;
 }
 
 const SimpleToken *
@@ -109,24 +109,24 @@ simpletoken_find_hash(const StoreVersion *v, const uint8_t hash[TOKEN_HASH_BYTES
 
 	for (; item != NULL; item = cowtree_next(&cursor))
 	{
-		const SimpleToken *login = &container_of(item, LoginEntry, by_index)->info;
+		const SimpleToken *token = &container_of(item, SimpleTokenEntry, by_index)->info;
 
-		if (memcmp(login->hash, hash, TOKEN_HASH_BYTES) == 0)
-			return login;
+		if (memcmp(token->hash, hash, TOKEN_HASH_BYTES) == 0)
+			return token;
 	}
 	return NULL;
 }
 
 uint64_t
-simpletoken_count_newer(const StoreVersion *v, const SimpleToken *login)
+simpletoken_count_newer(const StoreVersion *v, const SimpleToken *token)
 {
-	Bytes		key = cowitem_key(&container_of(login, LoginEntry, info)->by_use);
+	Bytes		key = cowitem_key(&container_of(token, SimpleTokenEntry, info)->by_use);
 
 	return v->logins.by_use.nitems - 1 - cowtree_live_below(&v->logins.by_use, key);
 }
 
 /*
- * A full list of revocations forgets its lowest index.  So every login below
+ * A full list of revocations forgets its lowest index.  So every token below
  * that list which has ended counts as revoked, even if it has only expired.
  */
 bool
@@ -148,7 +148,7 @@ void
 simpletoken_add(const LoginChange *change, const LogOp *op, bool is_inherited)
 {
 	bool		is_stored = op->authenticate.is_stored;
-	SimpleToken login = {
+	SimpleToken token = {
 		.index = change->index,
 		.owner.kind = is_stored ? IDENTITY_TOKEN : IDENTITY_GRANT,
 		.owner.user = op->authenticate.user,
@@ -164,11 +164,11 @@ simpletoken_add(const LoginChange *change, const LogOp *op, bool is_inherited)
 	};
 
 	Assert(op->authenticate.max_logins > 0 && op->authenticate.max_per_user > 0);
-	memcpy(login.hash, op->authenticate.token_hash, TOKEN_HASH_BYTES);
-	trim_owner(change, &login.owner, op->authenticate.max_per_user - 1);
+	memcpy(token.hash, op->authenticate.token_hash, TOKEN_HASH_BYTES);
+	trim_owner(change, &token.owner, op->authenticate.max_per_user - 1);
 	trim_all(change, op->authenticate.max_logins - 1);
-	link_login(change->draft, &login);
-	put_row(change, ROW_LOGIN, login.index);
+	link_token(change->draft, &token);
+	put_row(change, ROW_TOKEN, token.index);
 }
 
 void
@@ -180,19 +180,19 @@ simpletoken_note_uses(const LoginChange *change, Bytes uses)
 
 	while ((old = next_use(change->draft, &cur, &age_ms)) != NULL)
 	{
-		SimpleToken	login = *old;
+		SimpleToken	token = *old;
 
 		if (age_ms <= old->used_age_ms)
 			continue;
-		login.used_age_ms = age_ms;
-		login.used_index = change->index;
+		token.used_age_ms = age_ms;
+		token.used_index = change->index;
 		/* this member may have applied the login late */
-		if (login.born_ms > change->now_ms - age_ms)
-			login.born_ms = change->now_ms - age_ms;
+		if (token.born_ms > change->now_ms - age_ms)
+			token.born_ms = change->now_ms - age_ms;
 		/* the retired entry keeps the texts until the draft is published */
-		unlink_login(change->draft, old);
-		link_login(change->draft, &login);
-		put_row(change, ROW_LOGIN, login.index);
+		unlink_token(change->draft, old);
+		link_token(change->draft, &token);
+		put_row(change, ROW_TOKEN, token.index);
 	}
 }
 
@@ -200,27 +200,27 @@ void
 simpletoken_expire(const LoginChange *change, Bytes uses)
 {
 	Cursor		cur = cursor_make(uses);
-	const SimpleToken *login;
+	const SimpleToken *token;
 	int64_t		age_ms;
 
-	while ((login = next_use(change->draft, &cur, &age_ms)) != NULL)
+	while ((token = next_use(change->draft, &cur, &age_ms)) != NULL)
 	{
-		if (login->used_age_ms <= age_ms)
-			remove_login(change, login);
+		if (token->used_age_ms <= age_ms)
+			remove_token(change, token);
 	}
 }
 
 bool
 simpletoken_revoke(const LoginChange *change, const uint8_t hash[TOKEN_HASH_BYTES])
 {
-	const SimpleToken *login = simpletoken_find_hash(change->draft, hash);
+	const SimpleToken *token = simpletoken_find_hash(change->draft, hash);
 	CowTree    *revoked = &change->draft->logins.revoked;
 
-	if (login == NULL)
+	if (token == NULL)
 		return false;
-	link_revoked(change->draft, login->index);
-	put_row(change, ROW_REVOKED, login->index);
-	remove_login(change, login);
+	link_revoked(change->draft, token->index);
+	put_row(change, ROW_REVOKED, token->index);
+	remove_token(change, token);
 	if (revoked->nitems > LOGIN_MAX_REVOKED)
 	{
 		uint64_t	lowest = index_after(revoked, 0);
@@ -244,9 +244,9 @@ simpletoken_invalidate_all(const LoginChange *change, Bytes user)
 	}
 	trim_all(change, 0);
 	if (logins->invalid_up_to != 0)
-		remove_row(change, ROW_VOID, logins->invalid_up_to);
+		remove_row(change, ROW_INVALID_UP_TO, logins->invalid_up_to);
 	logins->invalid_up_to = change->index;
-	put_row(change, ROW_VOID, logins->invalid_up_to);
+	put_row(change, ROW_INVALID_UP_TO, logins->invalid_up_to);
 }
 
 /* ---- rows ---- */
@@ -256,10 +256,10 @@ simpletoken_walk_next(LoginWalk *walk, const StoreVersion *v, Bytes *key, Buf *r
 {
 	for (; walk->kind < ROW_KINDS; walk->kind++)
 	{
-		if (walk->kind == ROW_VOID)
+		if (walk->kind == ROW_INVALID_UP_TO)
 			walk->index = walk->index == 0 ? v->logins.invalid_up_to : 0;
 		else
-			walk->index = index_after(walk->kind == ROW_LOGIN ? &v->logins.by_index :
+			walk->index = index_after(walk->kind == ROW_TOKEN ? &v->logins.by_index :
 									  &v->logins.revoked, walk->index);
 		if (walk->index == 0)
 			continue;
@@ -280,49 +280,49 @@ const char *
 simpletoken_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms)
 {
 	RowKind		kind = row_kind(key);
-	SimpleToken login;
-	const char *problem = read_row(key, record, draft->applied_index, &login);
+	SimpleToken token;
+	const char *problem = read_row(key, record, draft->applied_index, &token);
 
 	if (problem != NULL)
 		return problem;
-	login.born_ms = now_ms - login.used_age_ms;
-	if (kind == ROW_LOGIN)
-		link_login(draft, &login);
+	token.born_ms = now_ms - token.used_age_ms;
+	if (kind == ROW_TOKEN)
+		link_token(draft, &token);
 	else if (kind == ROW_REVOKED)
-		link_revoked(draft, login.index);
+		link_revoked(draft, token.index);
 	else
-		draft->logins.invalid_up_to = login.index;
+		draft->logins.invalid_up_to = token.index;
 	return NULL;
 }
 
 const char *
 simpletoken_check_row(Bytes key, Bytes record, uint64_t applied_index)
 {
-	SimpleToken login;
+	SimpleToken token;
 
-	return read_row(key, record, applied_index, &login);
+	return read_row(key, record, applied_index, &token);
 }
 
-/* Returns NULL, or why the row is not sound. */
+/* Returns NULL, or why the row is invalid. */
 static const char *
-read_row(Bytes key, Bytes record, uint64_t applied_index, SimpleToken *login)
+read_row(Bytes key, Bytes record, uint64_t applied_index, SimpleToken *token)
 {
 	RowKind		kind = row_kind(key);
 	Cursor		cur;
 
 	Assert(kind != ROW_KINDS);
-	*login = (SimpleToken) {.index = index_in(key),.is_inherited = true};
-	if (login->index == 0 || login->index > applied_index)
+	*token = (SimpleToken) {.index = index_in(key),.is_inherited = true};
+	if (token->index == 0 || token->index > applied_index)
 		return "the key is not the index of an applied entry";
 	if (!authrecord_open(key, record, &cur) ||
-		(kind == ROW_LOGIN && !decode_login(&cur, login)) || cursor_left(&cur) != 0)
+		(kind == ROW_TOKEN && !decode_token(&cur, token)) || cursor_left(&cur) != 0)
 		return "the record is not that of a login";
 	return NULL;
 }
 
 /* ---- static: the trees ---- */
 
-/* The next login of the list that still exists; NULL at the end. */
+/* The next token of the list that still exists; NULL at the end. */
 static const SimpleToken *
 next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms)
 {
@@ -331,16 +331,16 @@ next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms)
 
 	while (cursor_get_u64(uses, &index) && cursor_get_u64(uses, &age))
 	{
-		const SimpleToken *login = simpletoken_find(v, index);
+		const SimpleToken *token = simpletoken_find(v, index);
 
 		*age_ms = bounded_time(age);
-		if (login != NULL)
-			return login;
+		if (token != NULL)
+			return token;
 	}
 	return NULL;
 }
 
-/* Remove the least recently used logins until only `keep` are left. */
+/* Remove the least recently used tokens until only `keep` are left. */
 static void
 trim_all(const LoginChange *change, uint64_t keep)
 {
@@ -351,11 +351,11 @@ trim_all(const LoginChange *change, uint64_t keep)
 	{
 		const CowItem *item = cowtree_seek(tree, &cursor, BYTES_EMPTY);
 
-		remove_login(change, &container_of(item, LoginEntry, by_use)->info);
+		remove_token(change, &container_of(item, SimpleTokenEntry, by_use)->info);
 	}
 }
 
-/* The same among the logins of one owner. */
+/* The same among the tokens of one owner. */
 static void
 trim_owner(const LoginChange *change, const Identity *owner, uint64_t keep)
 {
@@ -374,47 +374,47 @@ trim_owner(const LoginChange *change, const Identity *owner, uint64_t keep)
 	{
 		const CowItem *item = cowtree_seek(tree, &cursor, begin);
 
-		remove_login(change, &container_of(item, LoginEntry, by_owner)->info);
+		remove_token(change, &container_of(item, SimpleTokenEntry, by_owner)->info);
 	}
 	buf_free(&end);
 }
 
 static void
-remove_login(const LoginChange *change, const SimpleToken *login)
+remove_token(const LoginChange *change, const SimpleToken *token)
 {
-	remove_row(change, ROW_LOGIN, login->index);
-	unlink_login(change->draft, login);
+	remove_row(change, ROW_TOKEN, token->index);
+	unlink_token(change->draft, token);
 }
 
-/* Copy the login into store memory, and put it into the three trees. */
+/* Copy the token into store memory, and put it into the three trees. */
 static void
-link_login(StoreVersion *draft, const SimpleToken *login)
+link_token(StoreVersion *draft, const SimpleToken *token)
 {
-	const Identity *owner = &login->owner;
-	LoginEntry *entry;
+	const Identity *owner = &token->owner;
+	SimpleTokenEntry *entry;
 	Buf			text;
 	size_t		key_len;
 	size_t		key_end;		/* from the start of the entry */
 
-	Assert(simpletoken_find(draft, login->index) == NULL);
+	Assert(simpletoken_find(draft, token->index) == NULL);
 	buf_init(&text, NULL);
 	put_owner_key(owner, &text);
-	buf_put_u64be(&text, login->used_index);
-	buf_put_u64be(&text, login->index);
+	buf_put_u64be(&text, token->used_index);
+	buf_put_u64be(&text, token->index);
 	key_len = text.len;
-	key_end = offsetof(LoginEntry, text) + key_len;
+	key_end = offsetof(SimpleTokenEntry, text) + key_len;
 	buf_append(&text, owner->roles.data, owner->roles.len);
 
 	entry = store_alloc(sizeof(*entry) + text.len);
-	*entry = (LoginEntry) {
+	*entry = (SimpleTokenEntry) {
 		.by_index.key_len = INDEX_BYTES,
-		.by_index.key_offset = key_end - INDEX_BYTES - offsetof(LoginEntry, by_index),
+		.by_index.key_offset = key_end - INDEX_BYTES - offsetof(SimpleTokenEntry, by_index),
 		.by_use.key_len = 2 * INDEX_BYTES,
-		.by_use.key_offset = key_end - 2 * INDEX_BYTES - offsetof(LoginEntry, by_use),
+		.by_use.key_offset = key_end - 2 * INDEX_BYTES - offsetof(SimpleTokenEntry, by_use),
 		.by_owner.key_len = (uint32_t) key_len,
-		.by_owner.key_offset = key_end - key_len - offsetof(LoginEntry, by_owner),
+		.by_owner.key_offset = key_end - key_len - offsetof(SimpleTokenEntry, by_owner),
 		.size = sizeof(*entry) + text.len,
-		.info = *login,
+		.info = *token,
 	};
 	memcpy(entry->text, text.data, text.len);
 	buf_free(&text);
@@ -426,9 +426,9 @@ link_login(StoreVersion *draft, const SimpleToken *login)
 }
 
 static void
-unlink_login(StoreVersion *draft, const SimpleToken *login)
+unlink_token(StoreVersion *draft, const SimpleToken *token)
 {
-	const LoginEntry *entry = container_of(login, LoginEntry, info);
+	const SimpleTokenEntry *entry = container_of(token, SimpleTokenEntry, info);
 
 	cowtree_delete(&draft->logins.by_index, cowitem_key(&entry->by_index));
 	cowtree_delete(&draft->logins.by_use, cowitem_key(&entry->by_use));
@@ -524,7 +524,7 @@ row_key(RowKind kind, uint64_t index, uint8_t key[LOGIN_ROW_KEY_BYTES])
 static RowKind
 row_kind(Bytes key)
 {
-	RowKind		kind = key.len == LOGIN_ROW_KEY_BYTES ? ROW_LOGIN : ROW_KINDS;
+	RowKind		kind = key.len == LOGIN_ROW_KEY_BYTES ? ROW_TOKEN : ROW_KINDS;
 
 	while (kind < ROW_KINDS && memcmp(key.data, row_names[kind], ROW_NAME_BYTES) != 0)
 		kind++;
@@ -537,39 +537,39 @@ encode_row(const StoreVersion *v, Bytes key, Buf *out)
 	size_t		start = out->len;
 
 	buf_put_u8(out, AUTH_RECORD_VERSION);
-	if (row_kind(key) == ROW_LOGIN)
+	if (row_kind(key) == ROW_TOKEN)
 	{
-		const SimpleToken *login = simpletoken_find(v, index_in(key));
+		const SimpleToken *token = simpletoken_find(v, index_in(key));
 
-		buf_append(out, login->hash, TOKEN_HASH_BYTES);
-		buf_put_u32(out, login->ttl_sec);
-		buf_put_u64(out, (uint64_t) login->expires_s);
-		buf_put_u64(out, (uint64_t) login->issued_ms);
-		buf_put_u64(out, (uint64_t) login->used_age_ms);
-		buf_put_u64(out, login->used_index);
-		identity_encode(&login->owner, out);
+		buf_append(out, token->hash, TOKEN_HASH_BYTES);
+		buf_put_u32(out, token->ttl_sec);
+		buf_put_u64(out, (uint64_t) token->expires_s);
+		buf_put_u64(out, (uint64_t) token->issued_ms);
+		buf_put_u64(out, (uint64_t) token->used_age_ms);
+		buf_put_u64(out, token->used_index);
+		identity_encode(&token->owner, out);
 	}
 	authrecord_close(out, start, key);
 }
 
 static bool
-decode_login(Cursor *cur, SimpleToken *login)
+decode_token(Cursor *cur, SimpleToken *token)
 {
 	Bytes		hash;
 	Bytes		rest;
 
 	if (!cursor_get_raw(cur, TOKEN_HASH_BYTES, &hash) ||
-		!cursor_get_u32(cur, &login->ttl_sec) ||
-		!get_time(cur, &login->expires_s) || !get_time(cur, &login->issued_ms) ||
-		!get_time(cur, &login->used_age_ms) ||
-		!cursor_get_u64(cur, &login->used_index) ||
+		!cursor_get_u32(cur, &token->ttl_sec) ||
+		!get_time(cur, &token->expires_s) || !get_time(cur, &token->issued_ms) ||
+		!get_time(cur, &token->used_age_ms) ||
+		!cursor_get_u64(cur, &token->used_index) ||
 		!cursor_get_raw(cur, cursor_left(cur), &rest) ||
-		!identity_decode(&rest, &login->owner))
+		!identity_decode(&rest, &token->owner))
 		return false;
-	memcpy(login->hash, hash.data, TOKEN_HASH_BYTES);
-	return rest.len == 0 && login->owner.limits.len == 0 &&
-		simpletoken_owner_fits(login->owner.user, login->owner.roles) &&
-		(login->owner.kind == IDENTITY_TOKEN || login->owner.kind == IDENTITY_GRANT);
+	memcpy(token->hash, hash.data, TOKEN_HASH_BYTES);
+	return rest.len == 0 && token->owner.policy.len == 0 &&
+		simpletoken_owner_fits(token->owner.user, token->owner.roles) &&
+		(token->owner.kind == IDENTITY_TOKEN || token->owner.kind == IDENTITY_GRANT);
 }
 
 static bool

@@ -20,7 +20,9 @@ token_is_valid(const StoreVersion *v, const Identity *identity,
 
 	if (user != NULL)
 		*user = stored;
-	/* a simple token ends when authentication is disabled, or by REVOKE TOKEN */
+	/*
+	 * a simple token ends when authentication is disabled, or by REVOKE TOKEN
+	 */
 	if (index != 0 &&
 		(index <= v->logins.invalid_up_to || simpletoken_is_revoked(v, index)))
 		return false;

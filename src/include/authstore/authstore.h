@@ -36,7 +36,8 @@
 #define AUTH_ROLE_SNAPSHOT "clav_snapshot"	/* Snapshot */
 #define AUTH_ROLE_COMPACT "clav_compact"	/* Compact, Defragment */
 #define AUTH_ROLE_CONSOLE "clav_console"	/* using the console */
-#define AUTH_ROLE_STATUS "clav_status"	/* tables about the server; hashes of readable data */
+#define AUTH_ROLE_STATUS "clav_status"	/* tables about the server; hashes of
+										 * readable data */
 
 #define AUTH_MAX_NAME_BYTES 1024
 #define AUTH_MAX_PASSWORD_BYTES 1024
@@ -49,17 +50,22 @@ typedef struct UserEntry
 	uint64_t	cred_rev;
 	uint32_t	size;			/* of the whole item */
 	uint32_t	nroles;
-	uint64_t	phc_nonce;		/* the hash is encrypted: authstore/hashcipher.h */
-	uint32_t	phc_crc;		/* CRC32C of the plain hash, by which members compare it.
-								 * Tells nothing without the salt. */
+	uint64_t	phc_nonce;		/* the hash is encrypted:
+								 * authstore/hashcipher.h */
+	uint32_t	phc_crc;		/* CRC32C of the plain hash, by which members
+								 * compare it.  Tells nothing without the
+								 * salt. */
 	uint32_t	phc_offset;		/* from the start of the item */
 	uint32_t	phc_len;		/* 0: no password can match */
-	uint32_t	roles_offset;	/* up to the end of the item, nroles times: u32 length,
-								 * bytes; sorted */
+	uint32_t	roles_offset;	/* up to the end of the item, nroles times: u32
+								 * length, bytes; sorted */
 	bool		no_password;
 	bool		is_admin;		/* holds the role root */
-	char		phc_scheme[AUTH_SCHEME_BYTES];	/* what stands before the salt, such as
-												 * "$argon2id$v=19$m=65536,t=3,p=1"; may be cut */
+	/*
+	 * what stands before the salt, such as "$argon2id$v=19$m=65536,t=3,p=1";
+	 * may be cut
+	 */
+	char		phc_scheme[AUTH_SCHEME_BYTES];
 } UserEntry;
 
 typedef struct RoleEntry
@@ -80,7 +86,7 @@ typedef struct ByteLimit
 	uint8_t		prefix[];
 } ByteLimit;
 
-/* ---- looking ---- */
+/* ---- reading ---- */
 extern const UserEntry *auth_user(const StoreVersion *v, Bytes name);
 /* root, and the predefined roles above */
 extern bool auth_role_is_predefined(Bytes role);
@@ -148,7 +154,7 @@ typedef struct AuthSink
 	void		(*on_user) (void *arg, Bytes name, const UserEntry *entry);
 	void		(*on_role) (void *arg, Bytes name, const RoleEntry *entry);
 	void		(*on_auth) (void *arg, const StoreVersion *draft);
-	/* the tokens of this user are void; an empty name means all users */
+	/* the tokens of this user are invalid now; an empty name means all users */
 	void		(*on_tokens_void) (void *arg, Bytes user);
 	void	   *arg;
 } AuthSink;
@@ -160,22 +166,24 @@ typedef struct AuthSink
 extern ErrCode auth_apply(StoreVersion *draft, const LogOp *op,
 						  const AuthSink *sink);
 
-/* ---- records: how tables and the log's snapshots keep a user or a role ---- */
+/*
+ * ---- records: how tables and the log's snapshots keep a user or a role ----
+ */
 extern void user_encode(const UserEntry *user, Buf *out);
 /* the same with this text for the password hash */
 extern void user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out);
 extern void role_encode(const RoleEntry *role, Buf *out);
 /*
- * Add to the draft.  False if the record is not sound; then the server must
- * not start.  Without a draft the record is only checked.
+ * Add to the draft.  False if the record is invalid; then the server must not
+ * start.  Without a draft the record is only checked.
  */
 extern bool user_load(StoreVersion *draft, Bytes name, Bytes record);
 extern bool role_load(StoreVersion *draft, Bytes name, Bytes record);
 
 /*
  * Thread: loader.  Put a record of the table "auth" into the draft: whether
- * authentication is on, or its revision.  Returns NULL, or why the record is not
- * sound.
+ * authentication is on, or its revision.  Returns NULL, or why the record is
+ * invalid.
  */
 extern const char *auth_load(StoreVersion *draft, Bytes key, Bytes record);
 

@@ -4,8 +4,8 @@
  *
  * A balanced binary tree in store memory, ordered by (key, range_end).  Each
  * node knows the greatest end in its subtree.  An insert or delete copies one
- * path: O(log n).  The tree answers one question: among the ranges that begin
- * at or before a key, how far does the furthest reach?
+ * path: O(log n).  The tree supports one query: among the ranges that begin at
+ * or before a key, how far does the furthest reach?
  */
 #ifndef AUTHSTORE_INTERVALTREE_H
 #define AUTHSTORE_INTERVALTREE_H
@@ -38,8 +38,8 @@ typedef struct PermReach
 } PermReach;
 
 /*
- * Thread: apply.  The tree copies the range's bytes.  A range is in the tree
- * at most once: inserting it again changes nothing. intervaltree_delete() returns
+ * Thread: apply.  The tree copies the range's bytes.  A range is in the tree at
+ * most once: inserting it again changes nothing. intervaltree_delete() returns
  * false if the range is not there.  Empty ranges must not be inserted.
  */
 extern void intervaltree_insert(IntervalTree *tree, const KeyRange *range);
@@ -54,15 +54,15 @@ extern PermReach intervaltree_reach(const IntervalTree *tree, Bytes key,
 								bool key_plus_zero);
 
 /*
- * Do the ranges of several trees together cover this range without a
- * gap?  Ranges that touch count together; a grant of the key k reaches to k +
- * 0x00.  An empty range (begin not before end) is covered if its begin is, as in
- * etcd (doc/reference/etcd-auth.md 5).
+ * Do the ranges of several trees together cover this range without a gap?
+ * Ranges that touch count together; a grant of the key k reaches to k + 0x00.
+ * An empty range (begin not before end) is covered if its begin is, as in etcd
+ * (doc/reference/etcd-auth.md 5).
  */
 extern bool intervaltree_union_covers(const IntervalTree *const *trees, uint32_t n,
 								  const KeyRange *range);
 
-/* check order, balance and greatest ends; NULL if sound, else what is wrong */
+/* check order, balance and greatest ends; NULL if valid, else what is wrong */
 extern const char *intervaltree_check(const IntervalTree *tree);
 
 #endif							/* AUTHSTORE_INTERVALTREE_H */

@@ -10,7 +10,8 @@
  *	hash                             one password
  *	hash \n until " " earlier-hash   two; until: seconds since 1970 in decimal
  *
- * A change of the password comes as "hash \n until"; apply adds the earlier hash.
+ * A change of the password comes as "hash \n until"; apply adds the earlier
+ * hash.
  */
 #ifndef AUTHSTORE_PASSWORDPAIR_H
 #define AUTHSTORE_PASSWORDPAIR_H

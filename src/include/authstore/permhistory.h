@@ -21,8 +21,8 @@ typedef struct PermChange
 } PermChange;
 
 /*
- * Thread: apply.  Add a copy of the change and count draft->nperm_changes up.  Has
- * no effect while authentication is off.
+ * Thread: apply.  Add a copy of the change and count draft->nperm_changes up.
+ * Has no effect while authentication is off.
  */
 extern void permhistory_add(StoreVersion *draft, PermChange change);
 /* Thread: apply.  To be called when authentication is disabled. */

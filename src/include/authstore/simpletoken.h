@@ -1,17 +1,17 @@
 /*
  * simpletoken.h
- *	  The logins behind simple tokens, as replicated state in the store.
+ *	  Simple tokens, as replicated state in the store.
  *
- * A login is named by the log index of its entry, which is also the second
- * part of its token (authn/token_simple.h).  It ends in one of three ways:
+ * A token is named by the log index of its login, which is also the second part
+ * of its text (authn/token_simple.h).  It ends in one of three ways:
  *
- *	expired, or displaced	it is removed; requests that run with it go on
- *	revoked					it is removed, and authorize() refuses its index
- *	void					its user has new credentials, or auth was disabled
+ *	expired or evicted  it is removed; requests that run with it go on
+ *	revoked             it is removed, and authorize() refuses its index
+ *	invalidated         its user has new credentials, or auth was disabled
  *
  * The authenticators measure idle time, and say through the log what has been
- * used and what has expired (authn/authenticator/token_ttl.c).  doc/design/tokens.md has
- * the reasons.
+ * used and what has expired (authn/authenticator/token_ttl.c).
+ * doc/design/tokens.md has the reasons.
  */
 #ifndef AUTHSTORE_SIMPLETOKEN_H
 #define AUTHSTORE_SIMPLETOKEN_H
@@ -32,7 +32,7 @@ typedef struct SimpleToken
 	/* the same on all members */
 	uint64_t	index;
 	uint8_t		hash[TOKEN_HASH_BYTES];
-	Identity	owner;			/* IDENTITY_TOKEN or IDENTITY_GRANT */
+	Identity	owner;			/* IDENTITY_TOKEN or IDENTITY_MODULE */
 	uint32_t	ttl_sec;		/* time without use after which it expires */
 	int64_t		expires_s;		/* end even if used, since 1970; 0: none */
 	int64_t		issued_ms;		/* since 1970, by the clock of its issuer */
@@ -44,17 +44,17 @@ typedef struct SimpleToken
 	bool		is_inherited;	/* it was on disk when the server started */
 } SimpleToken;
 
-/* ---- looking; results are valid while the version is pinned ---- */
+/* ---- reading; results are valid while the version is pinned ---- */
 
 extern const SimpleToken *simpletoken_find(const StoreVersion *v, uint64_t index);
-/* The first login with a greater index, or NULL. */
+/* The first token with a greater index, or NULL. */
 extern const SimpleToken *simpletoken_after(const StoreVersion *v, uint64_t index);
-/* Reads all logins, so it is for administrators only. */
+/* Reads all tokens, so it is for administrators only. */
 extern const SimpleToken *simpletoken_find_hash(const StoreVersion *v,
 										const uint8_t hash[TOKEN_HASH_BYTES]);
-/* How many logins were made or used after the last use of this one. */
-extern uint64_t simpletoken_count_newer(const StoreVersion *v, const SimpleToken *login);
-/* Must requests that run with this login end?  False for index 0. */
+/* How many tokens were issued or used after the last use of this one. */
+extern uint64_t simpletoken_count_newer(const StoreVersion *v, const SimpleToken *token);
+/* Must requests that run with this token end?  False for index 0. */
 extern bool simpletoken_is_revoked(const StoreVersion *v, uint64_t index);
 
 /* ---- changing (Thread: apply) ---- */
@@ -70,17 +70,17 @@ typedef struct LoginChange
 } LoginChange;
 
 /*
- * Add the login of a LOGOP_LOGIN.  Where a limit in the entry is reached, the
- * least recently used logins give way.
+ * Add the token of a LOGOP_LOGIN.  Where a limit in the entry is reached, the
+ * least recently used tokens are evicted.
  */
 extern void simpletoken_add(const LoginChange *change, const LogOp *op, bool is_inherited);
 /* LOGOP_LOGINS_USED: record each use that is later than the recorded one. */
 extern void simpletoken_note_uses(const LoginChange *change, Bytes uses);
-/* LOGOP_LOGINS_EXPIRED: remove each login, unless a later use is recorded. */
+/* LOGOP_LOGINS_EXPIRED: remove each token, unless a later use is recorded. */
 extern void simpletoken_expire(const LoginChange *change, Bytes uses);
-/* Returns false if there is no such login. */
+/* Returns false if there is no such token. */
 extern bool simpletoken_revoke(const LoginChange *change, const uint8_t hash[TOKEN_HASH_BYTES]);
-/* Remove the logins of a stored user; with an empty name, all logins. */
+/* Remove the tokens of a stored user; with an empty name, all tokens. */
 extern void simpletoken_invalidate_all(const LoginChange *change, Bytes user);
 
 /* ---- rows of the table "auth" ---- */
@@ -101,10 +101,10 @@ extern bool simpletoken_walk_next(LoginWalk *walk, const StoreVersion *v, Bytes 
 
 /* Does this key of the table belong to this module? */
 extern bool simpletoken_owns_row(Bytes key);
-/* Thread: loader.  Returns NULL, or why the record is not sound. */
+/* Thread: loader.  Returns NULL, or why the record is invalid. */
 extern const char *simpletoken_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms);
 /*
- * The same answer without a store, for a state at applied_index.  Any thread.
+ * The same check without a store, for a snapshot at applied_index.  Any thread.
  */
 extern const char *simpletoken_check_row(Bytes key, Bytes record, uint64_t applied_index);
 
