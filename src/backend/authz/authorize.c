@@ -1,6 +1,6 @@
 /*
  * authorize.c
- *	  Decides whether an identity may do what a list asks for.
+ *	  Decides whether an identity has the permissions that a list requires.
  *
  * The backend calls authorize() before it proposes an operation, and apply
  * calls it again with the same list, on the state that the operation
@@ -22,10 +22,11 @@
  *		a key would lock the owner of its lease out: permission denied
  *		otherwise the roles decide: allowed, or permission denied
  *
- * With the token of a deleted user, etcd answers "permission denied" or "user
- * name not found", and accepts it where any identity will do.  Here the token
- * is invalid.  NEED_ANY_NAME is only for the list of alarms: etcdctl's health
- * check asks for it and must work with every certificate, as it does with etcd.
+ * With the token of a deleted user, etcd responds with "permission denied" or
+ * "user name not found", and accepts it where any identity will do.  Here the
+ * token is invalid.  NEED_ANY_NAME is only for the list of alarms: etcdctl's
+ * health check asks for it and must work with every certificate, as it does
+ * with etcd.
  */
 #include "server.h"
 
@@ -57,11 +58,11 @@ typedef struct Caller
 {
 	const StoreVersion *v;
 	ErrCode		error;			/* unless ERR_NONE, there is no valid user */
-	bool		has_name;		/* a certificate proves a name, even if no
-								 * user has it */
+	bool		has_name;		/* a certificate gives a name, even if no user
+								 * has it */
 	bool		is_admin;		/* has the role root */
-	Bytes		limits;			/* of the identity */
-	bool		roles_are_replaced; /* for keys, by what the limits allow */
+	Bytes		policy;			/* of the identity (common/policy.h) */
+	bool		roles_are_replaced; /* for keys, by what the policy allows */
 	Bytes		name;
 	RoleNameCursor role_names;
 	RoleTrees	roles;
@@ -78,9 +79,9 @@ static ErrCode check_op(Caller *caller, const AccessOp *op);
 static ErrCode check_user_op(Caller *caller, const AccessOp *op);
 static bool owner_may_write(const Caller *caller, const AccessOp *op);
 static bool is_denied(const Caller *caller, const AccessOp *op);
-static bool limits_permit_lease(const Caller *caller, uint8_t access,
+static bool policy_permits_lease(const Caller *caller, uint8_t access,
 								const LeaseEntry *lease);
-static bool limits_permit_key(const Caller *caller, uint8_t access, const KeyRange *range);
+static bool policy_permits_key(const Caller *caller, uint8_t access, const KeyRange *range);
 static void collect_roles(Caller *caller);
 static bool covers_every_lease(Caller *caller);
 static bool covers_lease(Caller *caller, AccessNeed need,
@@ -120,7 +121,7 @@ authorize_read_since(const StoreVersion *v, uint64_t since,
 /*
  * Check the needs in their order and return the first error.  The server itself
  * passes, and so does every client while authentication is off, if the list is
- * sound.  Unless roles is NULL, they replace those of the identity.
+ * valid.  Unless roles is NULL, they replace those of the identity.
  */
 static ErrCode
 check_list(const StoreVersion *v, const Identity *identity, const Bytes *roles,
@@ -147,7 +148,7 @@ check_list(const StoreVersion *v, const Identity *identity, const Bytes *roles,
 	return error;
 }
 
-/* An empty list means that no code has judged the request. */
+/* An empty list means that no code has listed what the request needs. */
 static ErrCode
 check_list_is_valid(const AccessList *list, bool is_internal)
 {
@@ -172,9 +173,9 @@ caller_find(Caller *caller, const Identity *identity)
 	Cursor		items;
 
 	Assert(caller->v->auth_enabled);
-	caller->limits = identity->limits;
+	caller->policy = identity->policy;
 	caller->roles_are_replaced =
-		(policy_open(identity->limits, &items) & POLICY_REPLACE_ROLES) != 0;
+		(policy_open(identity->policy, &items) & POLICY_REPLACE_ROLES) != 0;
 	caller->error = ERR_USER_EMPTY;
 	caller->has_name = false;
 	if (!token_is_valid(caller->v, identity, &user))
@@ -189,8 +190,8 @@ caller_find(Caller *caller, const Identity *identity)
 			break;
 		case IDENTITY_CN:
 			/*
-			 * a certificate proves the name, so the credential revision does
-			 * not matter
+			 * the certificate vouches for the name, so the credential revision
+			 * does not matter
 			 */
 			caller->has_name = identity->user.len > 0;
 			if (caller->has_name)
@@ -248,14 +249,14 @@ check_op(Caller *caller, const AccessOp *op)
 		return ERR_NONE;
 	if (caller->error != ERR_NONE)
 		return caller->error;
-	if (caller->limits.len > 0 && is_denied(caller, op))
+	if (caller->policy.len > 0 && is_denied(caller, op))
 		return ERR_PERMISSION_DENIED;
 	return caller->is_admin ? ERR_NONE : check_user_op(caller, op);
 }
 
 /*
- * Do the limits forbid it?  Where they replace the roles, what they do not
- * allow is forbidden, but not to an administrator.
+ * Does the policy forbid the operation?  Where the policy replaces the roles,
+ * everything that it does not allow is forbidden, except to an administrator.
  */
 static bool
 is_denied(const Caller *caller, const AccessOp *op)
@@ -263,17 +264,17 @@ is_denied(const Caller *caller, const AccessOp *op)
 	switch (op->need)
 	{
 		case NEED_READ:
-			return !limits_permit_key(caller, LIMIT_READ, &op->range);
+			return !policy_permits_key(caller, LIMIT_READ, &op->range);
 		case NEED_WRITE:
-			return !limits_permit_key(caller, LIMIT_WRITE, &op->range);
+			return !policy_permits_key(caller, LIMIT_WRITE, &op->range);
 		case NEED_LEASE_READ:
-			return !limits_permit_lease(caller, LIMIT_READ, lease_find(caller->v, op->lease));
+			return !policy_permits_lease(caller, LIMIT_READ, lease_find(caller->v, op->lease));
 		case NEED_LEASE_WRITE:
-			return !limits_permit_lease(caller, LIMIT_WRITE, lease_find(caller->v, op->lease));
+			return !policy_permits_lease(caller, LIMIT_WRITE, lease_find(caller->v, op->lease));
 		case NEED_EVERY_LEASE_READ:
 			COWTREE_FOREACH(item, &caller->v->leases)
 			{
-				if (!limits_permit_lease(caller, LIMIT_READ, lease_from_item(item)))
+				if (!policy_permits_lease(caller, LIMIT_READ, lease_from_item(item)))
 					return true;
 			}
 			return false;
@@ -282,13 +283,13 @@ is_denied(const Caller *caller, const AccessOp *op)
 			 * an administrator of users can create another user, or turn
 			 * authentication off
 			 */
-			return policy_deny_everything(caller->limits);
+			return policy_deny_everything(caller->policy);
 		case NEED_SELF_OR_ADMIN:
-			return !bytes_equal(op->name, caller->name) && policy_deny_everything(caller->limits);
+			return !bytes_equal(op->name, caller->name) && policy_deny_everything(caller->policy);
 		case NEED_ROLE_OR_ADMIN:
 			/* a snapshot has all keys */
 			return bytes_equal_cstr(op->name, AUTH_ROLE_SNAPSHOT) &&
-				!limits_permit_key(caller, LIMIT_READ, &(KeyRange) {
+				!policy_permits_key(caller, LIMIT_READ, &(KeyRange) {
 				.kind = KEYRANGE_FROM,
 				.begin = BYTES_LITERAL("\0"),
 			});
@@ -299,7 +300,7 @@ is_denied(const Caller *caller, const AccessOp *op)
 
 /* On all keys of a lease.  A lease that does not exist has none. */
 static bool
-limits_permit_lease(const Caller *caller, uint8_t access, const LeaseEntry *lease)
+policy_permits_lease(const Caller *caller, uint8_t access, const LeaseEntry *lease)
 {
 	LeaseKeyCursor cursor;
 	const KvVersion *kv = lease == NULL ? NULL :
@@ -309,18 +310,18 @@ limits_permit_lease(const Caller *caller, uint8_t access, const LeaseEntry *leas
 	{
 		const KeyRange key = {.kind = KEYRANGE_POINT,.begin = kvversion_key(kv)};
 
-		if (!limits_permit_key(caller, access, &key))
+		if (!policy_permits_key(caller, access, &key))
 			return false;
 	}
 	return true;
 }
 
 static bool
-limits_permit_key(const Caller *caller, uint8_t access, const KeyRange *range)
+policy_permits_key(const Caller *caller, uint8_t access, const KeyRange *range)
 {
-	return !policy_deny(caller->limits, access, range) &&
+	return !policy_deny(caller->policy, access, range) &&
 		(!caller->roles_are_replaced || caller->is_admin ||
-		 policy_allow(caller->limits, access, range));
+		 policy_allow(caller->policy, access, range));
 }
 
 /* Check one need of a user who is not an administrator. */
@@ -368,8 +369,9 @@ check_user_op(Caller *caller, const AccessOp *op)
 }
 
 /*
- * May the owner of a lease write the key that the caller attaches?  The rights to
- * a lease follow from its keys, so the owner could not renew or revoke it otherwise.
+ * May the owner of a lease write the key that the caller attaches?  The
+ * permissions on a lease follow from its keys, so the owner could not renew or
+ * revoke it otherwise.
  */
 static bool
 owner_may_write(const Caller *caller, const AccessOp *op)

@@ -14,11 +14,13 @@
 static uint8_t copy_key(uint8_t *to, Bytes key);
 static void copy_text(char *to, size_t size, Bytes text);
 
-/* Put a refusal on the board of this process, in place of the oldest one. */
+/*
+ * Record a refusal in the statistics of this process, replacing the oldest one.
+ */
 void
 denials_note(uint16_t rpc, Bytes user, const AccessOp *failed, ErrCode error)
 {
-	static uint32_t place;
+	static uint32_t position;
 	Denial		denial = {
 		.at_ms = clock_realtime_ms(),
 		.rpc = rpc,
@@ -36,7 +38,7 @@ denials_note(uint16_t rpc, Bytes user, const AccessOp *failed, ErrCode error)
 	}
 	control_copy_user(denial.user, user);
 	copy_text(denial.peer, SLOT_PEER_BYTES, bytes_from_cstr(control_self()->peer));
-	procstat_put(PROCSTAT_DENIALS, place++, &denial, sizeof(denial));
+	procstat_put(PROCSTAT_DENIALS, position++, &denial, sizeof(denial));
 }
 
 bool

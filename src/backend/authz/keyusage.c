@@ -21,7 +21,7 @@
 
 typedef struct UserUsage
 {
-	_Atomic uint32_t version;	/* 0: nobody has the place */
+	_Atomic uint32_t version;	/* 0: the entry is free */
 	char		user[USAGE_USER_BYTES];
 	UsageSet	sets[2];		/* readers use sets[version % 2] */
 } UserUsage;
@@ -176,7 +176,7 @@ shorten(UsageSet *set)
 {
 	UsageItem	best = {.is_prefix = true};
 	bool		is_found = false;
-	uint32_t	place = 0;		/* of an item in the directory */
+	uint32_t	position = 0;		/* of an item in the directory */
 
 	for (uint32_t i = 0; i < set->n; i++)
 	{
@@ -200,10 +200,10 @@ shorten(UsageSet *set)
 			memcmp(best.text, set->items[i].text, best.len) != 0)
 			continue;
 		best.access |= set->items[i].access;
-		place = i;
+		position = i;
 	}
-	set->items[place] = best;
-	remove_covered(set, place);
+	set->items[position] = best;
+	remove_covered(set, position);
 }
 
 /* The length up to and with the "/" before the last part; 0: there is none. */
@@ -241,15 +241,15 @@ count_in(const UsageSet *set, const UsageItem *directory)
 void
 keyusage_keep(Bytes user, const UsageItem *item)
 {
-	UserUsage  *place = find_user(user);
+	UserUsage  *entry = find_user(user);
 	uint32_t	current;
 
-	if (place == NULL)
+	if (entry == NULL)
 		return;
-	current = atomic_load(&place->version) % 2;
-	place->sets[1 - current] = place->sets[current];
-	if (keyusage_add(&place->sets[1 - current], item))
-		atomic_fetch_add(&place->version, 1);
+	current = atomic_load(&entry->version) % 2;
+	entry->sets[1 - current] = entry->sets[current];
+	if (keyusage_add(&entry->sets[1 - current], item))
+		atomic_fetch_add(&entry->version, 1);
 }
 
 /* Takes no lock: the copy is repeated if the writer was at work meanwhile. */
@@ -258,27 +258,27 @@ keyusage_get(Bytes user, UsageItem items[USAGE_MAX_ITEMS])
 {
 	for (uint32_t i = 0; i < USERS; i++)
 	{
-		const UserUsage *place = &users[i];
+		const UserUsage *entry = &users[i];
 		uint32_t	version;
 		uint32_t	n;
 
-		if (atomic_load(&place->version) == 0)
+		if (atomic_load(&entry->version) == 0)
 			break;
-		if (!bytes_equal_cstr(user, place->user))
+		if (!bytes_equal_cstr(user, entry->user))
 			continue;
 		do
 		{
-			version = atomic_load(&place->version);
-			n = (uint32_t) size_min(place->sets[version % 2].n, USAGE_MAX_ITEMS);
-			memcpy(items, place->sets[version % 2].items, n * sizeof(*items));
+			version = atomic_load(&entry->version);
+			n = (uint32_t) size_min(entry->sets[version % 2].n, USAGE_MAX_ITEMS);
+			memcpy(items, entry->sets[version % 2].items, n * sizeof(*items));
 		}
-		while (atomic_load(&place->version) != version);
+		while (atomic_load(&entry->version) != version);
 		return n;
 	}
 	return 0;
 }
 
-/* The place of a user, a new one if there is room; NULL: none. */
+/* Find the entry of a user, or add one.  Returns NULL if there is no room. */
 static UserUsage *
 find_user(Bytes user)
 {

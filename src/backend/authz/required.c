@@ -67,7 +67,9 @@ required_add_kvop(AccessList *list, const KvOp *op)
 	add_kvop(list, op, 1);
 }
 
-/* Add the rights that a log operation needs.  An unknown kind is refused. */
+/*
+ * Add the permissions that a log operation needs.  An unknown kind is refused.
+ */
 void
 required_add_logop(AccessList *list, const LogOp *op)
 {
@@ -135,7 +137,7 @@ required_add_logop(AccessList *list, const LogOp *op)
 
 /* ---- static ---- */
 
-/* Add the rights that one operation of a transaction needs. */
+/* Add the permissions that one operation of a transaction needs. */
 static void
 add_kvop(AccessList *list, const KvOp *op, unsigned depth)
 {
@@ -186,7 +188,8 @@ add_delete(AccessList *list, const DeleteOp *op)
 }
 
 /*
- * Add the rights for the comparisons and for both branches, whichever will run.
+ * Add the permissions for the compares and for both branches, whichever will
+ * run.
  */
 static void
 add_txn(AccessList *list, const TxnOp *txn, unsigned depth)
@@ -206,7 +209,7 @@ add_txn(AccessList *list, const TxnOp *txn, unsigned depth)
 
 	/*
 	 * An empty transaction needs no permission on a key, but it needs a user:
-	 * there is no anonymous access.  (etcd answers it to any client.)
+	 * there is no anonymous access.  (etcd serves it for any client.)
 	 */
 	if (list->n == before)
 		required_add(list, NEED_IDENTITY);

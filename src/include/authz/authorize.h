@@ -49,9 +49,10 @@ typedef struct AccessList
 	AccessOp   *ops;
 	uint32_t	n;
 	uint32_t	cap;
-	const LogOp *op;			/* for the audit: what is to be changed; NULL: it only reads */
-	const KeyRange *scan;		/* for the audit: the console reads the permitted keys of
-								 * this range; NULL: none */
+	const LogOp *op;			/* for the audit: what is to be changed; NULL:
+								 * it only reads */
+	const KeyRange *scan;		/* for the audit: the console reads the
+								 * permitted keys of this range; NULL: none */
 	MemContext *mcx;
 } AccessList;
 
@@ -63,8 +64,8 @@ extern void required_add_name(AccessList *list, AccessNeed need, Bytes name);
 extern void required_add_lease(AccessList *list, AccessNeed need, int64_t lease);
 
 /*
- * The rights that a key-value operation needs, nested transactions included.  Never
- * leaves the list empty; an unknown kind becomes NEED_REFUSED.
+ * The permissions that a key-value operation needs, nested transactions
+ * included.  Never leaves the list empty; an unknown kind becomes NEED_REFUSED.
  */
 extern void required_add_kvop(AccessList *list, const KvOp *op);
 /* what a log operation needs; apply uses this, and so does the backend */
@@ -85,9 +86,9 @@ extern ErrCode authorize(const StoreVersion *v, const Identity *identity,
 
 /*
  * v permits the identity to read the range, and so did an earlier version whose
- * nperm_changes was `since`.  Did all states between them permit it, too?  Never
- * true if one did not; authstore/permhistory.c says when the result errs the
- * other way.
+ * nperm_changes was `since`.  Did all states between them permit it, too?
+ * Never true if one did not; authstore/permhistory.c says when the result errs
+ * the other way.
  */
 extern bool authorize_read_since(const StoreVersion *v, uint64_t since,
 								 const Identity *identity,
@@ -97,7 +98,8 @@ extern bool authorize_read_since(const StoreVersion *v, uint64_t since,
 typedef struct AccessGrant
 {
 	Bytes		role;			/* empty: the need was met without a grant */
-	KeyRange	range;			/* the role root has none: it may do everything */
+	KeyRange	range;			/* the role root has none: it may do
+								 * everything */
 } AccessGrant;
 
 typedef struct AccessReport

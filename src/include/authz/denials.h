@@ -21,7 +21,8 @@ typedef struct Denial
 	int64_t		at_ms;			/* CLOCK_REALTIME */
 	uint16_t	rpc;			/* RpcId; 0: another request */
 	uint16_t	error;			/* ErrCode */
-	uint8_t		need;			/* AccessNeed that was not met; NEED_NOBODY: the user was not known */
+	uint8_t		need;			/* AccessNeed that was not met; NEED_NOBODY: the
+								 * user was not known */
 	uint8_t		range_kind;		/* KeyRangeKind, for NEED_READ and NEED_WRITE */
 	uint8_t		begin_len;		/* both keys are cut */
 	uint8_t		end_len;

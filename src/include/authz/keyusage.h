@@ -3,14 +3,15 @@
  *	  Which keys users have really read and written: for SUGGEST ROLE
  *	  (console/reports.c).
  *
- *	backend: usage_note() --something new--> authenticator: keyusage_add() --> table in shared memory
+ *	backend: keyusage_add() --new item--> authenticator: keyusage_keep()
+ *	                                      --> table in shared memory
  *
  * The summary of a user is a short list of keys and prefixes.  When a directory
- * (up to a "/") has more than a few keys in it, the directory takes their
- * place.  So it stays small, and a backend has something new to tell only at
- * the beginning.
+ * (up to a "/") has more than a few keys in it, the directory replaces them.
+ * So the list stays small, and a backend has new items to report only at the
+ * beginning.
  *
- * It begins with the start of the server.
+ * The summaries are empty at each start of the server.
  */
 #ifndef AUTHZ_KEYUSAGE_H
 #define AUTHZ_KEYUSAGE_H
@@ -30,7 +31,8 @@
 typedef struct UsageItem
 {
 	uint8_t		access;			/* bits USAGE_x */
-	bool		is_prefix;		/* else a single key; an empty prefix is all keys */
+	bool		is_prefix;		/* else a single key; an empty prefix is all
+								 * keys */
 	uint8_t		len;
 	uint8_t		text[USAGE_TEXT_BYTES];
 } UsageItem;
