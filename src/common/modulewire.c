@@ -1,11 +1,12 @@
 /*
  * modulewire.c
- *	  The messages between the server and the processes of its modules, as bytes.
+ *	  The messages between the server and the processes of its modules, as
+ *	  bytes.
  *
- *	question  call u8, result u8, user, password, token, address, settings,
+ *	request   call u8, result u8, user, password, token, address, settings,
  *	          roles, event, canonical_user
- *	report    kind u8, result u8, is_stored u8, user, roles, limits, expires_s u64,
- *	          recheck_s u64, text, n u64, max_processes u32
+ *	report    kind u8, result u8, is_stored u8, user, roles, policy,
+ *	          expires_s u64, recheck_s u64, text, n u64, max_processes u32
  *
  * Texts have their length before them.  Both programs are of one release, so
  * the format has no version.
@@ -63,7 +64,7 @@ module_report_encode(const ModuleReport *report, Buf *out)
 	buf_put_u8(out, report->is_stored);
 	buf_put_bytes(out, report->user);
 	buf_put_bytes(out, report->roles);
-	buf_put_bytes(out, report->limits);
+	buf_put_bytes(out, report->policy);
 	buf_put_u64(out, (uint64_t) report->expires_s);
 	buf_put_u64(out, (uint64_t) report->recheck_s);
 	buf_put_bytes(out, report->text);
@@ -86,8 +87,8 @@ module_report_decode(Bytes text, ModuleReport *report)
 		!cursor_get_bytes(&cur, &report->user) ||
 		!cursor_get_bytes(&cur, &report->roles) ||
 		!role_names_are_valid(report->roles) ||
-		!cursor_get_bytes(&cur, &report->limits) ||
-		!policy_is_valid(report->limits) ||
+		!cursor_get_bytes(&cur, &report->policy) ||
+		!policy_is_valid(report->policy) ||
 		!cursor_get_u64(&cur, &expires_s) ||
 		!cursor_get_u64(&cur, &recheck_s) ||
 		!cursor_get_bytes(&cur, &report->text) ||

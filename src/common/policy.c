@@ -1,6 +1,6 @@
 /*
  * policy.c
- *	  What modules have added to the rights of an identity.
+ *	  The policy that modules add to the permissions of an identity.
  */
 #include "server.h"
 
@@ -11,50 +11,50 @@
 #define ALL_ITEM_FLAGS (LIMIT_READ | LIMIT_WRITE | LIMIT_ALLOW)
 
 /* a key, or the first one behind it */
-typedef struct Place
+typedef struct Position
 {
 	Bytes		key;
 	bool		is_behind;
-} Place;
+} Position;
 
-static bool find_allowed(Bytes limits, uint8_t access, Place at, KeyRange *found);
-static int	compare_to_place(Bytes key, Place place);
+static bool find_allowed(Bytes policy, uint8_t access, Position at, KeyRange *found);
+static int	compare_to_position(Bytes key, Position position);
 
 void
-policy_begin(Buf *limits, uint8_t flags)
+policy_begin(Buf *policy, uint8_t flags)
 {
 	Assert((flags & ~ALL_FLAGS) == 0);
-	if (limits->len == 0)
-		buf_put_u8(limits, 0);
-	limits->data[0] |= flags;
+	if (policy->len == 0)
+		buf_put_u8(policy, 0);
+	policy->data[0] |= flags;
 }
 
 void
-policy_add(Buf *limits, uint8_t flags, Bytes key, Bytes range_end)
+policy_add(Buf *policy, uint8_t flags, Bytes key, Bytes range_end)
 {
-	Assert(limits->len > 0 && (flags & ~ALL_ITEM_FLAGS) == 0);
-	buf_put_u8(limits, flags);
-	buf_put_bytes(limits, key);
-	buf_put_bytes(limits, range_end);
+	Assert(policy->len > 0 && (flags & ~ALL_ITEM_FLAGS) == 0);
+	buf_put_u8(policy, flags);
+	buf_put_bytes(policy, key);
+	buf_put_bytes(policy, range_end);
 }
 
 void
-policy_join(Buf *limits, Bytes other)
+policy_join(Buf *policy, Bytes other)
 {
 	if (other.len == 0)
 		return;
-	policy_begin(limits, other.data[0]);
-	buf_append(limits, other.data + 1, other.len - 1);
+	policy_begin(policy, other.data[0]);
+	buf_append(policy, other.data + 1, other.len - 1);
 }
 
-/* Are these encoded limits complete, and all their flags known? */
+/* Is this encoded policy complete, and are all its flags known? */
 bool
-policy_is_valid(Bytes limits)
+policy_is_valid(Bytes policy)
 {
-	Cursor		cur = cursor_make(limits);
+	Cursor		cur = cursor_make(policy);
 	uint8_t		flags;
 
-	if (limits.len == 0)
+	if (policy.len == 0)
 		return true;
 	if (!cursor_get_u8(&cur, &flags) || (flags & ~ALL_FLAGS) != 0)
 		return false;
@@ -71,40 +71,59 @@ policy_is_valid(Bytes limits)
 }
 
 uint8_t
-policy_open(Bytes limits, Cursor *items)
+policy_open(Bytes policy, Cursor *items)
 {
 	uint8_t		flags = 0;
 
-	*items = cursor_make(limits);
-	if (limits.len > 0)
+	*items = cursor_make(policy);
+	if (policy.len > 0)
 		(void) cursor_get_u8(items, &flags);
 	return flags;
 }
 
 bool
-policy_next(Cursor *items, Limit *limit)
+policy_next(Cursor *items, PolicyItem *item)
 {
 	Bytes		key;
 	Bytes		range_end;
 
-	if (!cursor_get_u8(items, &limit->flags) || !cursor_get_bytes(items, &key) ||
+	if (!cursor_get_u8(items, &item->flags) || !cursor_get_bytes(items, &key) ||
 		!cursor_get_bytes(items, &range_end))
 		return false;
-	limit->range = keyrange_make(key, range_end);
+	item->range = keyrange_make(key, range_end);
 	return true;
 }
 
 bool
-policy_deny(Bytes limits, uint8_t access, const KeyRange *range)
+policy_deny(Bytes policy, uint8_t access, const KeyRange *range)
 {
 	Cursor		items;
-	Limit		limit;
+	PolicyItem		item;
 
-	(void) policy_open(limits, &items);
-	while (policy_next(&items, &limit))
+	(void) policy_open(policy, &items);
+	while (policy_next(&items, &item))
 	{
-		if ((limit.flags & LIMIT_ALLOW) == 0 && (limit.flags & access) != 0 &&
-			keyrange_overlaps(&limit.range, range))
+		if ((item.flags & LIMIT_ALLOW) == 0 && (item.flags & access) != 0 &&
+			keyrange_overlaps(&item.range, range))
+			return true;
+	}
+	return false;
+}
+
+/* Does one item deny all keys, for reading or for writing? */
+bool
+policy_deny_everything(Bytes policy)
+{
+	Cursor		items;
+	PolicyItem		item;
+
+	(void) policy_open(policy, &items);
+	while (policy_next(&items, &item))
+	{
+		/* no key is before this one */
+		if ((item.flags & LIMIT_ALLOW) == 0 && (item.flags & (LIMIT_READ | LIMIT_WRITE)) != 0 &&
+			item.range.kind == KEYRANGE_FROM &&
+			bytes_compare(item.range.begin, BYTES_LITERAL("\0")) <= 0)
 			return true;
 	}
 	return false;
@@ -115,72 +134,54 @@ policy_deny(Bytes limits, uint8_t access, const KeyRange *range)
  * from there.  An item of a single key ends right behind that key.
  */
 bool
-policy_deny_everything(Bytes limits)
+policy_allow(Bytes policy, uint8_t access, const KeyRange *range)
 {
-	Cursor		items;
-	Limit		limit;
-
-	(void) policy_open(limits, &items);
-	while (policy_next(&items, &limit))
-	{
-		/* no key is before this one */
-		if ((limit.flags & LIMIT_ALLOW) == 0 && (limit.flags & (LIMIT_READ | LIMIT_WRITE)) != 0 &&
-			limit.range.kind == KEYRANGE_FROM &&
-			bytes_compare(limit.range.begin, BYTES_LITERAL("\0")) <= 0)
-			return true;
-	}
-	return false;
-}
-
-bool
-policy_allow(Bytes limits, uint8_t access, const KeyRange *range)
-{
-	Place		at = {range->begin, false};
+	Position		at = {range->begin, false};
 	KeyRange	found;
 
-	while (find_allowed(limits, access, at, &found))
+	while (find_allowed(policy, access, at, &found))
 	{
 		if (range->kind == KEYRANGE_POINT || found.kind == KEYRANGE_FROM)
 			return true;
-		at = found.kind == KEYRANGE_POINT ? (Place) {found.begin, true} : (Place) {found.end, false};
-		if (range->kind == KEYRANGE_SPAN && compare_to_place(range->end, at) <= 0)
+		at = found.kind == KEYRANGE_POINT ? (Position) {found.begin, true} : (Position) {found.end, false};
+		if (range->kind == KEYRANGE_SPAN && compare_to_position(range->end, at) <= 0)
 			return true;
 	}
 	return false;
 }
 
-/* an item that allows the access and contains the place */
+/* an item that allows the access and contains the position */
 static bool
-find_allowed(Bytes limits, uint8_t access, Place at, KeyRange *found)
+find_allowed(Bytes policy, uint8_t access, Position at, KeyRange *found)
 {
 	Cursor		items;
-	Limit		limit;
+	PolicyItem		item;
 
-	(void) policy_open(limits, &items);
-	while (policy_next(&items, &limit))
+	(void) policy_open(policy, &items);
+	while (policy_next(&items, &item))
 	{
-		int			c = compare_to_place(limit.range.begin, at);
+		int			c = compare_to_position(item.range.begin, at);
 
-		if ((limit.flags & LIMIT_ALLOW) == 0 || (limit.flags & access) == 0 || c > 0)
+		if ((item.flags & LIMIT_ALLOW) == 0 || (item.flags & access) == 0 || c > 0)
 			continue;
-		*found = limit.range;
+		*found = item.range;
 		if (found->kind == KEYRANGE_FROM || (found->kind == KEYRANGE_POINT && c == 0) ||
-			(found->kind == KEYRANGE_SPAN && compare_to_place(found->end, at) > 0))
+			(found->kind == KEYRANGE_SPAN && compare_to_position(found->end, at) > 0))
 			return true;
 	}
 	return false;
 }
 
 static int
-compare_to_place(Bytes key, Place place)
+compare_to_position(Bytes key, Position position)
 {
-	int			c = bytes_compare(key, place.key);
+	int			c = bytes_compare(key, position.key);
 
-	if (!place.is_behind)
+	if (!position.is_behind)
 		return c;
 	/* nothing is between a key and the same followed by 0x00 */
-	if (key.len == place.key.len + 1 && key.data[place.key.len] == 0x00 &&
-		bytes_equal(bytes_make(key.data, place.key.len), place.key))
+	if (key.len == position.key.len + 1 && key.data[position.key.len] == 0x00 &&
+		bytes_equal(bytes_make(key.data, position.key.len), position.key))
 		return 0;
 	return c > 0 ? 1 : -1;
 }

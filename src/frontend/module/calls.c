@@ -1,8 +1,9 @@
 /*
  * calls.c
- *	  Calls the functions of the loaded module, and offers it those of the server.
+ *	  Calls the functions of the loaded module, and offers it those of the
+ *	  server.
  *
- * There is one question at a time, so login and grant are static.
+ * There is one request at a time, so the state of a call is static.
  */
 #include "server.h"
 
@@ -19,12 +20,15 @@
 #include "common/policy.h"
 #include "host.h"
 
-/* shorter user names are no tokens */
-
-/* limits of the server: AUTH_MAX_NAME_BYTES and SESSIONAUTH_MAX_PRIVILEGE_BYTES */
+/*
+ * limits of the server: AUTH_MAX_NAME_BYTES and SESSIONAUTH_MAX_PRIVILEGE_BYTES
+ */
 #define MAX_NAME_BYTES 1024
-#define MAX_LIMITS_BYTES 2048
-/* with their lengths, so that they fit into a packet; the server picks those that it knows */
+#define MAX_POLICY_BYTES 2048
+/*
+ * with their lengths, so that they fit into a packet; the server picks those
+ * that it knows
+ */
 #define MAX_ROLES_BYTES (MODULE_MAX_BYTES - 4 * 1024)
 
 struct ClavLogin
@@ -38,7 +42,7 @@ struct ClavLogin
 
 struct ClavGrant
 {
-	char	   *user;			/* NULL: the module has named nobody */
+	char	   *user;			/* NULL: the module has named no user */
 	bool		is_stored;
 	bool		is_by_token;
 	char	  **roles;
@@ -54,22 +58,23 @@ struct ClavSubject
 	char	   *user;
 	char	   *address;
 	Bytes		roles;			/* role_names_add() */
-	ClavGrant  *missing;		/* collects the roles that were asked for in vain */
+	ClavGrant  *missing;		/* collects the roles that the module has tested
+								 * and the user lacks */
 };
 
 struct ClavPolicy
 {
-	Buf			limits;			/* common/policy.h */
+	Buf			encoded;			/* common/policy.h */
 	int64_t		recheck_s;
 };
 
 static HostReportFn send_report;
-static MemContext *mcx;			/* of the question */
+static MemContext *mcx;			/* of the request */
 static char *explanation;
 
 static ClavResult call(const ClavModule *module, const ModuleRequest *request,
 					   const ClavLogin *login, ClavGrant *grant);
-static void answer_limit(const ClavModule *module, const ModuleRequest *request);
+static void report_policy(const ClavModule *module, const ModuleRequest *request);
 static bool start(const ClavModule *module, Bytes settings);
 static void check_grant(ClavResult *result, const ClavGrant *grant);
 static void encode_roles(const ClavGrant *grant, Buf *out);
@@ -85,11 +90,11 @@ host_set_report(HostReportFn report)
 }
 
 /*
- * Pass a question to the module, report its answer, and wipe the copies of the
+ * Pass a request to the module, report its response, and wipe the copies of the
  * credentials.
  */
 ClavResult
-host_response(const ClavModule *module, const ModuleRequest *request)
+host_handle_request(const ClavModule *module, const ModuleRequest *request)
 {
 	ClavLogin	login;
 	ClavGrant	grant = {.user = NULL};
@@ -98,10 +103,10 @@ host_response(const ClavModule *module, const ModuleRequest *request)
 	ClavResult	result;
 
 	Assert(module != NULL);
-	mcx = mcx_create(NULL, "question");
+	mcx = mcx_create(NULL, "request");
 	if (request->call == MODULE_LIMIT)
 	{
-		answer_limit(module, request);
+		report_policy(module, request);
 		mcx_destroy(mcx);
 		return CLAV_OK;
 	}
@@ -132,9 +137,9 @@ host_response(const ClavModule *module, const ModuleRequest *request)
 		report.expires_s = grant.expires_s;
 		report.recheck_s = grant.recheck_s;
 		if (grant.is_by_token && clav_login_token(&login) == login.password)
-			report.n = MODULE_PROOF_TOKEN_AS_PASSWORD;
+			report.n = MODULE_TOKEN_AS_PASSWORD;
 		else if (grant.is_by_token && clav_login_token(&login) == login.user)
-			report.n = MODULE_PROOF_TOKEN_AS_NAME;
+			report.n = MODULE_TOKEN_AS_NAME;
 	}
 	else if (result == CLAV_REFUSED && grant.user != NULL && strlen(grant.user) <= MAX_NAME_BYTES)
 		report.user = bytes_from_cstr(grant.user);
@@ -148,7 +153,7 @@ host_response(const ClavModule *module, const ModuleRequest *request)
 	return result;
 }
 
-/* A module without a function for a hook has nothing against it. */
+/* A module without a function for a hook permits the request. */
 static ClavResult
 call(const ClavModule *module, const ModuleRequest *request,
 	 const ClavLogin *login, ClavGrant *grant)
@@ -195,9 +200,12 @@ keep_events(const ClavModule *module, char *lines)
 	return result;
 }
 
-/* The module's changes to the rights of a user; none if it is no strategy. */
+/*
+ * Report the module's policy for a user; the policy is empty if the module has
+ * no function `limit`.
+ */
 static void
-answer_limit(const ClavModule *module, const ModuleRequest *request)
+report_policy(const ClavModule *module, const ModuleRequest *request)
 {
 	ClavGrant	missing = {.user = NULL};
 	const ClavSubject subject = {
@@ -211,13 +219,13 @@ answer_limit(const ClavModule *module, const ModuleRequest *request)
 	Buf			roles;
 
 	buf_init(&roles, mcx);
-	buf_init(&policy.limits, mcx);
+	buf_init(&policy.encoded, mcx);
 	if (module->limit != NULL)
 		report.result = (uint8_t) module->limit(&subject, &policy);
-	if (policy.limits.len > MAX_LIMITS_BYTES)
+	if (policy.encoded.len > MAX_POLICY_BYTES)
 	{
 		clav_log(CLAV_ERROR, "a user is refused: the ranges have more than %d bytes",
-				 MAX_LIMITS_BYTES);
+				 MAX_POLICY_BYTES);
 		report.result = CLAV_REFUSED;
 	}
 	if (missing.roles_bytes > MAX_ROLES_BYTES)
@@ -229,7 +237,7 @@ answer_limit(const ClavModule *module, const ModuleRequest *request)
 	{
 		encode_roles(&missing, &roles);
 		report.roles = buf_bytes(&roles);
-		report.limits = buf_bytes(&policy.limits);
+		report.policy = buf_bytes(&policy.encoded);
 	}
 	report.recheck_s = policy.recheck_s;
 	send_report(&report);
@@ -243,8 +251,8 @@ start(const ClavModule *module, Bytes settings)
 }
 
 /*
- * A module that answers nonsense lets nobody in.  A grant that is too large is
- * refused, because another attempt would not help the client.
+ * A module with an invalid result lets no client in.  An identity that is too
+ * large is refused, because another attempt would not help the client.
  */
 static void
 check_grant(ClavResult *result, const ClavGrant *grant)
@@ -253,7 +261,7 @@ check_grant(ClavResult *result, const ClavGrant *grant)
 	const char *excess = NULL;
 
 	if ((unsigned) *result > CLAV_UNAVAILABLE)
-		fault = "its answer is no ClavResult";
+		fault = "its result is not a ClavResult";
 	else if (*result == CLAV_OK && (grant->user == NULL || grant->user[0] == '\0'))
 		fault = "it accepts a login and names no user";
 	else if (*result == CLAV_OK && strlen(grant->user) > MAX_NAME_BYTES)
@@ -291,7 +299,7 @@ compare_names(const void *a, const void *b)
 	return strcmp(*(char *const *) a, *(char *const *) b);
 }
 
-/* The server refuses names with a zero byte before it asks. */
+/* The server refuses names with a zero byte before it sends a request. */
 static char *
 text_of(Bytes b)
 {
@@ -413,18 +421,18 @@ clav_subject_has_role(const ClavSubject *subject, const char *role)
 	return false;
 }
 
-/* flags: 0 or LIMIT_ALLOW */
+/* flags: 0 or POLICY_ALLOW */
 static void
-add_limit(ClavPolicy *policy, uint8_t flags, ClavAccess access, Bytes key, Bytes end)
+add_policy_item(ClavPolicy *policy, uint8_t flags, ClavAccess access, Bytes key, Bytes end)
 {
-	/* more is refused in answer_limit() */
-	if (policy->limits.len > MAX_LIMITS_BYTES)
+	/* more is refused in report_policy() */
+	if (policy->encoded.len > MAX_POLICY_BYTES)
 		return;
-	policy_begin(&policy->limits, 0);
-	policy_add(&policy->limits, flags | (uint8_t) (access & CLAV_READWRITE), key, end);
+	policy_begin(&policy->encoded, 0);
+	policy_add(&policy->encoded, flags | (uint8_t) (access & CLAV_READWRITE), key, end);
 }
 
-/* Add a limit for all keys that begin with prefix. */
+/* Add an item for all keys that begin with prefix. */
 static void
 add_prefix(ClavPolicy *policy, uint8_t flags, ClavAccess access, const char *prefix)
 {
@@ -436,7 +444,7 @@ add_prefix(ClavPolicy *policy, uint8_t flags, ClavAccess access, const char *pre
 		len--;
 	if (len > 0)
 		end[len - 1]++;
-	add_limit(policy, flags, access, bytes_from_cstr(prefix),
+	add_policy_item(policy, flags, access, bytes_from_cstr(prefix),
 			  len > 0 ? bytes_make(end, len) : BYTES_LITERAL("\0"));
 }
 
@@ -444,7 +452,7 @@ void
 clav_deny(ClavPolicy *policy, ClavAccess access, const void *key, size_t key_len,
 		  const void *end, size_t end_len)
 {
-	add_limit(policy, 0, access, bytes_make(key, key_len), bytes_make(end, end_len));
+	add_policy_item(policy, 0, access, bytes_make(key, key_len), bytes_make(end, end_len));
 }
 
 void
@@ -457,7 +465,7 @@ void
 clav_allow(ClavPolicy *policy, ClavAccess access, const void *key, size_t key_len,
 		   const void *end, size_t end_len)
 {
-	add_limit(policy, LIMIT_ALLOW, access, bytes_make(key, key_len),
+	add_policy_item(policy, LIMIT_ALLOW, access, bytes_make(key, key_len),
 			  bytes_make(end, end_len));
 }
 

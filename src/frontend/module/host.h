@@ -18,11 +18,11 @@ typedef void (*HostReportFn) (const ModuleReport *report);
 extern void host_set_report(HostReportFn report);
 
 /*
- * Call the module's function for this question, and report the answer.
+ * Call the module's function for this request, and report the response.
  * Malformed settings of MODULE_START are reported as log lines and
  * CLAV_REFUSED.  Returns the result.
  */
-extern ClavResult host_response(const ClavModule *module, const ModuleRequest *request);
+extern ClavResult host_handle_request(const ClavModule *module, const ModuleRequest *request);
 
 /* ---- settings.c ---- */
 

@@ -62,8 +62,8 @@ static int	try_module(const ClavModule *module, int argc, char **argv);
 static const Command *find_command(const char *name);
 static Bytes read_secret(void);
 static void report_to_person(const ModuleReport *report);
-static void print_grant(const ModuleReport *report);
-static void print_limits(Bytes limits);
+static void print_identity(const ModuleReport *report);
+static void print_policy(Bytes policy);
 static void describe(const ClavModule *module);
 static int	usage(void);
 static void print_help(FILE *out);
@@ -177,7 +177,7 @@ default_dir(void)
 /* ---- for the server ---- */
 
 /*
- * Answer the server's questions until it closes the socket.  Returns the exit
+ * Handle the server's requests until it closes the socket.  Returns the exit
  * status.
  */
 static int
@@ -198,10 +198,10 @@ serve(const ClavModule *module, const char *name)
 
 		if (!module_request_decode(bytes_make(packet, (size_t) n), &request))
 		{
-			clav_log(CLAV_ERROR, "the server's question makes no sense");
+			clav_log(CLAV_ERROR, "the server's request is malformed");
 			return 1;
 		}
-		is_good = host_response(module, &request) == CLAV_OK || request.call != MODULE_START;
+		is_good = host_handle_request(module, &request) == CLAV_OK || request.call != MODULE_START;
 		secret_wipe(packet, (size_t) n);
 		/* without its settings, the module cannot do anything */
 		if (!is_good)
@@ -212,8 +212,8 @@ serve(const ClavModule *module, const char *name)
 }
 
 /*
- * Wait for the server's next question.  Call module->work() when it is due,
- * also if a question waits already.
+ * Wait for the server's next request.  Call module->work() when it is due, also
+ * if a request waits already.
  */
 static void
 work_until_request(const ClavModule *module)
@@ -256,7 +256,7 @@ report_to_server(const ModuleReport *report)
 /* ---- for a person ---- */
 
 /*
- * Start the module and ask it the one question of the command line.  Returns
+ * Start the module and send it the one request of the command line.  Returns
  * the exit status.
  */
 static int
@@ -285,7 +285,7 @@ try_module(const ClavModule *module, int argc, char **argv)
 		return usage();
 	request.settings = buf_bytes(&settings);
 	is_starting = command->call != MODULE_START;
-	host_response(module, &request);
+	host_handle_request(module, &request);
 	is_starting = false;
 	buf_free(&settings);
 	if (last_result != CLAV_OK || command->call == MODULE_START)
@@ -306,7 +306,7 @@ try_module(const ClavModule *module, int argc, char **argv)
 	}
 	else
 		request.token = secret;
-	host_response(module, &request);
+	host_handle_request(module, &request);
 	return last_result != CLAV_OK;
 }
 
@@ -350,8 +350,8 @@ report_to_person(const ModuleReport *report)
 			if (report->text.len > 0)
 				printf(": %.*s", (int) report->text.len, report->text.data);
 			if (last_result == CLAV_OK && report->user.len > 0)
-				print_grant(report);
-			print_limits(report->limits);
+				print_identity(report);
+			print_policy(report->policy);
 			printf("\n");
 			break;
 		case MODULE_LOG:
@@ -372,7 +372,7 @@ report_to_person(const ModuleReport *report)
 
 /* Print user, roles and expiry for a person who tries the module. */
 static void
-print_grant(const ModuleReport *report)
+print_identity(const ModuleReport *report)
 {
 	Cursor		roles = cursor_make(report->roles);
 	uint32_t	len;
@@ -391,20 +391,20 @@ print_grant(const ModuleReport *report)
 
 /* Print a line for each range that the module allows or denies. */
 static void
-print_limits(Bytes limits)
+print_policy(Bytes policy)
 {
 	Cursor		items;
-	Limit		limit;
+	PolicyItem		item;
 
-	(void) policy_open(limits, &items);
-	while (policy_next(&items, &limit))
+	(void) policy_open(policy, &items);
+	while (policy_next(&items, &item))
 	{
-		Bytes		end = keyrange_wire_end(&limit.range);
+		Bytes		end = keyrange_wire_end(&item.range);
 
-		printf("\n\t%s %s%s [%.*s, %.*s)", (limit.flags & LIMIT_ALLOW) != 0 ? "allow" : "deny",
-			   (limit.flags & LIMIT_READ) != 0 ? "read" : "",
-			   (limit.flags & LIMIT_WRITE) != 0 ? "write" : "",
-			   (int) limit.range.begin.len, limit.range.begin.data, (int) end.len, end.data);
+		printf("\n\t%s %s%s [%.*s, %.*s)", (item.flags & LIMIT_ALLOW) != 0 ? "allow" : "deny",
+			   (item.flags & LIMIT_READ) != 0 ? "read" : "",
+			   (item.flags & LIMIT_WRITE) != 0 ? "write" : "",
+			   (int) item.range.begin.len, item.range.begin.data, (int) end.len, end.data);
 	}
 }
 
@@ -444,12 +444,12 @@ print_help(FILE *out)
 			"  start                   check the module's options\n"
 			"  login USER              check the password on stdin\n"
 			"  token                   check the token on stdin\n"
-			"  password USER           judge the new password on stdin\n"
-			"  limits USER [ROLE ...]  show the limits of this user\n"
+			"  password USER           check the new password on stdin\n"
+			"  limits USER [ROLE ...]  show the policy for this user\n"
 			"  audit                   record the event on stdin\n"
 			"\n"
 			"Options:\n"
 			"  --dir DIR    where modules lie (../lib/claviger beside this program)\n"
-			"  --serve FD   answer a server on this descriptor; only the server uses it\n"
+			"  --serve FD   take requests on this descriptor; only the server uses it\n"
 			"  --help    --version\n");
 }

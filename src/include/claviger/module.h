@@ -5,17 +5,17 @@
  * A module is a shared object that defines `clav_module`.  It includes this
  * header only.  doc/extending.md builds one from the first line to its test.
  *
- * A module runs in processes of its own, which the server starts from the program
- * clav_module.  They have no access to the server's memory, its keys or its data:
- * they only get what is asked and give an answer.  So a module may block, and if
- * it crashes, only the request that it was working on fails.
+ * A module runs in processes of its own, which the server starts from the
+ * program clav_module.  They have no access to the server's memory, its keys or
+ * its data: they only get a request and return a response.  So a module may
+ * block, and if it crashes, only the request that it was working on fails.
  *
- * A process has one thread and answers one question after the other.  If several
- * questions wait, the server starts further processes, up to max_processes.
+ * A process has one thread and handles one request after the other.  If several
+ * requests wait, the server starts further processes, up to max_processes.
  * Variables of a module are therefore not shared, unless max_processes is 1.
  *
- * All texts are UTF-8 and end with a zero byte.  A text that the server gives is
- * valid until the function returns.  A text that the module gives is copied.
+ * All texts are UTF-8 and end with a zero byte.  A text that the server gives
+ * is valid until the function returns.  A text that the module gives is copied.
  */
 #ifndef CLAVIGER_MODULE_H
 #define CLAVIGER_MODULE_H
@@ -31,10 +31,12 @@
 typedef enum ClavResult
 {
 	CLAV_OK = 0,
-	CLAV_REFUSED = 1,			/* the credentials are wrong, or the wish is denied */
-	CLAV_NOT_MINE = 2,			/* authenticate only: credentials of another kind; the
-								 * next rule that matches decides */
-	CLAV_UNAVAILABLE = 3,		/* no answer is possible now; the client may try again */
+	CLAV_REFUSED = 1,			/* wrong credentials, or the request is
+								 * denied */
+	CLAV_NOT_MINE = 2,			/* authenticate only: credentials of another
+								 * kind; the next rule that matches decides */
+	CLAV_UNAVAILABLE = 3,		/* the module cannot decide now; the client may
+								 * try again */
 	CLAV_DEFER = 4				/* admit only: the login waits for others */
 } ClavResult;
 
@@ -45,16 +47,19 @@ typedef enum ClavSettingType
 	CLAV_STRING,
 	CLAV_INT,
 	CLAV_BOOL,					/* on, off, true, false, 1, 0 */
-	CLAV_FILE					/* an absolute path of a file that can be read */
+	CLAV_FILE					/* an absolute path of a file that can be
+								 * read */
 } ClavSettingType;
 
 typedef struct ClavSetting
 {
-	const char *name;			/* lower case and underscores; NULL ends the list */
+	const char *name;			/* lower case and underscores; NULL ends the
+								 * list */
 	ClavSettingType type;
 	const char *initial;		/* NULL: the setting must be given */
 	const char *text;			/* one sentence for the user */
-	int64_t		least;			/* CLAV_INT: the range, ends included; both 0: any number */
+	int64_t		least;			/* CLAV_INT: the range, ends included; both 0:
+								 * any number */
 	int64_t		greatest;
 } ClavSetting;
 
@@ -103,8 +108,8 @@ extern void clav_count(const char *name, uint64_t n);
  * text for the operator, which is valid until the next call.
  *
  * clav_regex_search() sets *matches and returns true.  It returns false if the
- * expression is invalid or the search reaches a limit.  Then the name may or may
- * not match, and the module must refuse the user.
+ * expression is invalid or the search reaches a limit.  Then the name may or
+ * may not match, and the module must refuse the user.
  */
 extern const char *clav_regex_check(const char *expression);
 extern bool clav_regex_search(const char *expression, const char *name,
@@ -121,14 +126,15 @@ extern const char *clav_login_password(const ClavLogin *login);
 
 /*
  * For outcome: the user as the authentication method has named it, which may be
- * another spelling or the owner of an alias.  Else the same as clav_login_user().
+ * another spelling or the owner of an alias.  Else the same as
+ * clav_login_user().
  */
 extern const char *clav_login_canonical_user(const ClavLogin *login);
 
 /*
  * The token, if this may be one: from the metadata, the password of the user
  * name "token", or the user name itself.  NULL if the user name is too short
- * for that.  The module checks whether it is a token of its kind, and answers
+ * for that.  The module checks whether it is a token of its kind, and returns
  * CLAV_NOT_MINE if not.
  */
 extern const char *clav_login_token(const ClavLogin *login);
@@ -136,7 +142,7 @@ extern const char *clav_login_token(const ClavLogin *login);
 /* "192.0.2.7", "2001:db8::7", or "local" for a Unix socket */
 extern const char *clav_login_address(const ClavLogin *login);
 
-/* The client's identity and rights. */
+/* The identity that a module gives the client: its user and roles. */
 typedef struct ClavGrant ClavGrant;
 
 /*
@@ -146,45 +152,50 @@ typedef struct ClavGrant ClavGrant;
 extern void clav_grant_stored_user(ClavGrant *grant, const char *user);
 
 /*
- * The client is a user who is not stored in the server.  If a stored user has the
- * name, the login fails.  The user has exactly the roles that clav_grant_role() adds;
- * permissions belong to roles, and those are stored in the server.  The role "root"
- * may do everything.
+ * The client is a user who is not stored in the server.  If a stored user has
+ * the name, the login fails.  The user has exactly the roles that
+ * clav_grant_role() adds; permissions belong to roles, and those are stored in
+ * the server.  The role "root" may do everything.
  */
 extern void clav_grant_user(ClavGrant *grant, const char *user);
 
 /*
- * The roles may have 1024 bytes together with the user's name; each counts 4 bytes
- * more than its length.  If they have more, the server keeps only stored and
- * predefined roles and those that a host rule names.  The login is refused if these
- * do not fit either, or if all have more than 60 kB.
+ * The roles may have 1024 bytes together with the user's name; each counts 4
+ * bytes more than its length.  If they have more, the server keeps only stored
+ * and predefined roles and those that an HBA rule names.  The login is refused
+ * if these do not fit either, or if all have more than 60 kB.
  */
 extern void clav_grant_role(ClavGrant *grant, const char *role);
 
 /*
- * The proof was clav_login_token(), and no password.  After a login the client then goes on with this token
- * instead of one of the server, so the module is asked again and can revoke it.
+ * The client was authenticated by clav_login_token(), not by a password.  After
+ * a login the client then goes on with this token instead of one of the server,
+ * so the module checks it again and can revoke it.
  */
 extern void clav_grant_by_token(ClavGrant *grant);
 
-/* The grant ends at this time (seconds since 1970).  Not called: it has no end. */
+/*
+ * The identity expires at this time (seconds since 1970).  Without this call it
+ * never expires.
+ */
 extern void clav_grant_expires(ClavGrant *grant, int64_t time_s);
 
 /*
- * The server asks again about a token that a client goes on using after this
- * time; 60 s if not called.  A refusal then ends the client's watches, too.
+ * If the client goes on using the token, the server has the module check it
+ * again after this time; 60 s if not called.  A refusal then ends the client's
+ * watches, too.
  */
 extern void clav_grant_recheck(ClavGrant *grant, int64_t seconds);
 
 /*
- * Something has changed, a key was removed for example: the server asks again about
- * all tokens that this module has accepted.
+ * Have the server check again all tokens that this module has accepted, for
+ * example after a key was removed.
  */
 extern void clav_recheck_all(void);
 
 /*
- * Tell the client why its wish is refused.  Only for check_password; after
- * a failed login the client learns no reason.
+ * Tell the client why its new password is refused.  Only for check_password;
+ * after a failed login the client learns no reason.
  */
 extern void clav_explain(const char *format,...)
 			__attribute__((format(printf, 1, 2)));
@@ -199,16 +210,16 @@ extern const char *clav_subject_address(const ClavSubject *subject);
 
 /*
  * The server may forget the groups of a module's user that it does not know as
- * roles (clav_grant_role()).  If the answer for such a name is false, it is not
+ * roles (clav_grant_role()).  If the result for such a name is false, it is not
  * reliable, and the server denies that user all access.
  */
 extern bool clav_subject_has_role(const ClavSubject *subject, const char *role);
 
 /*
- * The module's changes to the rights that the user's roles give.  The server
- * keeps it with the user's token, applies it to each request without asking
- * again, and writes it into the log with each change, so that all members
- * decide alike.
+ * The module's changes to the permissions that the user's roles give.  The
+ * server keeps the policy with the user's token, applies it to each request
+ * without calling the module, and writes it into the log with each change, so
+ * that all members decide alike.
  */
 typedef struct ClavPolicy ClavPolicy;
 
@@ -220,7 +231,7 @@ typedef enum ClavAccess
 } ClavAccess;
 
 /*
- * Deny access to keys, whatever the roles permit, also to those with the role
+ * Deny access to keys, whatever the roles permit, also to users with the role
  * root.  A user who may not read all keys gets no snapshot.  A user to whom one
  * call denies everything cannot administer the server.  As in etcd's API, the
  * range is [key, end); without an end (length 0) it is the single key, and an
@@ -239,8 +250,8 @@ extern void clav_allow(ClavPolicy *policy, ClavAccess access, const void *key,
 extern void clav_allow_prefix(ClavPolicy *policy, ClavAccess access, const char *prefix);
 
 /*
- * The policy is good for so long, 60 s if not called; then the server asks
- * again.
+ * The policy is valid for this time, 60 s if not called; then the server calls
+ * the module again.
  */
 extern void clav_policy_recheck(ClavPolicy *policy, int64_t seconds);
 
@@ -267,28 +278,30 @@ typedef struct ClavModule
 	 * Authentication method, for rules in claviger_hba.conf that name the
 	 * module.  On CLAV_OK it has called clav_grant_stored_user() or
 	 * clav_grant_user().  If several names lead to one account, always name it
-	 * in the same way: host rules and policies compare bytes.  Name it also
+	 * in the same way: HBA rules and policies compare bytes.  Name it also
 	 * before CLAV_REFUSED, so that wrong passwords count for that account.
 	 */
 	ClavResult	(*authenticate) (const ClavLogin *login, ClavGrant *grant);
 
-	/* May this user have this new password?  CLAV_REFUSED after clav_explain(). */
-	ClavResult	(*check_password) (const ClavLogin *wish);
+	/*
+	 * May this user have this new password?  CLAV_REFUSED after clav_explain().
+	 */
+	ClavResult	(*check_password) (const ClavLogin *login);
 
 	/*
 	 * Called before a name and a password are checked: CLAV_REFUSED lets the
-	 * login fail as a wrong password does.  The password is not told.  After
-	 * CLAV_DEFER the server asks again when another login from this address has
-	 * had its outcome, or after a second.
+	 * login fail as a wrong password does.  The module does not get the
+	 * password.  After CLAV_DEFER the server calls again when another login
+	 * from this address has had its outcome, or after a second.
 	 */
 	ClavResult	(*admit) (const ClavLogin *login);
 
 	/*
 	 * How a login went that this module has admitted: CLAV_OK, CLAV_REFUSED, or
-	 * CLAV_UNAVAILABLE if its password was not checked.  The client is answered
-	 * afterwards.  Return CLAV_OK, or CLAV_REFUSED to let the login fail as a
-	 * wrong password does.  At a reload or in an overload, a call can be missing
-	 * or come without an admit.
+	 * CLAV_UNAVAILABLE if its password was not checked.  The client gets its
+	 * response afterwards.  Return CLAV_OK, or CLAV_REFUSED to let the login
+	 * fail as a wrong password does.  At a reload or in an overload, a call can
+	 * be missing or come without an admit.
 	 */
 	ClavResult	(*outcome) (const ClavLogin *login, ClavResult result);
 
@@ -303,7 +316,7 @@ typedef struct ClavModule
 	/*
 	 * Audit sink: keep this event, a JSON object without a line end
 	 * (doc/audit.md).  CLAV_OK when it is kept; with the setting
-	 * audit_required, a client only gets an answer whose event is.
+	 * audit_required, a client gets a response only if its event is kept.
 	 */
 	ClavResult	(*audit) (const char *event);
 
@@ -311,7 +324,7 @@ typedef struct ClavModule
 	 * Work that no client asks for, such as looking whether a file has changed.
 	 * Called after start and again after as many milliseconds as it returns;
 	 * -1: no more.  One process always runs; each process does this work.
-	 * Questions wait meanwhile.
+	 * Requests wait meanwhile.
 	 */
 	int64_t		(*work) (void);
 } ClavModule;

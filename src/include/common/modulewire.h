@@ -6,8 +6,8 @@
  *	              <-- ModuleReport ------
  *
  * Each message is one packet of a socket of type SOCK_SEQPACKET.  The first
- * question to a process is MODULE_START.  The process may send log lines and
- * counts at any time; it ends each question with one MODULE_RESPONSE.
+ * request to a process is MODULE_START.  The process may send log lines and
+ * counts at any time; it ends each request with one MODULE_RESPONSE.
  */
 #ifndef COMMON_MODULEWIRE_H
 #define COMMON_MODULEWIRE_H
@@ -17,7 +17,7 @@
 
 #include "lib/buf.h"
 
-/* a packet: a token of 32 kB, or the roles of a grant, and the rest */
+/* a packet: a token of 32 kB, or the roles of a user, and the rest */
 #define MODULE_MAX_BYTES (64 * 1024)
 
 /* what the module is called for; one function of ClavModule each */
@@ -44,7 +44,8 @@ typedef struct ModuleRequest
 	Bytes		settings;		/* START: module_setting_add() */
 	Bytes		roles;			/* LIMIT: of the user, role_names_add() */
 	Bytes		event;			/* AUDIT: JSON objects, one on each line */
-	Bytes		canonical_user; /* OUTCOME: as the method has named it; empty: as `user` */
+	Bytes		canonical_user; /* OUTCOME: as the method has named it; empty:
+								 * as `user` */
 } ModuleRequest;
 
 typedef enum ModuleReportKind
@@ -59,28 +60,30 @@ typedef enum ModuleReportKind
 typedef struct ModuleReport
 {
 	ModuleReportKind kind;
-	uint8_t		result;			/* ANSWER: ClavResult; LOG: ClavLogLevel */
-	bool		is_stored;		/* ANSWER: the user is one of the server's */
+	uint8_t		result;			/* RESPONSE: ClavResult; LOG: ClavLogLevel */
+	bool		is_stored;		/* RESPONSE: the user is one of the server's */
 	Bytes		user;
-	Bytes		roles;			/* as role_names_add() writes them, sorted; ANSWER to LIMIT:
-								 * those that the module has asked for and the user lacks */
-	Bytes		limits;			/* ANSWER to LIMIT: see common/policy.h */
+	Bytes		roles;			/* as role_names_add() writes them, sorted;
+								 * RESPONSE to LIMIT: those that the module has
+								 * tested and the user lacks */
+	Bytes		policy;			/* RESPONSE to LIMIT: see common/policy.h */
 	int64_t		expires_s;		/* seconds since 1970; 0: never */
 	int64_t		recheck_s;		/* 0: by default */
-	Bytes		text;			/* ANSWER: the reason for the client; LOG: the line;
-								 * COUNT: name of the metric */
-	uint64_t	n;				/* COUNT: to be added; ANSWER to START: MODULE_HAS_x;
-								 * to AUTHENTICATE: ModuleProof */
-	uint32_t	max_processes;	/* ANSWER to START: 0: the server's limit */
+	Bytes		text;			/* RESPONSE: the reason for the client; LOG: the
+								 * line; COUNT: name of the metric */
+	uint64_t	n;				/* COUNT: to be added; RESPONSE to START:
+								 * MODULE_HAS_x; to AUTHENTICATE:
+								 * ModuleCredential */
+	uint32_t	max_processes;	/* RESPONSE to START: 0: the server's limit */
 } ModuleReport;
 
-/* What has proved the user of a login. */
-typedef enum ModuleProof
+/* The credential by which a module has authenticated the user of a login. */
+typedef enum ModuleCredential
 {
-	MODULE_PROOF_OTHER = 0,
-	MODULE_PROOF_TOKEN_AS_PASSWORD = 1,
-	MODULE_PROOF_TOKEN_AS_NAME = 2
-} ModuleProof;
+	MODULE_CREDENTIAL_OTHER = 0,
+	MODULE_TOKEN_AS_PASSWORD = 1,
+	MODULE_TOKEN_AS_NAME = 2
+} ModuleCredential;
 
 /* a user name with fewer characters is no token */
 #define MODULE_MIN_TOKEN_CHARS 16

@@ -1,15 +1,15 @@
 /*
  * policy.h
- *	  What modules have added to the rights of an identity: key ranges that are
- *	  denied or allowed.
+ *	  The policy that modules add to the permissions of an identity: key ranges
+ *	  that are denied or allowed.
  *
- * The limits are part of the identity (logop.h) and travel with it in log
- * entries, so that all members decide alike.  They are a text:
+ * The policy is part of the identity (identity.h) and travels with it in log
+ * entries, so that all members decide alike.  Its encoding is:
  *
- *	limits  := flags u8, item...
- *	item    := flags u8, key, range_end        as in etcd's API, with their lengths
+ *	policy  := flags u8, item...
+ *	item    := flags u8, key, range_end   as in etcd's API, with their lengths
  *
- * No text means no limits.
+ * An empty text means that there is no policy.
  */
 #ifndef COMMON_POLICY_H
 #define COMMON_POLICY_H
@@ -20,7 +20,9 @@
 #include "common/keyrange.h"
 #include "lib/buf.h"
 
-/* flags of the whole: roles do not count for keys, only what is allowed here */
+/*
+ * flags of the policy: roles do not count for keys, only what is allowed here
+ */
 #define POLICY_REPLACE_ROLES 1
 
 /* flags of an item */
@@ -28,30 +30,35 @@
 #define LIMIT_WRITE 2
 #define LIMIT_ALLOW 4			/* else it denies */
 
-typedef struct Limit
+typedef struct PolicyItem
 {
 	uint8_t		flags;
 	KeyRange	range;
-} Limit;
+} PolicyItem;
 
-/* Begin a text, unless it has been begun; add these flags of the whole. */
-extern void policy_begin(Buf *limits, uint8_t flags);
+/* Begin a policy if the buffer is empty, and set these flags of the policy. */
+extern void policy_begin(Buf *policy, uint8_t flags);
 /* range_end: see keyrange.h */
-extern void policy_add(Buf *limits, uint8_t flags, Bytes key, Bytes range_end);
-/* Add the items and flags of another text. */
-extern void policy_join(Buf *limits, Bytes other);
-extern bool policy_is_valid(Bytes limits);
+extern void policy_add(Buf *policy, uint8_t flags, Bytes key, Bytes range_end);
+/* Add the items and flags of another policy. */
+extern void policy_join(Buf *policy, Bytes other);
+extern bool policy_is_valid(Bytes policy);
 
-/* The flags of the whole; *items is ready for policy_next(). */
-extern uint8_t policy_open(Bytes limits, Cursor *items);
-/* False at the end.  The limit borrows from the text, which is sound. */
-extern bool policy_next(Cursor *items, Limit *limit);
+/* Returns the flags of the policy; *items is ready for policy_next(). */
+extern uint8_t policy_open(Bytes policy, Cursor *items);
+/*
+ * Returns false at the end.  The policy must be valid; the item borrows from
+ * it.
+ */
+extern bool policy_next(Cursor *items, PolicyItem *item);
 
-/* access: LIMIT_READ or LIMIT_WRITE.  Is it denied for any key of the range? */
-extern bool policy_deny(Bytes limits, uint8_t access, const KeyRange *range);
+/*
+ * access: POLICY_READ or POLICY_WRITE.  Is it denied for any key of the range?
+ */
+extern bool policy_deny(Bytes policy, uint8_t access, const KeyRange *range);
 /* Does one item deny all keys, for reading or for writing? */
-extern bool policy_deny_everything(Bytes limits);
+extern bool policy_deny_everything(Bytes policy);
 /* Is it allowed for all keys of the range, by the items together? */
-extern bool policy_allow(Bytes limits, uint8_t access, const KeyRange *range);
+extern bool policy_allow(Bytes policy, uint8_t access, const KeyRange *range);
 
 #endif							/* COMMON_POLICY_H */
