@@ -167,15 +167,15 @@ identity_encode(const Identity *identity, Buf *out)
 	Assert(identity->kind <= IDENTITY_GRANT);
 	buf_put_u8(out, (uint8_t) identity->kind |
 			   (identity->login_index != 0 ? KIND_HAS_LOGIN : 0) |
-			   (identity->limits.len > 0 ? KIND_HAS_LIMITS : 0));
+			   (identity->policy.len > 0 ? KIND_HAS_LIMITS : 0));
 	buf_put_bytes(out, identity->user);
 	buf_put_varint(out, identity->cred_rev);
 	if (identity->login_index != 0)
 		buf_put_varint(out, identity->login_index);
 	if (identity->kind == IDENTITY_GRANT)
 		buf_put_bytes(out, identity->roles);
-	if (identity->limits.len > 0)
-		buf_put_bytes(out, identity->limits);
+	if (identity->policy.len > 0)
+		buf_put_bytes(out, identity->policy);
 }
 
 bool
@@ -228,7 +228,7 @@ identity_copy(MemContext *mcx, const Identity *identity)
 
 	copy.user = mcx_bytes_dup(mcx, identity->user);
 	copy.roles = mcx_bytes_dup(mcx, identity->roles);
-	copy.limits = mcx_bytes_dup(mcx, identity->limits);
+	copy.policy = mcx_bytes_dup(mcx, identity->policy);
 	return copy;
 }
 
@@ -838,7 +838,7 @@ get_identity(Decoder *d, Identity *identity)
 		return false;
 	identity->kind = (IdentityKind) (kind & ~KIND_FLAGS);
 	identity->roles = BYTES_EMPTY;
-	identity->limits = BYTES_EMPTY;
+	identity->policy = BYTES_EMPTY;
 	identity->login_index = 0;
 	if ((kind & KIND_HAS_LOGIN) != 0 &&
 		(!get_uint(d, &identity->login_index) || identity->login_index == 0))
@@ -847,8 +847,8 @@ get_identity(Decoder *d, Identity *identity)
 		(!get_bytes(d, &identity->roles) || !role_names_are_valid(identity->roles)))
 		return false;
 	return (kind & KIND_HAS_LIMITS) == 0 ||
-		(get_bytes(d, &identity->limits) && identity->limits.len > 0 &&
-		 policy_is_valid(identity->limits));
+		(get_bytes(d, &identity->policy) && identity->policy.len > 0 &&
+		 policy_is_valid(identity->policy));
 }
 
 static bool

@@ -134,7 +134,7 @@ def test_many_groups():
                          env=claviger.etcdctl_environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     TAP.equal(run.stdout, 'OK\n', 'with etcdctl')
     TAP.equal(text_of(lambda: get(claviger.Client(SERVER, token=token_of(SERVER, 'web', 'x')), b'a')), None, 'from auth_http')
-    check_refusal('a group that only a host rule names', sign('carol', 'r', 'barred', *ENTRA), 'host rule')
+    check_refusal('a group that only a host rule names', sign('carol', 'r', 'barred', *ENTRA), 'HBA rule')
 
 
 def test_groups_that_become_roles():

@@ -232,7 +232,7 @@ def check_revocations(server):
     for writer in writers:
         writer.join()
     TAP.ok(None in outcomes and outcomes <= {None, 'etcdserver: invalid auth token'}, 'a write with a void token', outcomes)
-    TAP.ok('makes no sense' not in faults.log_since(server, 0), 'is no surprise for the server')
+    TAP.ok('malformed' not in faults.log_since(server, 0), 'is no surprise for the server')
     TAP.equal([e for e in events() if 'unproved' in e], [], 'and all events have a user')
 
 

@@ -119,7 +119,7 @@ def test_cursors(server):
     TAP.equal([len(some) for some in rows], [1, 1, 1], 'a cursor and two portals are suspended')
     position = os.path.getsize(server.log)
     reload(server, 'rules', 'deny read key /app/2 for user alice\n')
-    wait_until(lambda: claviger.log_since(server, position).count('a token of user alice is void') >= 3)
+    wait_until(lambda: claviger.log_since(server, position).count('a token of user alice is no longer valid') >= 3)
     # the authenticator logs before it tells a backend, but checks a new login only after that
     login(server, 'bob')
     TAP.equal([cursor.error('FETCH 1 FROM c')] + [console.sqlstate(lambda: client.extended(one_more)) for client in (portal, report)],

@@ -26,7 +26,7 @@ test_authreq(void **state)
 	authmsg_encode_request(&authreq, &text);
 	assert_true(authmsg_decode_request(buf_bytes(&text), &got));
 	assert_int_equal(got.kind, AUTHREQ_LOGIN);
-	assert_int_equal(got.place, 5);
+	assert_int_equal(got.token_slot, 5);
 	assert_true(bytes_equal(got.user, authreq.user));
 	assert_true(bytes_equal(got.secret, authreq.secret));
 	/* cut anywhere, or with something behind it */
@@ -42,7 +42,7 @@ test_authreq(void **state)
 		assert_int_equal(authmsg_decode_request(buf_bytes(&text), &got),
 						 kind >= AUTHREQ_LOGIN && kind <= AUTHREQ_CONNECTION_USER);
 	}
-	/* a place that does not exist */
+	/* a token slot that does not exist */
 	text.data[0] = AUTHREQ_TOKEN;
 	text.data[1] = 32;
 	assert_false(authmsg_decode_request(buf_bytes(&text), &got));

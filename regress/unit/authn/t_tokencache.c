@@ -396,7 +396,7 @@ test_hit_is_provisional(void **state)
 	assert_true(sessiontoken_keep(TOKEN(B("refused")),
 								  &(AuthReply) {.error = ERR_INVALID_AUTH_TOKEN}));
 	(void) begin_hit(B("limited"));
-	limited.identity.limits = B("x");
+	limited.identity.policy = B("x");
 	assert_true(sessiontoken_keep(TOKEN(B("limited")), &limited));
 }
 

@@ -67,7 +67,7 @@ typedef struct Client
 	uint32_t	roles;			/* GRANT */
 	bool		limits_replace_roles;
 	uint32_t	nlimits;
-	Limit		limits[MODEL_LIMITS];
+	PolicyItem	limits[MODEL_LIMITS];
 } Client;
 
 typedef struct Request

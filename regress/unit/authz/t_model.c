@@ -363,7 +363,7 @@ random_limits(Client *c, Identity *identity)
 	c->nlimits = unit_random(MODEL_LIMITS + 1);
 	for (uint32_t i = 0; i < c->nlimits; i++)
 	{
-		Limit	   *limit = &c->limits[i];
+		PolicyItem *limit = &c->limits[i];
 
 		limit->range = random_range();
 		limit->flags = (uint8_t) (1 + unit_random(3));
@@ -371,7 +371,7 @@ random_limits(Client *c, Identity *identity)
 			limit->flags |= LIMIT_ALLOW;
 		policy_add(&text, limit->flags, limit->range.begin, keyrange_wire_end(&limit->range));
 	}
-	identity->limits = buf_bytes(&text);
+	identity->policy = buf_bytes(&text);
 }
 
 static void

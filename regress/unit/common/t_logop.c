@@ -152,10 +152,10 @@ make_ops(void)
 	op->authenticate.ttl_sec = UINT32_MAX;
 	memset(op->authenticate.token_hash, 0xab, TOKEN_HASH_BYTES);
 	op = add_op(LOGOP_PUT);
-	op->identity = (Identity) {.kind = IDENTITY_CN,.user = B("eve"),.limits = B("\0\1\1a\1b")};
+	op->identity = (Identity) {.kind = IDENTITY_CN,.user = B("eve"),.policy = B("\0\1\1a\1b")};
 	op = add_op(LOGOP_PUT);
 	op->identity = (Identity) {.kind = IDENTITY_GRANT,.user = B("eve"),.roles = B("\1\0\0\0a"),
-	.limits = B("\1\7\1a\0")};
+	.policy = B("\1\7\1a\0")};
 	op = add_op(LOGOP_LOGIN);
 	op->authenticate.max_logins = op->authenticate.max_per_user = 1;
 	op->authenticate.user = B("eve");

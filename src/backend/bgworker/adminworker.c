@@ -288,7 +288,7 @@ set(const AuthRequest *authreq, Reply *reply)
 	char	   *name = strndup((const char *) authreq->user.data, authreq->user.len);
 	char	   *value = strndup((const char *) authreq->secret.data, authreq->secret.len);
 
-	if (guc_alter_system(name, authreq->place == 1 ? NULL : value, reply->text,
+	if (guc_alter_system(name, authreq->token_slot == 1 ? NULL : value, reply->text,
 						 sizeof(reply->text)))
 		elog_info("setting %s was changed in claviger.auto.conf, by the console", name);
 	else

@@ -433,7 +433,7 @@ ask_steward_to(Planner *p)
 			.kind = AUTHREQ_SET,
 			.user = bytes_from_cstr(s->name),
 			.secret = s->value,
-			.place = s->value.data == NULL,
+			.token_slot = s->value.data == NULL,
 		};
 	add_authreq(p, &authreq);
 }

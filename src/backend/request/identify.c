@@ -283,7 +283,7 @@ make_check(const Credentials *credentials)
 	return (AuthRequest) {
 		.kind = credentials->has_token ? AUTHREQ_TOKEN : AUTHREQ_CONNECTION_USER,
 		.secret = credentials_text(credentials),
-		.place = sessiontoken_assign(credentials, stream_end_token),
+		.token_slot = sessiontoken_assign(credentials, stream_end_token),
 	};
 }
 
@@ -380,7 +380,7 @@ on_hit_checked(Request *none, const AuthRequest *authreq, const AuthReply *reply
 
 	nunreported--;
 	on_token(NULL, authreq, reply);
-	sessiontoken_end_hit(&credentials, authreq->place,
+	sessiontoken_end_hit(&credentials, authreq->token_slot,
 						 reply->error == ERR_NONE, stream_end_token);
 }
 

@@ -158,15 +158,15 @@ show_identity(Line *line, const Identity *identity)
 	line_optional(line, "login", (int64_t) identity->login_index);
 	line_optional(line, "user_cred_rev", (int64_t) identity->cred_rev);
 	show_roles(line, "user_roles", identity->roles);
-	if (identity->limits.len > 0)
-		show_limits(line, identity->limits);
+	if (identity->policy.len > 0)
+		show_limits(line, identity->policy);
 }
 
 static void
 show_limits(Line *line, Bytes limits)
 {
 	Cursor		items;
-	Limit		limit;
+	PolicyItem	limit;
 
 	line_flag(line, "limits_replace_roles",
 			  policy_open(limits, &items) & POLICY_REPLACE_ROLES);

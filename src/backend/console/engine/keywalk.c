@@ -40,7 +40,7 @@ keywalk_begin(KeyWalk *walk, RowScan *scan, bool has_deleted)
 	walk->sees_all = row_access_keys(scan->view, &scan->keys);
 
 	/* limits of a module can permit what no role does */
-	if (walk->sees_all || scan->view->identity->limits.len > 0)
+	if (walk->sees_all || scan->view->identity->policy.len > 0)
 	{
 		array_reserve(list.mcx, list.ranges, list.cap, 1);
 		list.ranges[list.n++] = scan->keys;

@@ -48,7 +48,7 @@ tokens_next(RowScan *scan, RowValue *row)
 		snprintf(s->fingerprint + 2 * i, 3, "%02x", token.hash[i]);
 	row[0] = row_text(bytes_from_cstr(s->fingerprint));
 	row[1] = row_text(token.user);
-	row[2] = row_literal(token.is_granted ? "module" : "password");
+	row[2] = row_literal(token.is_from_module ? "module" : "password");
 	row[3] = row_number((int64_t) token.login_index);
 	row[4] = row_time(clock_realtime_ms() + token.left_ms);
 	return ROW_FOUND;
