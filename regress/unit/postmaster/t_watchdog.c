@@ -18,7 +18,7 @@
 typedef struct Scene
 {
 	StallWatch	watch;
-	WorkerPulse pulse;
+	WorkerProgress progress;
 	int64_t		now_ms;
 	int64_t		timeout_ms;
 } Scene;
@@ -27,13 +27,13 @@ typedef struct Scene
 static StallEvent
 pass(Scene *s, int64_t ms, bool has_turns, int64_t *after_ms)
 {
-	for (int64_t at = STALL_LOOK_MS; at <= ms; at += STALL_LOOK_MS)
+	for (int64_t at = STALL_CHECK_MS; at <= ms; at += STALL_CHECK_MS)
 	{
 		StallEvent	event;
 
-		s->now_ms += STALL_LOOK_MS;
-		s->pulse.consensus_turns += has_turns;
-		event = watchdog_check(&s->watch, &s->pulse, s->now_ms,
+		s->now_ms += STALL_CHECK_MS;
+		s->progress.consensus_turns += has_turns;
+		event = watchdog_check(&s->watch, &s->progress, s->now_ms,
 								s->timeout_ms);
 		if (event != STALL_NONE)
 		{
@@ -95,20 +95,20 @@ test_disk(void **state)
 {
 	Scene		s = begin();
 
-	s.pulse.log_writes = 7;
+	s.progress.log_writes = 7;
 	assert_int_equal(pass(&s, STALL_MS + 1000, true, NULL), STALL_DISK);
 	/* a new worker would wait for the same disk */
 	assert_int_equal(pass(&s, 10 * TIMEOUT_MS, true, NULL), STALL_NONE);
-	s.pulse.log_writes++;
+	s.progress.log_writes++;
 	assert_int_equal(pass(&s, 1000, true, NULL), STALL_OVER);
-	s.pulse.table_waits = 1;
+	s.progress.table_waits = 1;
 	assert_int_equal(pass(&s, STALL_MS + 1000, true, NULL), STALL_DISK);
-	s.pulse.table_waits++;
+	s.progress.table_waits++;
 	assert_int_equal(pass(&s, 1000, true, NULL), STALL_OVER);
 	/* slow, but each write comes to its end */
 	for (int i = 0; i < 100; i++)
 	{
-		s.pulse.log_writes += 2;
+		s.progress.log_writes += 2;
 		assert_int_equal(pass(&s, STALL_MS - 1000, true, NULL), STALL_NONE);
 	}
 }
@@ -122,7 +122,7 @@ test_pause_of_all(void **state)
 	for (int i = 0; i < 10; i++)
 	{
 		s.now_ms += 3600000;
-		assert_int_equal(watchdog_check(&s.watch, &s.pulse, s.now_ms,
+		assert_int_equal(watchdog_check(&s.watch, &s.progress, s.now_ms,
 										 TIMEOUT_MS), STALL_NONE);
 		assert_int_equal(pass(&s, 1000, true, NULL), STALL_NONE);
 	}
@@ -135,7 +135,7 @@ test_many_looks(void **state)
 	Scene		s = begin();
 
 	for (int i = 0; i < 100000; i++)
-		assert_int_equal(watchdog_check(&s.watch, &s.pulse, s.now_ms,
+		assert_int_equal(watchdog_check(&s.watch, &s.progress, s.now_ms,
 										 TIMEOUT_MS), STALL_NONE);
 }
 

@@ -2,9 +2,9 @@
  * auxproc.c
  *	  Starts the auxiliary processes, and starts them again.
  *
- * One entry for each line of storage/ipc/auxlist.h.  An auxiliary process changes
- * nothing by itself, so its death is like a backend's: the slot is put right,
- * and a new process finds out from the store what there is to do.
+ * One entry for each line of storage/ipc/auxlist.h.  An auxiliary process
+ * changes nothing by itself, so its death is like a backend's: the slot is
+ * freed, and a new process finds out from the store what there is to do.
  */
 #include "server.h"
 
@@ -38,7 +38,7 @@ typedef struct AuxProc
 	pid_t		pid;			/* 0: not there */
 	int64_t		started_ms;
 	int64_t		due_ms;			/* not before; 0: at once */
-	int64_t		stopped_ms;		/* how long it has been stopped, by our looks */
+	int64_t		stopped_ms;		/* how long it has been seen stopped */
 	int64_t		pause_ms;		/* the last one */
 	int64_t		pause_max_ms;
 } AuxProc;
@@ -87,18 +87,18 @@ auxproc_next_start_ms(void)
 }
 
 /*
- * Each look counts as one interval, so that a postmaster that was stopped
- * itself does not take the others for stopped that long.
+ * Each check counts as one interval, so that a postmaster that was stopped
+ * itself does not charge that time to its children.
  */
 void
 auxproc_replace_stopped(int64_t timeout_ms)
 {
-	static int64_t next_look_ms;
+	static int64_t next_check_ms;
 	int64_t		now = clock_monotonic_ms();
 
-	if (now < next_look_ms)
+	if (now < next_check_ms)
 		return;
-	next_look_ms = now + STALL_LOOK_MS;
+	next_check_ms = now + STALL_CHECK_MS;
 	if (timeout_ms > 0 && timeout_ms < STALL_MS)
 		timeout_ms = STALL_MS;
 	for (int i = 0; i < AUX_COUNT; i++)
@@ -106,7 +106,7 @@ auxproc_replace_stopped(int64_t timeout_ms)
 		AuxProc    *proc = &procs[i];
 
 		proc->stopped_ms = proc->pid != 0 && pmchild_is_stopped(proc->pid) ?
-			proc->stopped_ms + STALL_LOOK_MS : 0;
+			proc->stopped_ms + STALL_CHECK_MS : 0;
 		if (timeout_ms == 0 || proc->stopped_ms < timeout_ms)
 			continue;
 		elog_error("ending the stopped %s, to replace it", proc->name);
@@ -163,7 +163,7 @@ static bool
 is_needed(const AuxProc *proc)
 {
 	if (proc == &procs[AUX_SIGNER])
-		return tlsreload_vault_fd() >= 0;
+		return tlsreload_keystore_fd() >= 0;
 	if (proc == &procs[AUX_LOGGER])
 		return elog_pipe_end() >= 0;
 	return atomic_load(&raftstatus_get()->is_ready);
@@ -174,7 +174,7 @@ static void
 start(AuxProc *proc)
 {
 	int			slot = control_claim_auxiliary_slot();
-	int			vault_fd = -1;
+	int			keystore_fd = -1;
 	int			log_fd = -1;
 	char		own_name[16] = "";
 	char		its_name[16];
@@ -191,7 +191,7 @@ start(AuxProc *proc)
 	control_mark_internal(slot);
 	/* copies that this child alone keeps */
 	if (proc == &procs[AUX_SIGNER])
-		vault_fd = fcntl(tlsreload_vault_fd(), F_DUPFD_CLOEXEC, 0);
+		keystore_fd = fcntl(tlsreload_keystore_fd(), F_DUPFD_CLOEXEC, 0);
 	if (proc == &procs[AUX_LOGGER])
 		log_fd = fcntl(elog_pipe_end(), F_DUPFD_CLOEXEC, 0);
 
@@ -204,12 +204,12 @@ start(AuxProc *proc)
 		proc->main(&(AuxiliaryStart) {
 			.slot = slot,
 			.death_fd = pmchild_death_fd(),
-			.vault_fd = vault_fd,
+			.keystore_fd = keystore_fd,
 			.log_fd = log_fd,
 		});
 	(void) pthread_setname_np(pthread_self(), own_name);
-	if (vault_fd >= 0)
-		close(vault_fd);
+	if (keystore_fd >= 0)
+		close(keystore_fd);
 	if (log_fd >= 0)
 		close(log_fd);
 	if (pid < 0)

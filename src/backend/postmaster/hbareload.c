@@ -1,6 +1,6 @@
 /*
  * hbareload.c
- *	  Reads the host rules and the setting `modules`, and puts them into force.
+ *	  Reads the HBA rules and the setting `modules`, and puts them into force.
  *
  * A child parses the new text first, and starts each module once with its
  * options.  So a mistake is found before anything changes, and the postmaster
@@ -35,7 +35,7 @@ static bool read_files(Buf *text, char *error, size_t error_size);
 static bool read_file(const char *setting, const char *path, const char *name, Buf *text,
 					  bool *exists, char *error, size_t error_size);
 static bool try_rules(const void *arg, char *error, size_t error_size);
-static uint64_t try_module(const char *module, Bytes settings, bool is_method, const char *place,
+static uint64_t try_module(const char *module, Bytes settings, bool is_method, const char *location,
 						   char *error, size_t error_size);
 
 bool
@@ -69,7 +69,7 @@ hbareload_publish(void)
 }
 
 /*
- * Read the host rules and the maps, and encode them with the setting `modules`
+ * Read the HBA rules and the maps, and encode them with the setting `modules`
  * for hba_install().
  */
 static bool
@@ -157,11 +157,11 @@ try_rules(const void *arg, char *error, size_t error_size)
 	while (hba_current() != NULL &&
 		   (rule = hba_next_module(hba_current(), rule)) != NULL)
 	{
-		char		place[64];
+		char		location[64];
 
-		snprintf(place, sizeof(place), HBA_FILE " line %d column %d",
+		snprintf(location, sizeof(location), HBA_FILE " line %d column %d",
 				 rule->line, rule->method_column);
-		if (!try_module(rule->module, rule->settings, true, place, error, error_size))
+		if (!try_module(rule->module, rule->settings, true, location, error, error_size))
 			return false;
 	}
 	return true;
@@ -169,13 +169,13 @@ try_rules(const void *arg, char *error, size_t error_size)
 
 /* See module_try(). */
 static uint64_t
-try_module(const char *module, Bytes settings, bool is_method, const char *place,
+try_module(const char *module, Bytes settings, bool is_method, const char *location,
 		   char *error, size_t error_size)
 {
 	char		why[1024];
 	uint64_t	functions = module_try(module, settings, is_method, why, sizeof(why));
 
 	if (functions == 0)
-		snprintf(error, error_size, "%s: module %s: %s", place, module, why);
+		snprintf(error, error_size, "%s: module %s: %s", location, module, why);
 	return functions;
 }

@@ -1,6 +1,6 @@
 /*
  * hbareload.h
- *	  Reads the host rules and the setting `modules`, and puts them into force.
+ *	  Reads the HBA rules and the setting `modules`, and puts them into force.
  */
 #ifndef POSTMASTER_HBARELOAD_H
 #define POSTMASTER_HBARELOAD_H

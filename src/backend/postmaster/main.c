@@ -45,7 +45,7 @@ main(int argc, char **argv)
 	proctitle_init(argc, argv);
 	init_only = take_flag(&argc, argv, "--init-only");
 	only_checks = take_flag(&argc, argv, "--check");
-	/* these answers are for people, not for a log */
+	/* this output is for people, not for a log */
 	if (init_only || only_checks)
 		setenv(ELOG_FOR_PEOPLE, "1", 1);
 	elog_hold();
@@ -103,7 +103,7 @@ give_openssl_memory(void)
 		elog_fatal("OpenSSL has taken memory before main()");
 }
 
-/* As OpenSSL's own functions, these answer NULL if the size is 0. */
+/* Like OpenSSL's own functions, these return NULL if the size is 0. */
 static void *
 openssl_malloc(size_t size, const char *file, int line)
 {

@@ -2,9 +2,10 @@
  * oom.c
  *	  The postmaster's part in a shortage of memory.
  *
- * The raft worker decides what gives way (raftworker/memory.c).  The postmaster
- * sizes the store and does the killing.  Only it knows the process of a slot for
- * certain: a backend can write any process id into its slot.
+ * The raft worker decides which processes must release memory
+ * (raftworker/memory.c).  The postmaster sizes the store and does the killing.
+ * Only it knows the process of a slot for certain: a backend can write any
+ * process id into its slot.
  */
 #include "server.h"
 
@@ -56,7 +57,9 @@ oom_evict(void)
 		uint64_t	generation = atomic_load(&evictions[i].generation);
 		pid_t		pid;
 
-		/* the worker may be writing the entry; the next look finds it whole */
+		/*
+		 * the worker may be writing the entry; the next check finds it complete
+		 */
 		if (generation == 0 || slot != (int) atomic_load(&evictions[i].slot) ||
 			generation != control_generation(slot))
 			continue;

@@ -32,9 +32,9 @@
  * example, starts would otherwise keep the machine busy.  No worker starts if a
  * stop signal comes in CRASHED.
  *
- * A worker that has fetched a state from another member asks to start over.  That
- * takes the same way through CRASHED, but without a pause, and the backends get
- * time to answer their clients.
+ * A worker that has fetched a snapshot from another member requests a restart.
+ * That takes the same way through CRASHED, but without a pause, and the
+ * backends get time to respond to their clients.
  *
  * Signals:
  *	SIGTERM		smart stop: finish running requests
@@ -101,7 +101,10 @@
 #define AUXILIARY_SLOTS (1 + AUX_COUNT)	/* raft worker and auxiliaries */
 /* time for auxiliary processes to end when the server stops */
 #define AUXILIARY_STOP_MS 10000
-/* looks at a starting worker: a fiftieth of its time so far, within these bounds */
+/*
+ * interval for polling a starting worker: a fiftieth of its time so far, within
+ * these bounds
+ */
 #define READY_POLL_MS 5
 #define READY_POLL_MAX_MS 200
 /* a member without a leader for so many election timeouts waits for others */
@@ -164,7 +167,7 @@ static int	compare_bytes(const void *a, const void *b);
 static void close_in_child(void);
 static void run_loop(void);
 static void stop_if_removed(void);
-static bool is_door_open(void);
+static bool is_admitting(void);
 static void check_worker_ready(void);
 static void note_waiting(void);
 static void watch_worker(void);
@@ -184,7 +187,7 @@ static void reload(void);
 static bool take_files(char *error, size_t error_size);
 static bool check_peer_files(const void *arg, char *error, size_t error_size);
 static void tell_children_to_reload(void);
-static void ask_clients_again(void);
+static void recheck_clients(void);
 static void publish_settings(void);
 static void publish_state(const char *name);
 static void publish_pidfile(void);
@@ -238,7 +241,7 @@ PostmasterMain(void)
 	signal_fd = waitset_watch_signals(waitset, &handled_signals);
 
 	pmchild_init(count_slots(), close_in_child);
-	admission_init(listeners, nlisteners, ask_clients_again);
+	admission_init(listeners, nlisteners, recheck_clients);
 	create_shared_memory();
 	(void) INJECTION_POINT("postmaster-memory-made");
 	/* as in etcd, the setting means nothing for an empty directory */
@@ -285,9 +288,9 @@ warm_openssl(void)
 }
 
 /*
- * The first time that it sorts more than 1 KB, glibc's qsort() asks for the size
- * of the machine's memory, which old releases read from /proc.  A backend may do
- * neither while it serves.
+ * The first time that it sorts more than 1 KB, glibc's qsort() queries the size
+ * of the machine's memory, which old releases read from /proc.  A backend may
+ * do neither while it serves.
  */
 static void
 warm_libc(void)
@@ -312,7 +315,7 @@ close_in_child(void)
 	close(signal_fd);
 	close(waitset);
 	close(admission_fd());
-	tlsreload_close_vault();
+	tlsreload_close_keystore();
 	elog_close_pipe_end();
 }
 
@@ -392,7 +395,7 @@ wait_for_initialisation(pid_t pid, const sigset_t *signals)
 	pidfile_remove(guc_data_dir);
 	if (!is_stopped || is_only_initialising)
 		return status;
-	elog_info("stop asked for: the next start begins to join again");
+	elog_info("stop requested: the next start begins to join again");
 	exit(EXIT_SUCCESS);
 }
 
@@ -438,8 +441,9 @@ open_more_listeners(const char *urls, ListenerUse use)
 }
 
 /*
- * Nobody has asked for these addresses, so a start does not fail because of them.  If clients have Unix sockets
- * only, the permissions of these files decide who comes in, and a port would be a way around them.
+ * These addresses are only defaults, so a start does not fail because of them.
+ * If clients have Unix sockets only, the permissions of these files decide who
+ * may connect, and a port would be a way around them.
  */
 static void
 open_usual_console(void)
@@ -578,19 +582,19 @@ run_loop(void)
 			if (ready[i] == signal_fd)
 				on_signals();
 		}
-		if (state == PM_STARTING || is_door_open())
+		if (state == PM_STARTING || is_admitting())
 			stop_if_removed();
 		if (state == PM_STARTING || state == PM_WAITING)
 			check_worker_ready();
 		if (state == PM_RUNNING)
 			startwarn_check_listeners(listeners, nclients);
-		if (is_door_open())
+		if (is_admitting())
 		{
 			admission_work(state == PM_RUNNING);
 			auxproc_start_due();
 			auxproc_replace_stopped(guc_worker_stall_timeout);
 			if (tlsreload_on_timer())
-				ask_clients_again();
+				recheck_clients();
 			watch_worker();
 			oom_evict();
 		}
@@ -618,7 +622,7 @@ state_timeout_ms(void)
 		return (int) clock_earlier(READY_POLL_MAX_MS, admission_next_ms());
 	if (state == PM_RUNNING)
 		return (int) clock_earlier(clock_earlier(auxproc_next_start_ms(), admission_next_ms()),
-								   clock_earlier(tlsreload_next_ms(), STALL_LOOK_MS));
+								   clock_earlier(tlsreload_next_ms(), STALL_CHECK_MS));
 	if (state == PM_STOPPING_AUXILIARIES)
 		return AUXILIARY_STOP_MS / 10;
 	/* while there are children, SIGCHLD ends the wait */
@@ -637,12 +641,12 @@ static void
 set_state(PostmasterState next)
 {
 	state = next;
-	waitset_watch(waitset, admission_fd(), is_door_open() ? EPOLLIN : 0);
+	waitset_watch(waitset, admission_fd(), is_admitting() ? EPOLLIN : 0);
 }
 
 /* Does any listener accept connections in this state? */
 static bool
-is_door_open(void)
+is_admitting(void)
 {
 	return state == PM_WAITING || state == PM_RUNNING;
 }
@@ -716,14 +720,14 @@ static void
 watch_worker(void)
 {
 	const RaftStatus *status = raftstatus_get();
-	WorkerPulse pulse = {
+	WorkerProgress progress = {
 		.consensus_turns = atomic_load(&status->consensus_turns),
 		.log_writes = atomic_load(&status->log_writes),
 		.table_waits = atomic_load(&status->table_waits),
 	};
 
-	Assert(is_door_open());
-	switch (watchdog_check(&stall_watch, &pulse, clock_monotonic_ms(),
+	Assert(is_admitting());
+	switch (watchdog_check(&stall_watch, &progress, clock_monotonic_ms(),
 							guc_worker_stall_timeout))
 	{
 		case STALL_NONE:
@@ -736,9 +740,9 @@ watch_worker(void)
 			break;
 		case STALL_DISK:
 			elog_write(LOG_LEVEL_ERROR, NULL, "Look at the disk of the data "
-					   "directory.  Writes time out until it answers.",
+					   "directory.  Writes time out until it responds.",
 					   "the raft worker has made no progress for %d s: the disk "
-					   "does not answer", STALL_MS / 1000);
+					   "does not respond", STALL_MS / 1000);
 			break;
 		case STALL_OVER:
 			elog_info("the raft worker makes progress again");
@@ -828,7 +832,7 @@ on_child_exits(void)
 		if (child.kind == CHILD_RAFT_WORKER)
 			on_worker_exit(status);
 		else if (child.kind == CHILD_AUXILIARY)
-			auxproc_on_exit(&child, status, is_door_open());
+			auxproc_on_exit(&child, status, is_admitting());
 		else if (child.kind != CHILD_NONE)
 			on_client_exit(&child, status);
 	}
@@ -888,11 +892,11 @@ begin_restart(void)
 	auxproc_signal_all(SIGQUIT);
 }
 
-/* The same at the worker's wish.  A stop that is under way wins. */
+/* The same at the worker's request.  A stop in progress takes precedence. */
 static void
 begin_start_over(void)
 {
-	is_stop_wanted = state != PM_STARTING && !is_door_open();
+	is_stop_wanted = state != PM_STARTING && !is_admitting();
 	restart_due_ms = clock_monotonic_ms();
 	grace_until_ms = restart_due_ms + START_OVER_GRACE_MS;
 	set_state(PM_CRASHED);
@@ -900,7 +904,7 @@ begin_start_over(void)
 	auxproc_signal_all(SIGKILL);
 	if (is_stop_wanted)
 		return;
-	elog_info("starting over from disk, as the raft worker has asked");
+	elog_info("starting over from disk, as the raft worker has requested");
 	publish_state("starting");
 	sdnotify_starting_over();
 }
@@ -994,17 +998,17 @@ begin_stop(int signo)
 	if (state == PM_CRASHED)
 	{
 		/* begin_restart() has told the remaining children to end */
-		elog_info("stop asked for: not starting over; the log will be "
+		elog_info("stop requested: not starting over; the log will be "
 				  "replayed at next start");
 		publish_state("stopping");
 		is_stop_wanted = true;
 		return;
 	}
 	/* a fast stop may follow a smart one while there are clients */
-	if (state != PM_STARTING && !is_door_open() && state != PM_DRAINING)
+	if (state != PM_STARTING && !is_admitting() && state != PM_DRAINING)
 		return;
-	elog_info(signo == SIGTERM ? "stop asked for: finishing running requests"
-			  : "fast stop asked for: ending running requests");
+	elog_info(signo == SIGTERM ? "stop requested: finishing running requests"
+			  : "fast stop requested: ending running requests");
 	publish_state("stopping");
 	set_state(PM_DRAINING);
 	pmchild_signal_clients(signo);
@@ -1039,9 +1043,9 @@ go_on_stopping(void)
 /* ---- reload ---- */
 
 /*
- * Settings, certificates, host rules and modules change together or not at all.
- * Report the result in the log and in the pid file, where "clav_ctl reload" reads
- * it.
+ * Settings, certificates, HBA rules and modules change together or not at all.
+ * Report the result in the log and in the pid file, where "clav_ctl reload"
+ * reads it.
  */
 static void
 reload(void)
@@ -1054,7 +1058,7 @@ reload(void)
 	heapholes_release();
 	pidfile.reload_failed = !guc_reload(take_files, text, size);
 	if (pidfile.reload_failed)
-		elog_write(LOG_LEVEL_ERROR, NULL, "All settings, certificates, host rules and modules stay as "
+		elog_write(LOG_LEVEL_ERROR, NULL, "All settings, certificates, HBA rules and modules stay as "
 				   "they were.", "settings not reloaded: %s", text);
 	else
 	{
@@ -1107,7 +1111,7 @@ tell_children_to_reload(void)
  * certificate again.  Without trusted_ca_file no client has one.
  */
 static void
-ask_clients_again(void)
+recheck_clients(void)
 {
 	if (guc_trusted_ca_file[0] == '\0')
 		return;

@@ -37,7 +37,7 @@
 static char cert_path[PATH_MAX];
 static char key_path[PATH_MAX];
 
-static bool is_asked_for(void);
+static bool is_requested(void);
 static bool make_certificate(const void *names, char *error,
 							 size_t error_size);
 static bool make_directories(void);
@@ -52,9 +52,9 @@ selfcert_prepare(const Listener *listeners, int n, char *error,
 {
 	char		names[2048];
 
-	if (guc_auto_tls && !is_asked_for())
+	if (guc_auto_tls && !is_requested())
 		elog_warning("auto_tls is ignored: cert_file and key_file are given");
-	if (!is_asked_for())
+	if (!is_requested())
 		return true;
 	if (snprintf(cert_path, sizeof(cert_path), "%s/fixtures/client/cert.pem",
 				 guc_data_dir) >= (int) sizeof(cert_path) - 4)
@@ -75,20 +75,20 @@ selfcert_prepare(const Listener *listeners, int n, char *error,
 const char *
 selfcert_cert_file(void)
 {
-	return is_asked_for() ? cert_path : guc_cert_file;
+	return is_requested() ? cert_path : guc_cert_file;
 }
 
 const char *
 selfcert_key_file(void)
 {
-	return is_asked_for() ? key_path : guc_key_file;
+	return is_requested() ? key_path : guc_key_file;
 }
 
 /* ---- static ---- */
 
 /* Does the server use the certificate that this file makes? */
 static bool
-is_asked_for(void)
+is_requested(void)
 {
 	return guc_auto_tls && guc_cert_file[0] == '\0' && guc_key_file[0] == '\0';
 }

@@ -3,10 +3,10 @@
  *	  claviger --check: would a start with these settings succeed?
  *
  * main() has read and checked the settings themselves.  This file checks what
- * they name: addresses, certificates, log files, host rules, modules and the data
- * directory.  It changes nothing, but for what modules do at their start.  It does
- * not check whether a port is free, because a server may be running with the same
- * settings.
+ * they name: addresses, certificates, log files, HBA rules, modules and the
+ * data directory.  It changes nothing, but for what modules do at their start.
+ * It does not check whether a port is free, because a server may be running
+ * with the same settings.
  */
 #include "server.h"
 

@@ -10,7 +10,7 @@
 /* before the first fork */
 extern void startwarn_limit_core_files(void);
 extern void startwarn_check_user(void);
-/* after the store is loaded; cheap enough for each turn of the loop */
+/* call after the store is loaded; cheap enough for each loop iteration */
 extern void startwarn_check_listeners(const Listener *listeners, int n);
 
 #endif							/* POSTMASTER_STARTWARN_H */

@@ -16,15 +16,15 @@
  *	                         so once, and the next change is another try.
  *
  * The signer uses the key in key_file.  A child process reads the key, checks
- * that it belongs to the certificate, puts it into the vault (keystore.h) and
- * ends.
+ * that it belongs to the certificate, puts it into the key store (keystore.h)
+ * and ends.
  *
  * A timer also checks the files, for the connections that exist: a client whose
  * certificate is revoked loses its connection even if no new client connects.
  * The same timer warns of certificates that expire soon.
  *
- * XXX: if the file system does not answer, the postmaster waits for it and
- * accepts no connections meanwhile.
+ * XXX: if the file system hangs, the postmaster waits for it and accepts no
+ * connections meanwhile.
  */
 #include "server.h"
 
@@ -65,8 +65,8 @@ enum
 };
 
 static TlsContext *context;
-static int	vault_fd = -1;
-static uint32_t vault_place;	/* of the last key */
+static int	keystore_fd = -1;
+static uint32_t keystore_slot;	/* of the last key */
 static FileMark marks[FILE_COUNT];	/* when the files were read */
 static char complaint[1024];	/* the last error in the log; empty: none */
 static int64_t next_look_ms;
@@ -103,8 +103,8 @@ tlsreload_start(char *error, size_t error_size)
 {
 	TlsContext *first;
 
-	vault_fd = keystore_create();
-	if (vault_fd < 0)
+	keystore_fd = keystore_create();
+	if (keystore_fd < 0)
 		return errtext_fail(error, error_size, "could not create memory for keys: %s",
 							strerror(errno));
 	first = load_settled(error, error_size);
@@ -124,17 +124,17 @@ tlsreload_stop(void)
 }
 
 int
-tlsreload_vault_fd(void)
+tlsreload_keystore_fd(void)
 {
-	return vault_fd;
+	return keystore_fd;
 }
 
 void
-tlsreload_close_vault(void)
+tlsreload_close_keystore(void)
 {
-	if (vault_fd >= 0)
-		close(vault_fd);
-	vault_fd = -1;
+	if (keystore_fd >= 0)
+		close(keystore_fd);
+	keystore_fd = -1;
 }
 
 TlsContext *
@@ -153,7 +153,7 @@ tlsreload_publish(void)
 }
 
 bool
-tlsreload_look(void)
+tlsreload_if_changed(void)
 {
 	FileMark	now[FILE_COUNT];
 
@@ -168,7 +168,7 @@ tlsreload_reload(char *reason, size_t size)
 {
 	if (context == NULL)
 		return true;
-	/* the administrator asks for a reload, so log the error again */
+	/* the administrator has requested a reload, so log the error again */
 	complaint[0] = '\0';
 	if (reload())
 		return true;
@@ -183,7 +183,7 @@ tlsreload_on_timer(void)
 		return false;
 	next_look_ms = clock_monotonic_ms() + LOOK_MS;
 	expiry_warn(tls_context_validity(context), time(NULL));
-	return tlsreload_look();
+	return tlsreload_if_changed();
 }
 
 /* The caller waits so long at most. */
@@ -226,7 +226,7 @@ store_key(const void *arg, char *error, size_t error_size)
 
 	if (key == NULL)
 		return false;
-	if (tls_key_id(fresh, id) && keystore_put(vault_fd, vault_place, id, key))
+	if (tls_key_id(fresh, id) && keystore_put(keystore_fd, keystore_slot, id, key))
 		return true;
 	return errtext_fail(error, error_size,
 						"key_file \"%s\": the key could not be kept for the signer: %s",
@@ -274,7 +274,7 @@ load_settled(char *error, size_t error_size)
 
 		mark_files(marks);
 		fresh = tlsreload_load(error, error_size);
-		vault_place = (vault_place + 1) % KEYSTORE_SLOTS;
+		keystore_slot = (keystore_slot + 1) % KEYSTORE_SLOTS;
 		if (fresh != NULL && !run_in_child(store_key, fresh, error, error_size))
 		{
 			tls_context_destroy(fresh);

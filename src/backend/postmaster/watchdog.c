@@ -5,7 +5,7 @@
  * The worker can stall for two reasons:
  *
  *	the process		A signal, a debugger or a frozen cgroup has stopped it.
- *					The count of the consensus thread's turns stays the same; it
+ *					The consensus thread's iteration count stays the same; it
  *					grows even while the disk hangs.  A new worker helps.
  *	the disk		A write of log, tables or archive spool does not finish.
  *					A new worker would wait for the same disk, so this one
@@ -14,7 +14,7 @@
  * A long computation (a large transaction, a compaction) is no stall: it runs
  * in the apply thread and stops neither count.
  *
- * Each look adds at most two intervals to the measured times.  If the whole
+ * Each check adds at most two intervals to the measured times.  If the whole
  * server or the machine was stopped, the worker therefore has its full time to
  * show progress.
  */
@@ -26,23 +26,23 @@
 static bool is_stuck(uint64_t last, uint64_t now);
 
 /*
- * One look counts for two intervals at most, so that a pause of the postmaster
+ * One check counts for two intervals at most, so that a pause of the postmaster
  * is not blamed on the worker.
  */
 StallEvent
-watchdog_check(StallWatch *watch, const WorkerPulse *pulse, int64_t now_ms,
+watchdog_check(StallWatch *watch, const WorkerProgress *progress, int64_t now_ms,
 				int64_t timeout_ms)
 {
-	int64_t		passed_ms = now_ms - watch->looked_ms;
-	WorkerPulse last = watch->last;
+	int64_t		passed_ms = now_ms - watch->checked_ms;
+	WorkerProgress last = watch->last;
 
 	Assert(now_ms > 0 && passed_ms >= 0 && timeout_ms >= 0);
-	if (watch->looked_ms != 0 && passed_ms < STALL_LOOK_MS)
+	if (watch->checked_ms != 0 && passed_ms < STALL_CHECK_MS)
 		return STALL_NONE;
-	if (watch->looked_ms == 0 || passed_ms > 2 * STALL_LOOK_MS)
-		passed_ms = watch->looked_ms == 0 ? 0 : 2 * STALL_LOOK_MS;
-	watch->looked_ms = now_ms;
-	watch->last = *pulse;
+	if (watch->checked_ms == 0 || passed_ms > 2 * STALL_CHECK_MS)
+		passed_ms = watch->checked_ms == 0 ? 0 : 2 * STALL_CHECK_MS;
+	watch->checked_ms = now_ms;
+	watch->last = *progress;
 
 	if (watch->is_ended)
 	{
@@ -53,10 +53,10 @@ watchdog_check(StallWatch *watch, const WorkerPulse *pulse, int64_t now_ms,
 		return STALL_WORKER_STAYS;
 	}
 
-	watch->stopped_ms = pulse->consensus_turns != last.consensus_turns ? 0 :
+	watch->stopped_ms = progress->consensus_turns != last.consensus_turns ? 0 :
 		watch->stopped_ms + passed_ms;
-	watch->disk_ms = is_stuck(last.log_writes, pulse->log_writes) ||
-		is_stuck(last.table_waits, pulse->table_waits) ?
+	watch->disk_ms = is_stuck(last.log_writes, progress->log_writes) ||
+		is_stuck(last.table_waits, progress->table_waits) ?
 		watch->disk_ms + passed_ms : 0;
 
 	if (!watch->is_stalled)

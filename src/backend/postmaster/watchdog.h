@@ -8,24 +8,24 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* the watch wants to look so often; looks in between cost nothing */
-#define STALL_LOOK_MS 1000
+/* interval of the checks; calls in between cost nothing */
+#define STALL_CHECK_MS 1000
 /* a worker that shows no progress for so long is stalled */
 #define STALL_MS 10000
 
 /* A copy of what the worker's threads count in RaftStatus. */
-typedef struct WorkerPulse
+typedef struct WorkerProgress
 {
 	uint64_t	consensus_turns;	/* grows once a second at least */
 	uint64_t	log_writes;		/* odd while the log thread is at the disk */
 	uint64_t	table_waits;	/* odd while apply waits for the tables */
-} WorkerPulse;
+} WorkerProgress;
 
 typedef enum StallEvent
 {
 	STALL_NONE,
-	STALL_STOPPED,				/* the whole process stands still */
-	STALL_DISK,					/* the disk does not answer */
+	STALL_STOPPED,				/* the whole process is stopped */
+	STALL_DISK,					/* the disk does not respond */
 	STALL_OVER,					/* progress again */
 	STALL_END_WORKER,			/* stopped for too long: end the process */
 	STALL_WORKER_STAYS			/* the process was ended and is still there */
@@ -34,8 +34,8 @@ typedef enum StallEvent
 /* for one worker; begins as zeros */
 typedef struct StallWatch
 {
-	WorkerPulse last;
-	int64_t		looked_ms;		/* 0: never */
+	WorkerProgress last;
+	int64_t		checked_ms;		/* 0: never */
 	int64_t		stopped_ms;		/* time that the consensus thread has lost */
 	int64_t		disk_ms;		/* length of the running wait for the disk */
 	int64_t		ended_ms;		/* time since STALL_END_WORKER */
@@ -45,11 +45,11 @@ typedef struct StallWatch
 } StallWatch;
 
 /*
- * Returns the event since the last look; each event comes once.  timeout_ms: how
- * long a worker may be stopped before it is to be ended (STALL_MS at least), 0
- * for any time.
+ * Returns the event since the last check; each event comes once.  timeout_ms:
+ * how long a worker may be stopped before it is to be ended (STALL_MS at
+ * least), 0 for any time.
  */
-extern StallEvent watchdog_check(StallWatch *watch, const WorkerPulse *pulse,
+extern StallEvent watchdog_check(StallWatch *watch, const WorkerProgress *progress,
 								  int64_t now_ms, int64_t timeout_ms);
 
 #endif							/* POSTMASTER_WATCHDOG_H */

@@ -8,8 +8,9 @@
  * reload: when it began, "ok" or "failed", and a text.  The file is information
  * only; what keeps two servers apart is the lock (datadir_lock()).
  *
- * clav_ctl knows the answer to its own signal by the time: a reload that began
- * after the signal was sent has read the settings of that moment or newer ones.
+ * clav_ctl recognises the result of its own signal by the time: a reload that
+ * began after the signal was sent has read the settings of that moment or newer
+ * ones.
  */
 #ifndef POSTMASTER_PIDFILE_H
 #define POSTMASTER_PIDFILE_H
@@ -35,7 +36,7 @@ typedef struct PidFile
 
 /* replaces the file in one step; false with errno set */
 extern bool pidfile_write(const char *data_dir, const PidFile *pidfile);
-/* false if there is none or it is not sound */
+/* false if the file is missing or malformed */
 extern bool pidfile_read(const char *data_dir, PidFile *pidfile);
 extern void pidfile_remove(const char *data_dir);
 

@@ -60,7 +60,9 @@ extern Child pmchild_remove(pid_t pid);
 extern uint32_t pmchild_count(ChildKind kind);
 /* of the process in a slot; CHILD_NONE: there is none */
 extern ChildKind pmchild_kind(int slot);
-/* backends, for metrics and the console too, and refusers */
+/*
+ * all backends, including those for metrics and the console, and dead-end ones
+ */
 extern uint32_t pmchild_count_clients(void);
 extern void pmchild_signal_clients(int signo);
 extern void pmchild_signal_worker(int signo);

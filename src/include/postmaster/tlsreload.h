@@ -30,9 +30,9 @@ extern bool tlsreload_start(char *error, size_t error_size);
 extern void tlsreload_stop(void);
 
 /* The private keys in force, for the signer (keystore.h); -1 without TLS. */
-extern int	tlsreload_vault_fd(void);
+extern int	tlsreload_keystore_fd(void);
 /* in each child */
-extern void tlsreload_close_vault(void);
+extern void tlsreload_close_keystore(void);
 
 /* what the next connection gets; NULL without TLS */
 extern TlsContext *tlsreload_context(void);
@@ -41,10 +41,11 @@ extern TlsContext *tlsreload_context(void);
 extern void tlsreload_publish(void);
 
 /*
- * Load the files again if one of them is not what it was.  True if there is a
- * new context: connections that are there are then to be asked again.
+ * Load the files again if one of them has changed.  Returns true if there is a
+ * new context; the certificates of existing connections must then be checked
+ * again.
  */
-extern bool tlsreload_look(void);
+extern bool tlsreload_if_changed(void);
 
 /*
  * Load the files whatever they are: the settings may have changed.  Returns false
@@ -53,8 +54,8 @@ extern bool tlsreload_look(void);
 extern bool tlsreload_reload(char *reason, size_t size);
 
 /*
- * tlsreload_look(), and warnings of certificates that end, if it is time for
- * them; see tlsreload_next_ms().
+ * When it is time, call tlsreload_if_changed() and warn of certificates that
+ * expire; see tlsreload_next_ms().
  */
 extern bool tlsreload_on_timer(void);
 

@@ -2,19 +2,22 @@
  * admission.c
  *	  Accepts connections, and decides which of them get a process.
  *
- *	accept --> SILENT --bytes--> READY --fork--> HANDSHAKE --> SERVED --> known
- *	           '----- the lobby ------'
+ *	accept --> SILENT --bytes--> READY --fork--> HANDSHAKE --> SERVED --> done
+ *	           '---- pending queue ---'
  *
- * A connection is a visitor (pendingconn.h) until its client has proved an
- * identity.  The door asks the kernel how many bytes have come; it reads none.
+ * A connection is pending (pendingconn.h) until its client has authenticated.
+ * Until it has a backend, it waits in the pending queue.  The postmaster asks
+ * the kernel how many bytes have arrived, but reads none.
  *
- * Each kind of listener has a gate with its own lobby and places, so that
- * clients, monitoring and the console cannot keep each other out.
+ * Each kind of listener has a listener pool with its own pending queue and
+ * slots, so that clients, monitoring and the console cannot keep each other
+ * out.
  *
- * One rule holds for all that is scarce (Want).  The oldest visitor of the
- * smallest crowd gets it next.  The oldest visitor of the largest crowd is
- * dismissed for it, but only after a time of grace, because honest clients that
- * come all at once must not displace each other.
+ * One rule holds for every scarce resource (Want).  The oldest pending
+ * connection with the lowest per-address count gets the resource next.  The
+ * oldest one with the highest count is evicted to free it, but only after a
+ * grace period, because honest clients that arrive together must not displace
+ * each other.
  *
  * A backend may lie in its slot.  Its claim of an identity counts only with a
  * record that it cannot write while it serves (authn/sessionauth.h).  Its other claims
@@ -50,32 +53,32 @@
 #define METRICS_CONNECTIONS 32
 /* connections that are only told that there is no room, at one time */
 #define REFUSED_CONNECTIONS 16
-/* sizes of the lobbies, if the limit on open files allows them */
-#define CLIENT_LOBBY 1024
-#define SIDE_LOBBY 64
-#define ALL_LOBBIES (CLIENT_LOBBY + 3 * SIDE_LOBBY)
-#define MIN_LOBBY 2
+/* sizes of the pending queues, if the limit on open files allows them */
+#define CLIENT_QUEUE_SIZE 1024
+#define OTHER_QUEUE_SIZE 64
+#define ALL_QUEUES_SIZE (CLIENT_QUEUE_SIZE + 3 * OTHER_QUEUE_SIZE)
+#define MIN_QUEUE_SIZE 2
 /* descriptors of the postmaster that belong to no client and no listener */
 #define OWN_FILES 32
 /* descriptors of the raft worker besides one for each connection's slot */
 #define WORKER_FILES 60
 /* far more accepts than forks, so that a flood does not fill the backlog */
-#define ACCEPTS_PER_TURN 256
-#define ADMISSIONS_PER_TURN 8
+#define ACCEPTS_PER_ITERATION 256
+#define ADMISSIONS_PER_ITERATION 8
 /* the usual grace is this part of handshake_timeout */
 #define GRACE_PART 10
-#define WAITING_LOOK_MS 5		/* between turns while a visitor waits */
-#define IDLE_LOOK_MS 100		/* while only a timeout may come */
-#define KILL_AFTER_MS 3000		/* for a dismissed backend that stays */
+#define WAITING_POLL_MS 5		/* poll interval while a connection waits */
+#define IDLE_POLL_MS 100		/* while only a timeout may come */
+#define KILL_AFTER_MS 3000		/* for an evicted backend that does not exit */
 #define WARNING_MS 10000		/* between two lines about a full server */
 
-/* what a visitor waits for */
+/* the resource that a pending connection waits for */
 typedef enum Want
 {
 	WANT_NOTHING,
 	WANT_SHARE,					/* of max_anonymous_per_address */
-	WANT_PLACE,
-	WANT_RESERVED_PLACE,
+	WANT_SLOT,
+	WANT_RESERVED_SLOT,
 	WANT_HANDSHAKE,				/* one of max_handshakes */
 	WANT_PERMIT					/* one of max_anonymous_uploads */
 } Want;
@@ -83,65 +86,67 @@ typedef enum Want
 typedef struct ListenerPool
 {
 	ChildKind	kind;
-	uint32_t	nplaces;
-	uint32_t	lobby_size;
+	uint32_t	max_backends;
+	uint32_t	queue_size;
 	PendingQueue	pending;
 	bool		is_open;		/* its listeners are polled */
 	int64_t		paused_until_ms;
-	int64_t		besieged_until_ms;	/* a visitor was dismissed lately */
+	int64_t		overloaded_until_ms;	/* overload lasts until then after an
+										 * eviction */
 	int64_t		handshake_ms;	/* when one was last finished */
 } ListenerPool;
 
-static ListenerPool gates[] = {
+static ListenerPool pools[] = {
 	{.kind = CHILD_BACKEND},
-	{.kind = CHILD_METRICS,.nplaces = METRICS_CONNECTIONS},
-	{.kind = CHILD_CONSOLE,.nplaces = CONSOLE_CONNECTIONS},
-	{.kind = CHILD_LOCAL_CONSOLE,.nplaces = LOCAL_CONSOLE_CONNECTIONS},
+	{.kind = CHILD_METRICS,.max_backends = METRICS_CONNECTIONS},
+	{.kind = CHILD_CONSOLE,.max_backends = CONSOLE_CONNECTIONS},
+	{.kind = CHILD_LOCAL_CONSOLE,.max_backends = LOCAL_CONSOLE_CONNECTIONS},
 };
-static ListenerPool *const client_gate = &gates[0];
+static ListenerPool *const client_pool = &pools[0];
 
 static struct
 {
 	const Listener *listeners;
 	int			nlisteners;
 	void		(*on_new_certificates) (void);
-	int			waitset;		/* listeners, silent visitors, bell */
-	int			bell_fd;		/* backends write it for a permit */
-	uint64_t	turn;
-	int64_t		now_ms;			/* when this turn began */
+	int			waitset;		/* listeners, silent connections, permit_fd */
+	int			permit_fd;		/* backends write it when their need for a
+								 * permit changes */
+	uint64_t	iteration;
+	int64_t		now_ms;			/* when this iteration began */
 	int64_t		next_ms;		/* see admission_next_ms() */
-} door;
+} admission;
 
-static ListenerPool *gate_of(const Listener *listener);
+static ListenerPool *pool_of(const Listener *listener);
 static int64_t files_for_clients(void);
 static uint32_t spare_files(uint32_t nslots);
-static void look_again(int64_t ms);
-static void open_gate(ListenerPool *gate, bool open);
+static void poll_within(int64_t ms);
+static void set_pool_open(ListenerPool *pool, bool open);
 static void on_readable(int fd);
-static void accept_visitors(const Listener *listener);
-static PendingConn *lobby_victim(const ListenerPool *gate);
+static void accept_connections(const Listener *listener);
+static PendingConn *queue_victim(const ListenerPool *pool);
 static bool has_bytes(const PendingConn *conn);
-static void end_silence(ListenerPool *gate, PendingConn *conn);
-static void review(ListenerPool *gate);
-static void review_backend(ListenerPool *gate, PendingConn *conn);
+static void end_silence(ListenerPool *pool, PendingConn *conn);
+static void check_pending(ListenerPool *pool);
+static void check_backend(ListenerPool *pool, PendingConn *conn);
 static bool has_identity(int slot);
-static void admit_visitors(ListenerPool *gate);
-static bool admit(ListenerPool *gate, PendingConn *conn);
-static ChildKind choose_kind(const ListenerPool *gate);
-static Want find_want(const ListenerPool *gate, const PendingConn *conn, ChildKind kind);
-static void give_permits(ListenerPool *gate);
-static PendingConn *take_next(const ListenerPool *gate, bool (*waits) (const PendingConn *));
-static bool waits_for_place(const PendingConn *conn);
+static void admit_connections(ListenerPool *pool);
+static bool admit(ListenerPool *pool, PendingConn *conn);
+static ChildKind choose_kind(const ListenerPool *pool);
+static Want find_want(const ListenerPool *pool, const PendingConn *conn, ChildKind kind);
+static void give_permits(ListenerPool *pool);
+static PendingConn *take_next(const ListenerPool *pool, bool (*waits) (const PendingConn *));
+static bool waits_for_slot(const PendingConn *conn);
 static bool waits_for_permit(const PendingConn *conn);
-static bool make_room(ListenerPool *gate, const PendingConn *newcomer, Want want);
+static bool make_room(ListenerPool *pool, const PendingConn *newcomer, Want want);
 static bool holds(const PendingConn *conn, Want want, const PendingConn *newcomer);
-static uint32_t count_holders(const ListenerPool *gate, Want want);
-static int64_t grace_ms(const ListenerPool *gate, const PendingConn *victim,
+static uint32_t count_holders(const ListenerPool *pool, Want want);
+static int64_t grace_ms(const ListenerPool *pool, const PendingConn *victim,
 						const PendingConn *newcomer, Want want);
-static void dismiss(ListenerPool *gate, PendingConn *conn);
-static void start_backend(ListenerPool *gate, PendingConn *conn, ChildKind kind);
+static void evict(ListenerPool *pool, PendingConn *conn);
+static void start_backend(ListenerPool *pool, PendingConn *conn, ChildKind kind);
 static pid_t fork_backend(const Listener *listener, int fd, const Child *child);
-static void warn_of_lack(void);
+static void warn_of_overload(void);
 
 uint32_t
 admission_max_connections(void)
@@ -175,14 +180,14 @@ admission_count_slots(const Listener *listeners, int n)
 {
 	uint32_t	nslots = REFUSED_CONNECTIONS + admission_max_connections() +
 		(uint32_t) guc_reserved_connections;
-	bool		is_counted[lengthof(gates)] = {true};
+	bool		is_counted[lengthof(pools)] = {true};
 
 	for (int i = 0; i < n; i++)
 	{
-		const ListenerPool *gate = gate_of(&listeners[i]);
+		const ListenerPool *pool = pool_of(&listeners[i]);
 
-		nslots += is_counted[gate - gates] ? 0 : gate->nplaces;
-		is_counted[gate - gates] = true;
+		nslots += is_counted[pool - pools] ? 0 : pool->max_backends;
+		is_counted[pool - pools] = true;
 	}
 	return nslots;
 }
@@ -192,68 +197,68 @@ admission_init(const Listener *listeners, int n, void (*on_new_certificates) (vo
 {
 	uint32_t	nslots = admission_count_slots(listeners, n);
 
-	door.listeners = listeners;
-	door.nlisteners = n;
-	door.on_new_certificates = on_new_certificates;
-	door.waitset = waitset_open();
-	door.bell_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	if (door.bell_fd < 0)
+	admission.listeners = listeners;
+	admission.nlisteners = n;
+	admission.on_new_certificates = on_new_certificates;
+	admission.waitset = waitset_open();
+	admission.permit_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	if (admission.permit_fd < 0)
 		elog_fatal("could not create an event descriptor: %s", strerror(errno));
-	waitset_watch(door.waitset, door.bell_fd, EPOLLIN);
-	client_gate->nplaces = admission_max_connections();
-	for (ListenerPool *gate = gates; gate < gates + lengthof(gates); gate++)
+	waitset_watch(admission.waitset, admission.permit_fd, EPOLLIN);
+	client_pool->max_backends = admission_max_connections();
+	for (ListenerPool *pool = pools; pool < pools + lengthof(pools); pool++)
 	{
-		size_t		size = gate == client_gate ? CLIENT_LOBBY : SIDE_LOBBY;
+		size_t		size = pool == client_pool ? CLIENT_QUEUE_SIZE : OTHER_QUEUE_SIZE;
 
-		gate->lobby_size = (uint32_t)
-			size_max(MIN_LOBBY, size * spare_files(nslots) / ALL_LOBBIES);
-		TAILQ_INIT(&gate->pending.list);
+		pool->queue_size = (uint32_t)
+			size_max(MIN_QUEUE_SIZE, size * spare_files(nslots) / ALL_QUEUES_SIZE);
+		TAILQ_INIT(&pool->pending.list);
 	}
-	pendingconn_init(nslots + ALL_LOBBIES);
+	pendingconn_init(nslots + ALL_QUEUES_SIZE);
 }
 
 int
 admission_fd(void)
 {
-	return door.waitset;
+	return admission.waitset;
 }
 
 int64_t
 admission_next_ms(void)
 {
-	return door.next_ms;
+	return admission.next_ms;
 }
 
 void
 admission_work(bool serves_clients)
 {
 	int			ready[WAITSET_READY];
-	int			n = waitset_wait(door.waitset, 0, ready);
+	int			n = waitset_wait(admission.waitset, 0, ready);
 
-	door.turn++;
-	door.now_ms = clock_monotonic_ms();
-	door.next_ms = -1;
+	admission.iteration++;
+	admission.now_ms = clock_monotonic_ms();
+	admission.next_ms = -1;
 	/* listeners last, because accept() reuses the numbers of closed sockets */
 	for (int i = 0; i < n; i++)
 		on_readable(ready[i]);
 	for (int i = 0; i < n; i++)
-		for (int j = 0; j < door.nlisteners; j++)
-			if (door.listeners[j].fd == ready[i])
-				accept_visitors(&door.listeners[j]);
-	for (ListenerPool *gate = gates; gate < gates + lengthof(gates); gate++)
+		for (int j = 0; j < admission.nlisteners; j++)
+			if (admission.listeners[j].fd == ready[i])
+				accept_connections(&admission.listeners[j]);
+	for (ListenerPool *pool = pools; pool < pools + lengthof(pools); pool++)
 	{
-		if (!serves_clients && gate->kind != CHILD_METRICS)
+		if (!serves_clients && pool->kind != CHILD_METRICS)
 		{
-			open_gate(gate, false);
+			set_pool_open(pool, false);
 			continue;
 		}
-		review(gate);
-		admit_visitors(gate);
-		open_gate(gate, door.now_ms >= gate->paused_until_ms);
-		if (!gate->is_open || gate->pending.count[PENDING_READY] > 0)
-			look_again(WAITING_LOOK_MS);
+		check_pending(pool);
+		admit_connections(pool);
+		set_pool_open(pool, admission.now_ms >= pool->paused_until_ms);
+		if (!pool->is_open || pool->pending.count[PENDING_READY] > 0)
+			poll_within(WAITING_POLL_MS);
 	}
-	give_permits(client_gate);
+	give_permits(client_pool);
 }
 
 void
@@ -261,22 +266,22 @@ admission_on_exit(int slot)
 {
 	PendingConn    *conn;
 
-	for (ListenerPool *gate = gates; gate < gates + lengthof(gates); gate++)
+	for (ListenerPool *pool = pools; pool < pools + lengthof(pools); pool++)
 	{
-		TAILQ_FOREACH(conn, &gate->pending.list, link)
+		TAILQ_FOREACH(conn, &pool->pending.list, link)
 		{
 			if (conn->child.slot != slot)
 				continue;
-			pendingconn_remove(&gate->pending, conn);
+			pendingconn_remove(&pool->pending, conn);
 			return;
 		}
 	}
 }
 
 static ListenerPool *
-gate_of(const Listener *listener)
+pool_of(const Listener *listener)
 {
-	return &gates[listener->use == LISTENER_FOR_METRICS ? 1 :
+	return &pools[listener->use == LISTENER_FOR_METRICS ? 1 :
 				  listener->use != LISTENER_FOR_CONSOLE ? 0 :
 				  listener->unix_path[0] == '\0' ? 2 : 3];
 }
@@ -303,36 +308,39 @@ files_for_clients(void)
 	return (int64_t) limit.rlim_max - taken;
 }
 
-/* Descriptors for the lobbies, at most ALL_LOBBIES.  Each slot takes one. */
+/*
+ * Descriptors for the pending queues, at most ALL_QUEUES_SIZE.  Each slot takes
+ * one descriptor.
+ */
 static uint32_t
 spare_files(uint32_t nslots)
 {
-	size_t		taken = nslots + (size_t) door.nlisteners + OWN_FILES;
+	size_t		taken = nslots + (size_t) admission.nlisteners + OWN_FILES;
 	struct rlimit limit;
 
 	if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_max < taken)
 		return 0;
-	return (uint32_t) size_min(limit.rlim_max - taken, ALL_LOBBIES);
+	return (uint32_t) size_min(limit.rlim_max - taken, ALL_QUEUES_SIZE);
 }
 
 static void
-look_again(int64_t ms)
+poll_within(int64_t ms)
 {
-	door.next_ms = clock_earlier(door.next_ms, ms);
+	admission.next_ms = clock_earlier(admission.next_ms, ms);
 }
 
-/* ---- the lobby ---- */
+/* ---- the pending queue ---- */
 
-/* While a gate is closed, new connections wait in the kernel's backlog. */
+/* While a pool is closed, new connections wait in the kernel's backlog. */
 static void
-open_gate(ListenerPool *gate, bool open)
+set_pool_open(ListenerPool *pool, bool open)
 {
-	if (open == gate->is_open)
+	if (open == pool->is_open)
 		return;
-	for (int i = 0; i < door.nlisteners; i++)
-		if (gate_of(&door.listeners[i]) == gate)
-			waitset_watch(door.waitset, door.listeners[i].fd, open ? EPOLLIN : 0);
-	gate->is_open = open;
+	for (int i = 0; i < admission.nlisteners; i++)
+		if (pool_of(&admission.listeners[i]) == pool)
+			waitset_watch(admission.waitset, admission.listeners[i].fd, open ? EPOLLIN : 0);
+	pool->is_open = open;
 }
 
 /* Does nothing for a listener. */
@@ -340,29 +348,29 @@ static void
 on_readable(int fd)
 {
 	PendingConn    *conn;
-	eventfd_t	rings;
+	eventfd_t	nwakeups;
 
-	if (fd == door.bell_fd)
-		(void) eventfd_read(fd, &rings);
-	for (ListenerPool *gate = gates; gate < gates + lengthof(gates); gate++)
+	if (fd == admission.permit_fd)
+		(void) eventfd_read(fd, &nwakeups);
+	for (ListenerPool *pool = pools; pool < pools + lengthof(pools); pool++)
 	{
-		TAILQ_FOREACH(conn, &gate->pending.list, link)
+		TAILQ_FOREACH(conn, &pool->pending.list, link)
 		{
 			if (conn->fd != fd)
 				continue;
-			end_silence(gate, conn);
+			end_silence(pool, conn);
 			return;
 		}
 	}
 }
 
 static void
-accept_visitors(const Listener *listener)
+accept_connections(const Listener *listener)
 {
-	ListenerPool	   *gate = gate_of(listener);
-	const uint32_t *count = gate->pending.count;
+	ListenerPool	   *pool = pool_of(listener);
+	const uint32_t *count = pool->pending.count;
 
-	for (int i = 0; i < ACCEPTS_PER_TURN; i++)
+	for (int i = 0; i < ACCEPTS_PER_ITERATION; i++)
 	{
 		struct sockaddr_storage peer;
 		socklen_t	peer_len = sizeof(peer);
@@ -371,10 +379,10 @@ accept_visitors(const Listener *listener)
 		HbaOrigin	origin;
 		int			fd;
 
-		if (count[PENDING_SILENT] + count[PENDING_READY] >= gate->lobby_size &&
-			(victim = lobby_victim(gate)) == NULL)
+		if (count[PENDING_SILENT] + count[PENDING_READY] >= pool->queue_size &&
+			(victim = queue_victim(pool)) == NULL)
 		{
-			gate->paused_until_ms = door.now_ms + WAITING_LOOK_MS;
+			pool->paused_until_ms = admission.now_ms + WAITING_POLL_MS;
 			return;
 		}
 		fd = accept4(listener->fd, (struct sockaddr *) &peer, &peer_len,
@@ -383,36 +391,37 @@ accept_visitors(const Listener *listener)
 					   errno == ENOBUFS))
 		{
 			elog_error("could not accept a connection: %s", strerror(errno));
-			gate->paused_until_ms = door.now_ms + IDLE_LOOK_MS;
+			pool->paused_until_ms = admission.now_ms + IDLE_POLL_MS;
 		}
 		if (fd < 0)
 			return;
 		if (victim != NULL)
-			dismiss(gate, victim);
+			evict(pool, victim);
 		counter_add(COUNTER_CONNECTIONS, 1);
 		origin = clientaddr_origin(listener, &peer);
-		conn = pendingconn_add(&gate->pending, fd, &origin);
+		conn = pendingconn_add(&pool->pending, fd, &origin);
 		conn->listener = listener;
-		conn->since_ms = door.now_ms;
+		conn->since_ms = admission.now_ms;
 		if (has_bytes(conn))
-			pendingconn_advance(&gate->pending, conn);
+			pendingconn_advance(&pool->pending, conn);
 		else
-			waitset_watch(door.waitset, fd, EPOLLIN);
+			waitset_watch(admission.waitset, fd, EPOLLIN);
 	}
 }
 
 /*
- * The visitor that leaves a full lobby for a newcomer, or NULL.  Under siege a
- * crowd gets no grace: it would fill the kernel's backlog, where no other
- * address can overtake it.
+ * Choose the connection to evict from a full pending queue, or return NULL.
+ * Under overload, an address with many connections gets no grace period.  It
+ * would otherwise fill the kernel's backlog, where no other address can be
+ * preferred to it.
  */
 static PendingConn *
-lobby_victim(const ListenerPool *gate)
+queue_victim(const ListenerPool *pool)
 {
 	PendingConn    *victim = NULL;
 	PendingConn    *conn;
 
-	TAILQ_FOREACH(conn, &gate->pending.list, link)
+	TAILQ_FOREACH(conn, &pool->pending.list, link)
 	{
 		if (conn->phase > PENDING_READY)
 			continue;
@@ -422,9 +431,9 @@ lobby_victim(const ListenerPool *gate)
 			victim = conn;
 	}
 	Assert(victim != NULL);
-	if (pendingconn_count_address(victim) > 0 && door.now_ms < gate->besieged_until_ms)
+	if (pendingconn_count_address(victim) > 0 && admission.now_ms < pool->overloaded_until_ms)
 		return victim;
-	return door.now_ms >= victim->since_ms + guc_handshake_timeout / GRACE_PART &&
+	return admission.now_ms >= victim->since_ms + guc_handshake_timeout / GRACE_PART &&
 		!has_bytes(victim) ? victim : NULL;
 }
 
@@ -436,64 +445,64 @@ has_bytes(const PendingConn *conn)
 	return ioctl(conn->fd, FIONREAD, &n) == 0 && n > 0;
 }
 
-/* The visitor has sent bytes, has gone, or is out of time. */
+/* The connection has sent bytes, was closed, or has timed out. */
 static void
-end_silence(ListenerPool *gate, PendingConn *conn)
+end_silence(ListenerPool *pool, PendingConn *conn)
 {
 	Assert(conn->phase == PENDING_SILENT);
-	waitset_forget(door.waitset, conn->fd);
+	waitset_forget(admission.waitset, conn->fd);
 	if (has_bytes(conn))
-		pendingconn_advance(&gate->pending, conn);
+		pendingconn_advance(&pool->pending, conn);
 	else
-		pendingconn_remove(&gate->pending, conn);
+		pendingconn_remove(&pool->pending, conn);
 }
 
 /* ---- admission ---- */
 
-/* Take note of the progress of all visitors, and of their timeouts. */
+/* Check the progress and the timeouts of all pending connections. */
 static void
-review(ListenerPool *gate)
+check_pending(ListenerPool *pool)
 {
-	PendingConn    *next = TAILQ_FIRST(&gate->pending.list);
+	PendingConn    *next = TAILQ_FIRST(&pool->pending.list);
 	PendingConn    *conn;
 
 	while ((conn = next) != NULL)
 	{
 		next = TAILQ_NEXT(conn, link);
 		if (conn->phase > PENDING_READY)
-			review_backend(gate, conn);
-		else if (door.now_ms < conn->since_ms + guc_handshake_timeout)
-			look_again(IDLE_LOOK_MS);
+			check_backend(pool, conn);
+		else if (admission.now_ms < conn->since_ms + guc_handshake_timeout)
+			poll_within(IDLE_POLL_MS);
 		else if (conn->phase == PENDING_SILENT)
-			end_silence(gate, conn);
-		else if (door.now_ms < gate->besieged_until_ms)
-			start_backend(gate, conn, CHILD_DEAD_END);
+			end_silence(pool, conn);
+		else if (admission.now_ms < pool->overloaded_until_ms)
+			start_backend(pool, conn, CHILD_DEAD_END);
 	}
 }
 
 static void
-review_backend(ListenerPool *gate, PendingConn *conn)
+check_backend(ListenerPool *pool, PendingConn *conn)
 {
 	const ProcSlot *slot = control_slot(conn->child.slot);
 
-	if (conn->dismissed_ms != 0)
+	if (conn->evicted_ms != 0)
 	{
-		if (door.now_ms >= conn->dismissed_ms + KILL_AFTER_MS)
+		if (admission.now_ms >= conn->evicted_ms + KILL_AFTER_MS)
 			pmchild_signal_process(conn->child.pid, SIGKILL);
-		look_again(IDLE_LOOK_MS);
+		poll_within(IDLE_POLL_MS);
 		return;
 	}
 	if (conn->phase == PENDING_HANDSHAKE &&
 		atomic_load(&slot->state) > SLOT_HANDSHAKE)
 	{
-		pendingconn_advance(&gate->pending, conn);
-		gate->handshake_ms = door.now_ms;
+		pendingconn_advance(&pool->pending, conn);
+		pool->handshake_ms = admission.now_ms;
 	}
-	/* no connection for metrics keeps its place against a probe */
-	if (!atomic_load(&slot->claims_identity) || gate->kind == CHILD_METRICS ||
+	/* connections for metrics stay evictable, so that a probe finds a slot */
+	if (!atomic_load(&slot->claims_identity) || pool->kind == CHILD_METRICS ||
 		!has_identity(conn->child.slot))
 		return;
-	pendingconn_remove(&gate->pending, conn);
+	pendingconn_remove(&pool->pending, conn);
 }
 
 /* Does the claim of this slot's backend count? */
@@ -504,163 +513,173 @@ has_identity(int slot)
 }
 
 static void
-admit_visitors(ListenerPool *gate)
+admit_connections(ListenerPool *pool)
 {
-	uint32_t	nready = gate->pending.count[PENDING_READY];
+	uint32_t	nready = pool->pending.count[PENDING_READY];
 
-	for (int i = 0; i < ADMISSIONS_PER_TURN && nready > 0; i++)
+	for (int i = 0; i < ADMISSIONS_PER_ITERATION && nready > 0; i++)
 	{
-		PendingConn    *conn = take_next(gate, waits_for_place);
+		PendingConn    *conn = take_next(pool, waits_for_slot);
 
-		if (conn == NULL || !admit(gate, conn))
+		if (conn == NULL || !admit(pool, conn))
 			return;
 	}
-	if (gate->pending.count[PENDING_READY] < nready)
-		look_again(0);
+	if (pool->pending.count[PENDING_READY] < nready)
+		poll_within(0);
 }
 
-/* Start a backend, or make room for it.  False if later visitors must wait too. */
+/*
+ * Start a backend, or make room for it.  Returns false if later connections
+ * must wait too.
+ */
 static bool
-admit(ListenerPool *gate, PendingConn *conn)
+admit(ListenerPool *pool, PendingConn *conn)
 {
-	ChildKind	kind = choose_kind(gate);
-	Want		want = find_want(gate, conn, kind);
+	ChildKind	kind = choose_kind(pool);
+	Want		want = find_want(pool, conn, kind);
 
 	if (want == WANT_NOTHING)
-		start_backend(gate, conn, kind);
-	else if (!make_room(gate, conn, want))
+		start_backend(pool, conn, kind);
+	else if (!make_room(pool, conn, want))
 	{
 		if (want != WANT_SHARE)
 			return false;
-		conn->party->passed_turn = door.turn;
+		conn->per_address->skipped_iteration = admission.iteration;
 	}
 	return true;
 }
 
-/* The best kind of place that is free, or that a visitor can be made to leave. */
+/* The best kind of slot that is free, or that an eviction can free. */
 static ChildKind
-choose_kind(const ListenerPool *gate)
+choose_kind(const ListenerPool *pool)
 {
-	if (gate != client_gate || pmchild_count(gate->kind) < gate->nplaces ||
-		count_holders(gate, WANT_PLACE) > 0)
-		return gate->kind;
+	if (pool != client_pool || pmchild_count(pool->kind) < pool->max_backends ||
+		count_holders(pool, WANT_SLOT) > 0)
+		return pool->kind;
 	/* without authentication nothing tells an administrator from others */
 	if (atomic_load(&store_status()->auth_enabled) &&
 		(pmchild_count(CHILD_RESERVED) < guc_reserved_connections ||
-		 count_holders(gate, WANT_RESERVED_PLACE) > 0))
+		 count_holders(pool, WANT_RESERVED_SLOT) > 0))
 		return CHILD_RESERVED;
 	return CHILD_DEAD_END;
 }
 
 static Want
-find_want(const ListenerPool *gate, const PendingConn *conn, ChildKind kind)
+find_want(const ListenerPool *pool, const PendingConn *conn, ChildKind kind)
 {
 	if (kind == CHILD_DEAD_END)
 		return WANT_NOTHING;
-	if (guc_max_anonymous_per_address > 0 && conn->party != NULL &&
-		conn->party->ninside >= guc_max_anonymous_per_address)
+	if (guc_max_anonymous_per_address > 0 && conn->per_address != NULL &&
+		conn->per_address->nbackends >= guc_max_anonymous_per_address)
 		return WANT_SHARE;
 	if (kind == CHILD_RESERVED)
 		return pmchild_count(kind) < guc_reserved_connections ? WANT_NOTHING :
-			WANT_RESERVED_PLACE;
-	if (pmchild_count(kind) >= gate->nplaces)
-		return WANT_PLACE;
-	if (gate == client_gate &&
-		gate->pending.count[PENDING_HANDSHAKE] >= guc_max_handshakes)
+			WANT_RESERVED_SLOT;
+	if (pmchild_count(kind) >= pool->max_backends)
+		return WANT_SLOT;
+	if (pool == client_pool &&
+		pool->pending.count[PENDING_HANDSHAKE] >= guc_max_handshakes)
 		return WANT_HANDSHAKE;
 	return WANT_NOTHING;
 }
 
-/* A permit lasts until its visitor is known or has ended; see session/preauth.c. */
+/*
+ * A permit lasts until its client has authenticated or its backend has ended;
+ * see session/preauth.c.
+ */
 static void
-give_permits(ListenerPool *gate)
+give_permits(ListenerPool *pool)
 {
-	for (int i = 0; i < ADMISSIONS_PER_TURN; i++)
+	for (int i = 0; i < ADMISSIONS_PER_ITERATION; i++)
 	{
-		PendingConn    *conn = take_next(gate, waits_for_permit);
+		PendingConn    *conn = take_next(pool, waits_for_permit);
 
 		if (conn == NULL)
 			return;
-		look_again(WAITING_LOOK_MS);
-		if (count_holders(gate, WANT_PERMIT) < guc_max_anonymous_uploads)
+		poll_within(WAITING_POLL_MS);
+		if (count_holders(pool, WANT_PERMIT) < guc_max_anonymous_uploads)
 		{
 			conn->has_permit = true;
-			conn->since_ms = door.now_ms;
+			conn->since_ms = admission.now_ms;
 			atomic_store(&control_slot(conn->child.slot)->has_permit, true);
 			wakeup_send(conn->child.slot);
 		}
-		else if (!make_room(gate, conn, WANT_PERMIT))
+		else if (!make_room(pool, conn, WANT_PERMIT))
 			return;
 	}
 }
 
-/* The oldest of the smallest crowd among those that wait; each once in a turn. */
+/*
+ * Of the waiting connections, return the oldest with the lowest per-address
+ * count.  Each connection is returned once in an iteration.
+ */
 static PendingConn *
-take_next(const ListenerPool *gate, bool (*waits) (const PendingConn *))
+take_next(const ListenerPool *pool, bool (*waits) (const PendingConn *))
 {
 	PendingConn    *next = NULL;
 	PendingConn    *conn;
 
-	TAILQ_FOREACH(conn, &gate->pending.list, link)
+	TAILQ_FOREACH(conn, &pool->pending.list, link)
 	{
-		if (conn->turn != door.turn &&
+		if (conn->iteration != admission.iteration &&
 			(next == NULL || pendingconn_count_address(conn) < pendingconn_count_address(next)) &&
 			waits(conn))
 			next = conn;
 	}
 	if (next != NULL)
-		next->turn = door.turn;
+		next->iteration = admission.iteration;
 	return next;
 }
 
 static bool
-waits_for_place(const PendingConn *conn)
+waits_for_slot(const PendingConn *conn)
 {
 	return conn->phase == PENDING_READY &&
-		(conn->party == NULL || conn->party->passed_turn != door.turn);
+		(conn->per_address == NULL || conn->per_address->skipped_iteration != admission.iteration);
 }
 
 static bool
 waits_for_permit(const PendingConn *conn)
 {
 	return conn->phase == PENDING_SERVED && !conn->has_permit &&
-		conn->dismissed_ms == 0 &&
+		conn->evicted_ms == 0 &&
 		atomic_load(&control_slot(conn->child.slot)->wants_permit);
 }
 
 /* ---- making room ---- */
 
 /*
- * See to it that one backend ends for this newcomer; it may be one that an
- * earlier turn has dismissed.  False if none may be dismissed yet.
+ * Make sure that one backend ends for this newcomer; it may be one that an
+ * earlier iteration has evicted.  Returns false if no backend may be evicted
+ * yet.
  */
 static bool
-make_room(ListenerPool *gate, const PendingConn *newcomer, Want want)
+make_room(ListenerPool *pool, const PendingConn *newcomer, Want want)
 {
 	PendingConn    *victim = NULL;
 	PendingConn    *conn;
 
-	TAILQ_FOREACH(conn, &gate->pending.list, link)
+	TAILQ_FOREACH(conn, &pool->pending.list, link)
 	{
-		if (conn->turn == door.turn || !holds(conn, want, newcomer))
+		if (conn->iteration == admission.iteration || !holds(conn, want, newcomer))
 			continue;
-		if (conn->dismissed_ms != 0)
+		if (conn->evicted_ms != 0)
 		{
-			conn->turn = door.turn;
+			conn->iteration = admission.iteration;
 			return true;
 		}
 		if (victim == NULL || pendingconn_count_address(conn) > pendingconn_count_address(victim))
 			victim = conn;
 	}
 	if (victim == NULL ||
-		door.now_ms < victim->since_ms + grace_ms(gate, victim, newcomer, want))
+		admission.now_ms < victim->since_ms + grace_ms(pool, victim, newcomer, want))
 		return false;
-	victim->turn = door.turn;
-	dismiss(gate, victim);
+	victim->iteration = admission.iteration;
+	evict(pool, victim);
 	return true;
 }
 
-/* Does the visitor have what is wanted?  newcomer is for WANT_SHARE only. */
+/* Does the connection hold this resource?  newcomer is for WANT_SHARE only. */
 static bool
 holds(const PendingConn *conn, Want want, const PendingConn *newcomer)
 {
@@ -669,10 +688,10 @@ holds(const PendingConn *conn, Want want, const PendingConn *newcomer)
 	switch (want)
 	{
 		case WANT_SHARE:
-			return newcomer != NULL && conn->party == newcomer->party;
-		case WANT_PLACE:
+			return newcomer != NULL && conn->per_address == newcomer->per_address;
+		case WANT_SLOT:
 			return conn->child.kind != CHILD_RESERVED;
-		case WANT_RESERVED_PLACE:
+		case WANT_RESERVED_SLOT:
 			return conn->child.kind == CHILD_RESERVED;
 		case WANT_HANDSHAKE:
 			return conn->phase == PENDING_HANDSHAKE;
@@ -685,77 +704,81 @@ holds(const PendingConn *conn, Want want, const PendingConn *newcomer)
 }
 
 static uint32_t
-count_holders(const ListenerPool *gate, Want want)
+count_holders(const ListenerPool *pool, Want want)
 {
 	const PendingConn *conn;
 	uint32_t	n = 0;
 
-	TAILQ_FOREACH(conn, &gate->pending.list, link)
+	TAILQ_FOREACH(conn, &pool->pending.list, link)
 		n += holds(conn, want, NULL);
 	return n;
 }
 
 /* How long the victim may keep what this newcomer wants. */
 static int64_t
-grace_ms(const ListenerPool *gate, const PendingConn *victim, const PendingConn *newcomer,
+grace_ms(const ListenerPool *pool, const PendingConn *victim, const PendingConn *newcomer,
 		 Want want)
 {
 	int64_t		usual_ms = guc_handshake_timeout / GRACE_PART;
-	bool		is_full = want == WANT_PLACE || want == WANT_RESERVED_PLACE;
+	bool		is_full = want == WANT_SLOT || want == WANT_RESERVED_SLOT;
 
 	if (pendingconn_count_address(victim) == 0 && pendingconn_count_address(newcomer) > 0)
 		return guc_handshake_timeout;
 	if (pendingconn_count_address(victim) > 0 && pendingconn_count_address(newcomer) == 0 &&
-		(is_full || door.now_ms < gate->besieged_until_ms))
+		(is_full || admission.now_ms < pool->overloaded_until_ms))
 		return 0;
 	/* an upload takes its time, and so do handshakes that share the processor */
 	if (want == WANT_PERMIT ||
-		(want == WANT_HANDSHAKE && door.now_ms < gate->handshake_ms + usual_ms))
+		(want == WANT_HANDSHAKE && admission.now_ms < pool->handshake_ms + usual_ms))
 		return guc_handshake_timeout / 2;
 	return usual_ms;
 }
 
-/* A visitor in the lobby is gone at once; a backend sends GOAWAY and ends. */
+/*
+ * A connection in the pending queue is closed at once; a backend sends GOAWAY
+ * and ends.
+ */
 static void
-dismiss(ListenerPool *gate, PendingConn *conn)
+evict(ListenerPool *pool, PendingConn *conn)
 {
 	counter_add(COUNTER_CONNECTIONS_EVICTED, 1);
-	warn_of_lack();
-	gate->besieged_until_ms = door.now_ms + guc_handshake_timeout;
+	warn_of_overload();
+	pool->overloaded_until_ms = admission.now_ms + guc_handshake_timeout;
 	if (conn->phase > PENDING_READY)
 	{
-		conn->dismissed_ms = door.now_ms;
+		conn->evicted_ms = admission.now_ms;
 		pmchild_signal_process(conn->child.pid, SIGINT);
 		return;
 	}
 	if (conn->phase == PENDING_SILENT)
-		waitset_forget(door.waitset, conn->fd);
-	pendingconn_remove(&gate->pending, conn);
+		waitset_forget(admission.waitset, conn->fd);
+	pendingconn_remove(&pool->pending, conn);
 }
 
 /* ---- backends ---- */
 
 /*
- * A CHILD_DEAD_END only tells its client that there is no room, and is no visitor.
- * If there are too many of them, the connection is closed.
+ * A dead-end backend only tells its client that there is no room, and does not
+ * count as pending.  If there are too many dead-end backends, the connection is
+ * closed.
  */
 static void
-start_backend(ListenerPool *gate, PendingConn *conn, ChildKind kind)
+start_backend(ListenerPool *pool, PendingConn *conn, ChildKind kind)
 {
 	Child		child = {.kind = kind,.pid = -1,.slot = -1};
 	int			fd = conn->fd;
 
 	Assert(conn->phase == PENDING_READY);
-	if (conn->listener->is_tls && tlsreload_look())
-		door.on_new_certificates();
-	pendingconn_advance(&gate->pending, conn);
+	if (conn->listener->is_tls && tlsreload_if_changed())
+		admission.on_new_certificates();
+	pendingconn_advance(&pool->pending, conn);
 	if (kind == CHILD_DEAD_END)
 		counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
-	if (kind != gate->kind)
-		warn_of_lack();
+	if (kind != pool->kind)
+		warn_of_overload();
 	/* admission_count_slots() has as many as there may be of each kind */
 	if (kind != CHILD_DEAD_END ||
-		(gate == client_gate && pmchild_count(kind) < REFUSED_CONNECTIONS))
+		(pool == client_pool && pmchild_count(kind) < REFUSED_CONNECTIONS))
 		child.slot = control_claim_slot();
 	if (child.slot >= 0)
 	{
@@ -766,7 +789,7 @@ start_backend(ListenerPool *gate, PendingConn *conn, ChildKind kind)
 	conn->child = child;
 	conn->since_ms = clock_monotonic_ms();
 	if (child.pid < 0 || kind == CHILD_DEAD_END)
-		pendingconn_remove(&gate->pending, conn);
+		pendingconn_remove(&pool->pending, conn);
 }
 
 /* If the fork fails, frees the slot and returns -1. */
@@ -779,7 +802,7 @@ fork_backend(const Listener *listener, int fd, const Child *child)
 		.slot = child->slot,
 		.is_refused = child->kind == CHILD_DEAD_END,
 		.is_reserved = child->kind == CHILD_RESERVED,
-		.bell_fd = door.bell_fd,
+		.permit_fd = admission.permit_fd,
 		.death_fd = pmchild_death_fd(),
 		.tls = listener->is_tls ? tlsreload_context() : NULL,
 		.reload_generation = control_reload_generation(),
@@ -806,13 +829,13 @@ fork_backend(const Listener *listener, int fd, const Child *child)
 
 /* Log one line for many connections, so that they cannot fill the disk. */
 static void
-warn_of_lack(void)
+warn_of_overload(void)
 {
 	static int64_t next_ms;
 	static uint32_t n;
 
 	n++;
-	if (door.now_ms < next_ms)
+	if (admission.now_ms < next_ms)
 		return;
 	elog_write(LOG_LEVEL_WARNING, NULL, "Connections without an identity are "
 			   "closed first.  If this is no attack, raise max_connections, "
@@ -820,5 +843,5 @@ warn_of_lack(void)
 			   "too many connections: no room for %" PRIu32
 			   " since the last such line", n);
 	n = 0;
-	next_ms = door.now_ms + WARNING_MS;
+	next_ms = admission.now_ms + WARNING_MS;
 }

@@ -1,8 +1,8 @@
 /*
  * clientaddr.c
- *	  The source address of a connection, as the door counts it.
+ *	  The source address of a connection, as admission counts it.
  *
- * An IPv4 address is written as ::ffff:a.b.c.d, as for the host rules.
+ * An IPv4 address is written as ::ffff:a.b.c.d, as for the HBA rules.
  */
 #include "server.h"
 

@@ -20,23 +20,26 @@
 #include "pendingconn.h"
 #include "postmaster/admission/clientaddr.h"
 
-/* an address with more visitors than this is a crowd */
-#define FEW_VISITORS 8
+/* an address with at most this many pending connections counts as 0 */
+#define FEW_CONNECTIONS 8
 
-/* The two are used independently; there are never more parties than visitors. */
+/*
+ * The two members are allocated independently.  There are never more addresses
+ * than connections.
+ */
 typedef struct Cell
 {
 	PendingConn		conn;
-	AddressCount		party;
+	AddressCount		per_address;
 } Cell;
 
 static Cell *cells;				/* NULL in a child */
 static uint32_t ncells;
 static uint32_t ntouched;		/* later cells were never used */
-static TAILQ_HEAD(, PendingConn) free_visitors = TAILQ_HEAD_INITIALIZER(free_visitors);
-static SLIST_HEAD(, AddressCount) free_parties;
+static TAILQ_HEAD(, PendingConn) free_conns = TAILQ_HEAD_INITIALIZER(free_conns);
+static SLIST_HEAD(, AddressCount) free_counts;
 
-static AddressCount *find_party(const PendingQueue *pending, const HbaOrigin *origin);
+static AddressCount *find_address_count(const PendingQueue *pending, const HbaOrigin *origin);
 static void forget_in_child(void);
 
 void
@@ -52,21 +55,21 @@ pendingconn_init(uint32_t max)
 PendingConn *
 pendingconn_add(PendingQueue *pending, int fd, const HbaOrigin *origin)
 {
-	PendingConn    *conn = TAILQ_FIRST(&free_visitors);
+	PendingConn    *conn = TAILQ_FIRST(&free_conns);
 
 	if (conn != NULL)
-		TAILQ_REMOVE(&free_visitors, conn, link);
+		TAILQ_REMOVE(&free_conns, conn, link);
 	else
 	{
 		Assert(ntouched < ncells);
-		SLIST_INSERT_HEAD(&free_parties, &cells[ntouched].party, link);
+		SLIST_INSERT_HEAD(&free_counts, &cells[ntouched].per_address, link);
 		conn = &cells[ntouched++].conn;
 	}
 	*conn = (PendingConn) {.fd = fd,.origin = *origin,.child.slot = -1};
 	if (!clientaddr_is_exempt(origin))
 	{
-		conn->party = find_party(pending, origin);
-		conn->party->nvisitors++;
+		conn->per_address = find_address_count(pending, origin);
+		conn->per_address->npending++;
 	}
 	TAILQ_INSERT_TAIL(&pending->list, conn, link);
 	pending->count[PENDING_SILENT]++;
@@ -82,56 +85,56 @@ pendingconn_advance(PendingQueue *pending, PendingConn *conn)
 	if (conn->phase != PENDING_HANDSHAKE)
 		return;
 	conn->fd = -1;
-	if (conn->party != NULL)
-		conn->party->ninside++;
+	if (conn->per_address != NULL)
+		conn->per_address->nbackends++;
 }
 
-/* Closes the socket of a visitor that has no backend. */
+/* Closes the socket if the connection has no backend. */
 void
 pendingconn_remove(PendingQueue *pending, PendingConn *conn)
 {
-	AddressCount	   *party = conn->party;
+	AddressCount	   *per_address = conn->per_address;
 
 	Assert(pending->count[conn->phase] > 0);
 	if (conn->fd >= 0)
 		close(conn->fd);
-	else if (party != NULL)
-		party->ninside--;
-	if (party != NULL && --party->nvisitors == 0)
-		SLIST_INSERT_HEAD(&free_parties, party, link);
+	else if (per_address != NULL)
+		per_address->nbackends--;
+	if (per_address != NULL && --per_address->npending == 0)
+		SLIST_INSERT_HEAD(&free_counts, per_address, link);
 	conn->fd = -1;
 	pending->count[conn->phase]--;
 	TAILQ_REMOVE(&pending->list, conn, link);
-	TAILQ_INSERT_HEAD(&free_visitors, conn, link);
+	TAILQ_INSERT_HEAD(&free_conns, conn, link);
 }
 
 uint32_t
 pendingconn_count_address(const PendingConn *conn)
 {
-	const AddressCount *party = conn->party;
+	const AddressCount *per_address = conn->per_address;
 
-	return party != NULL && party->nvisitors > FEW_VISITORS ? party->nvisitors : 0;
+	return per_address != NULL && per_address->npending > FEW_CONNECTIONS ? per_address->npending : 0;
 }
 
-/* An empty one if no visitor has this address. */
+/* Returns an unused counter if no pending connection has this address. */
 static AddressCount *
-find_party(const PendingQueue *pending, const HbaOrigin *origin)
+find_address_count(const PendingQueue *pending, const HbaOrigin *origin)
 {
 	PendingConn    *other;
-	AddressCount	   *party = SLIST_FIRST(&free_parties);
+	AddressCount	   *per_address = SLIST_FIRST(&free_counts);
 
 	TAILQ_FOREACH(other, &pending->list, link)
 	{
-		if (other->party != NULL &&
+		if (other->per_address != NULL &&
 			clientaddr_is_same(origin->address, other->origin.address))
-			return other->party;
+			return other->per_address;
 	}
-	Assert(party != NULL && party->nvisitors == 0 && party->ninside == 0);
-	SLIST_REMOVE_HEAD(&free_parties, link);
-	return party;
+	Assert(per_address != NULL && per_address->npending == 0 && per_address->nbackends == 0);
+	SLIST_REMOVE_HEAD(&free_counts, link);
+	return per_address;
 }
 
-/* Runs after every fork(), also that of an errand. */
+/* Runs after every fork(), also that of run_in_child(). */
 static void
 forget_in_child(void)
 {

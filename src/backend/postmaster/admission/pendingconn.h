@@ -16,19 +16,19 @@
 typedef enum PendingPhase
 {
 	PENDING_SILENT,				/* has sent nothing */
-	PENDING_READY,				/* has sent bytes, and waits for a place */
+	PENDING_READY,				/* has sent bytes, and waits for a slot */
 	PENDING_HANDSHAKE,			/* has a backend, from here on */
 	PENDING_SERVED,
 	PENDING_PHASES
 } PendingPhase;
 
-/* the visitors of one list that come from one address */
+/* counts the connections of one list that come from one address */
 typedef struct AddressCount
 {
 	SLIST_ENTRY(AddressCount) link;	/* while it is unused */
-	uint32_t	nvisitors;
-	uint32_t	ninside;		/* those with a backend */
-	uint64_t	passed_turn;	/* for admission.c: at its limit in this turn */
+	uint32_t	npending;
+	uint32_t	nbackends;		/* those with a backend */
+	uint64_t	skipped_iteration;	/* when the address was last at its limit */
 } AddressCount;
 
 typedef struct PendingConn
@@ -38,14 +38,14 @@ typedef struct PendingConn
 	PendingPhase phase;
 	int			fd;				/* until it has a backend; then -1 */
 	HbaOrigin	origin;
-	AddressCount	   *party;			/* NULL: its address is exempt */
+	AddressCount	   *per_address;			/* NULL: its address is exempt */
 
 	/* written by admission.c */
 	const Listener *listener;
 	Child		child;
 	int64_t		since_ms;		/* of accept, fork or permit: the last of them */
-	int64_t		dismissed_ms;	/* 0: it was not told to end */
-	uint64_t	turn;			/* the last that has dealt with it */
+	int64_t		evicted_ms;	/* 0: not evicted */
+	uint64_t	iteration;			/* the last one that has handled it */
 	bool		has_permit;
 } PendingConn;
 
@@ -55,14 +55,14 @@ typedef struct PendingQueue
 	uint32_t	count[PENDING_PHASES];
 } PendingQueue;
 
-/* max: of all lists together.  No Visitor exists in a child. */
+/* max is the total for all lists.  A child has no PendingConn. */
 extern void pendingconn_init(uint32_t max);
-/* a silent one, which owns fd */
+/* add a connection in PENDING_SILENT; it takes over fd */
 extern PendingConn *pendingconn_add(PendingQueue *pending, int fd, const HbaOrigin *origin);
 /* to the next phase; at PENDING_HANDSHAKE the caller takes fd over */
 extern void pendingconn_advance(PendingQueue *pending, PendingConn *conn);
 extern void pendingconn_remove(PendingQueue *pending, PendingConn *conn);
-/* how many its address has, if that is a crowd; otherwise 0 */
+/* pending connections from the same address; 0 if there are only a few */
 extern uint32_t pendingconn_count_address(const PendingConn *conn);
 
 #endif							/* POSTMASTER_ADMISSION_PENDINGCONN_H */

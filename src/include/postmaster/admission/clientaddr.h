@@ -1,6 +1,6 @@
 /*
  * clientaddr.h
- *	  The source address of a connection, as the door counts it.
+ *	  The source address of a connection, as admission counts it.
  */
 #ifndef POSTMASTER_ADMISSION_CLIENTADDR_H
 #define POSTMASTER_ADMISSION_CLIENTADDR_H
