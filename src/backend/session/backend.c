@@ -16,13 +16,14 @@
  * limits of a client without an identity.
  *
  * While the socket accepts no output, the backend reads no input.  A client
- * that does not read its answers therefore cannot send more requests, which
+ * that does not read its responses therefore cannot send more requests, which
  * limits the memory that it can use.  If it reads nothing for
  * client_send_timeout, the backend closes the connection.
  *
- * With HTTP/2 a short answer must not wait for long ones (protocol/grpc/priority.c).  So
- * a turn of the loop sends at most WRITE_BYTES_PER_TURN, and each turn that has
- * sent something allows one more look at the input.
+ * With HTTP/2 a short response must not wait for long ones
+ * (protocol/grpc/priority.c).  So an iteration of the loop sends at most
+ * WRITE_BYTES_PER_ITERATION, and each iteration that has sent something allows
+ * one more read of the input.
  */
 #include "server.h"
 
@@ -69,14 +70,14 @@
 /* small, so that the limits of preauth.c are checked often enough */
 #define PREAUTH_READ_BYTES 4096
 #define CONSOLE_NICE_STEP 10
-#define READS_PER_TURN 16
-#define WRITE_BYTES_PER_TURN (256 * 1024)
-/* no answer can overtake the bytes that wait in the socket */
+#define READS_PER_ITERATION 16
+#define WRITE_BYTES_PER_ITERATION (256 * 1024)
+/* no response can get ahead of the bytes that wait in the socket */
 #define SOCKET_UNSENT_BYTES (128 * 1024)
 #define DEAD_END_LIFETIME_MS 3000
 #define SHUTDOWN_LIFETIME_MS 10000
 #define LAST_WORDS_MS 5000
-/* between looks for the answer to a cleanup that takes longer */
+/* poll interval for the reply to a slow cleanup request */
 #define CLEANUP_POLL_MS 50
 #define LINGER_MS 1000
 
@@ -94,9 +95,9 @@ typedef struct Backend
 	bool		is_blocked;		/* the socket accepts no output now */
 	bool		has_streams;	/* HTTP/2 */
 	bool		has_sent;		/* with streams: since input was last read */
-	bool		has_yielded;	/* more output follows in the next turn */
+	bool		has_yielded;	/* output continues in the next iteration */
 	int64_t		blocked_ms;		/* when it last accepted output */
-	int64_t		proof_ms;		/* a request must succeed until then; -1: done */
+	int64_t		first_request_ms;		/* a request must succeed until then; -1: done */
 	bool		is_readable;	/* by the last epoll_wait() */
 	bool		has_more_input; /* read_input() has stopped before the end */
 	bool		peer_closed;
@@ -119,9 +120,9 @@ static void give_way(void);
 static void prepare_signals(void);
 static void set_user(Bytes user);
 static bool handshake(void);
-static size_t ask_signer(const SigningRequest *request, uint8_t *signature,
+static size_t call_signer(const SigningRequest *request, uint8_t *signature,
 						 size_t size);
-static MailboxState await_signer(Bytes *answer);
+static MailboxState await_signer(Bytes *reply);
 static SessionProtocol sniff_protocol(ListenerUse use);
 static void open_session(const BackendStart *start, SessionProtocol protocol);
 static void serve(void) NOINLINE;
@@ -136,14 +137,14 @@ static bool is_time_over(void);
 static void wait_for_events(void);
 static int64_t next_timer_ms(void);
 static void on_timers(void);
-static void check_proof(int64_t now);
+static void check_first_request(int64_t now);
 static void end_session_by(int64_t deadline_ms);
 static void on_signals(void);
-static void reload_if_asked(void);
+static void reload_if_requested(void);
 static bool take_settings(uint64_t generation);
 static bool is_still_welcome(void);
 static void end_process(int status) NORETURN;
-static void say_last_words(void);
+static void finish_cleanup(void);
 static void await_cleanups(void);
 
 /*
@@ -160,7 +161,7 @@ BackendMain(const BackendStart *start)
 	/* for top and perf */
 	(void) pthread_setname_np(pthread_self(), "clav backend");
 	prepare_signals();
-	provider_set_signer(ask_signer);
+	provider_set_signer(call_signer);
 	backend.deadline_ms = clock_coarse_ms() + guc_handshake_timeout;
 	backend.conn = conn_create(start->fd, start->tls);
 	/* clients of PostgreSQL ask for TLS in clear */
@@ -189,7 +190,7 @@ attach(const BackendStart *start)
 	backend.mcx = mcx_create(NULL, "backend");
 	poll_socket(EPOLLIN);
 	backend.timer = waitset_add_timer(backend.waitset);
-	backend.proof_ms = -1;
+	backend.first_request_ms = -1;
 	backend.death_fd = start->death_fd;
 	waitset_watch(backend.waitset, backend.death_fd, 0);
 	waitset_watch(backend.waitset, wakeup_fd(start->slot), EPOLLIN | EPOLLET);
@@ -273,7 +274,7 @@ handshake(void)
 				poll_socket(EPOLLIN);
 				break;
 			case CONN_WANT_WRITE:
-				/* the client answers only after it has read ours */
+				/* the client responds only after it has read ours */
 				poll_socket(EPOLLOUT);
 				break;
 			case CONN_CLOSED:
@@ -307,36 +308,36 @@ handshake(void)
  * read from it meanwhile.
  */
 static size_t
-ask_signer(const SigningRequest *request, uint8_t *signature, size_t size)
+call_signer(const SigningRequest *request, uint8_t *signature, size_t size)
 {
 	Buf			text;
-	Bytes		answer;
+	Bytes		reply;
 	MailboxState state = MAILBOX_LOST;
 
 	buf_init(&text, backend.mcx);
 	signing_encode(request, &text);
 	/* epoll then tells of the socket only if the client has gone */
 	poll_socket(0);
-	/* if the signer dies, its successor is asked; but no third one */
+	/* if the signer dies, the request is sent once more, to its successor */
 	for (int i = 0; i < 2 && state == MAILBOX_LOST; i++)
 	{
 		mailbox_send(MAILBOX_SIGNATURES, buf_bytes(&text));
-		state = await_signer(&answer);
+		state = await_signer(&reply);
 	}
-	if (state != MAILBOX_REPLIED || answer.len > size)
+	if (state != MAILBOX_REPLIED || reply.len > size)
 		return 0;
-	memcpy(signature, answer.data, answer.len);
-	return answer.len;
+	memcpy(signature, reply.data, reply.len);
+	return reply.len;
 }
 
-/* MAILBOX_WAITING: the connection is over, or its time is. */
+/* MAILBOX_WAITING: the connection has ended or timed out. */
 static MailboxState
-await_signer(Bytes *answer)
+await_signer(Bytes *reply)
 {
 	MailboxState state;
 
 	backend.is_readable = false;
-	while ((state = mailbox_poll(MAILBOX_SIGNATURES, answer)) ==
+	while ((state = mailbox_poll(MAILBOX_SIGNATURES, reply)) ==
 		   MAILBOX_WAITING && !backend.is_ending && !backend.is_readable &&
 		   clock_coarse_ms() < backend.deadline_ms)
 		wait_for_events();
@@ -407,7 +408,7 @@ open_session(const BackendStart *start, SessionProtocol protocol)
 					 protocol == PROTOCOL_HTTP1 ? SLOT_PROTOCOL_HTTP : SLOT_PROTOCOL_CONSOLE);
 		backend.deadline_ms = -1;
 		if (guc_first_request_timeout > 0)
-			backend.proof_ms = clock_coarse_ms() + guc_first_request_timeout;
+			backend.first_request_ms = clock_coarse_ms() + guc_first_request_timeout;
 	}
 	else
 		backend.deadline_ms = clock_coarse_ms() + DEAD_END_LIFETIME_MS;
@@ -478,7 +479,7 @@ is_time_over(void)
 	if (backend.is_blocked && clock_coarse_ms() >= backend.blocked_ms +
 		guc_client_send_timeout)
 	{
-		elog_info("closing the connection of %s: it takes no answers",
+		elog_info("closing the connection of %s: it does not read its responses",
 				  conn_peer_name(backend.conn));
 		return true;
 	}
@@ -498,7 +499,7 @@ may_read(void)
 static bool
 read_input(void)
 {
-	for (int i = 0; i < READS_PER_TURN && may_read(); i++)
+	for (int i = 0; i < READS_PER_ITERATION && may_read(); i++)
 	{
 		size_t		got = 0;
 		size_t		size = preauth_is_limited() ? PREAUTH_READ_BYTES : READ_BYTES;
@@ -552,13 +553,13 @@ give_input(size_t len)
 }
 
 /*
- * Send output until the socket blocks or the turn is over.  False if the
- * connection is broken.
+ * Send output until the socket blocks or this iteration's limit is reached.
+ * False if the connection is broken.
  */
 static bool
 write_output(void)
 {
-	size_t		turn_bytes = 0;
+	size_t		iteration_bytes = 0;
 
 	backend.has_yielded = false;
 	for (;;)
@@ -576,7 +577,7 @@ write_output(void)
 			poll_socket(may_read() ? EPOLLIN : 0);
 			return true;
 		}
-		if (backend.has_streams && turn_bytes >= WRITE_BYTES_PER_TURN)
+		if (backend.has_streams && iteration_bytes >= WRITE_BYTES_PER_ITERATION)
 		{
 			backend.has_yielded = true;
 			poll_socket(may_read() ? EPOLLIN : 0);
@@ -598,7 +599,7 @@ write_output(void)
 		count_bytes(&control_self()->sent, sent);
 		backend.output.data += sent;
 		backend.output.len -= sent;
-		turn_bytes += sent;
+		iteration_bytes += sent;
 		backend.has_sent = backend.has_streams;
 		backend.is_blocked = false;
 	}
@@ -668,7 +669,7 @@ wait_for_events(void)
 static int64_t
 next_timer_ms(void)
 {
-	int64_t		next = clock_earlier(backend.deadline_ms, backend.proof_ms);
+	int64_t		next = clock_earlier(backend.deadline_ms, backend.first_request_ms);
 
 	if (backend.is_blocked)
 		next = clock_earlier(next, backend.blocked_ms + guc_client_send_timeout);
@@ -682,7 +683,7 @@ next_timer_ms(void)
 }
 
 /*
- * After each turn of the loop: handle the timeouts that are over, and a reload.
+ * After each iteration of the loop: handle the expired timeouts, and a reload.
  */
 static void
 on_timers(void)
@@ -690,14 +691,14 @@ on_timers(void)
 	int64_t		now = clock_coarse_ms();
 
 	session_on_timer(backend.session, now);
-	if (backend.proof_ms >= 0)
-		check_proof(now);
+	if (backend.first_request_ms >= 0)
+		check_first_request(now);
 	if (backend.has_rings)
 	{
 		requests_note_input((backend.polled & EPOLLIN) != 0 && may_read() &&
 							!backend.has_more_input);
 		requests_expire(now);
-		reload_if_asked();
+		reload_if_requested();
 	}
 }
 
@@ -707,16 +708,16 @@ on_timers(void)
  * for its next request.
  */
 static void
-check_proof(int64_t now)
+check_first_request(int64_t now)
 {
 	if (session_has_succeeded(backend.session) ||
-		(now >= backend.proof_ms && requests_are_awaited()))
-		backend.proof_ms = -1;
-	else if (now >= backend.proof_ms)
+		(now >= backend.first_request_ms && requests_are_awaited()))
+		backend.first_request_ms = -1;
+	else if (now >= backend.first_request_ms)
 	{
 		elog_debug("%s has not made a request that succeeds",
 				   conn_peer_name(backend.conn));
-		backend.proof_ms = -1;
+		backend.first_request_ms = -1;
 		end_session_by(now + SHUTDOWN_LIFETIME_MS);
 	}
 }
@@ -740,7 +741,7 @@ on_signals(void)
 	while (read(backend.signal_fd, &info, sizeof(info)) == sizeof(info))
 	{
 		if (info.ssi_signo == SIGHUP)
-			continue;			/* see reload_if_asked() */
+			continue;			/* see reload_if_requested() */
 		if (info.ssi_signo == CONTROL_CANCEL_SIGNAL)
 		{
 			if (backend.session != NULL)
@@ -764,7 +765,7 @@ on_signals(void)
 
 /* Ends the process if the client's certificate is no longer valid, or the connection has lost its user. */
 static void
-reload_if_asked(void)
+reload_if_requested(void)
 {
 	uint64_t	settings = control_reload_generation();
 	uint64_t	certificates = control_certificate_generation();
@@ -787,7 +788,7 @@ reload_if_asked(void)
 				  conn_peer_name(backend.conn));
 	else if (!bytes_equal(connuser_find(backend.conn), buf_bytes(&backend.user)) ||
 			 (is_limited_anew && backend.user.len > 0))
-		elog_info("closing the connection of %s: by the new rules its user changes, or his rights",
+		elog_info("closing the connection of %s: the new rules change its user or permissions",
 				  conn_peer_name(backend.conn));
 	else
 		return;
@@ -797,8 +798,8 @@ reload_if_asked(void)
 }
 
 /*
- * The settings and host rules that the postmaster has in force.  Returns true
- * if the modules that may limit users have changed.
+ * The settings and HBA rules that the postmaster has in force.  Returns true if
+ * the modules that may limit users have changed.
  */
 static bool
 take_settings(uint64_t generation)
@@ -817,7 +818,7 @@ take_settings(uint64_t generation)
 		if (hba_install(buf_bytes(&text), error, sizeof(error)))
 			hba_set_generation(generation);
 		else
-			elog_error("host rules not reloaded: %s", error);
+			elog_error("HBA rules not reloaded: %s", error);
 	}
 	buf_free(&text);
 	has_changed = strcmp(old_modules, hba_modules_setting()) != 0 || had_rbac != guc_rbac;
@@ -863,21 +864,24 @@ end_process(int status)
 		session_destroy(backend.session);
 	backend.session = NULL;
 	conn_destroy(backend.conn);
-	/* a stranger has no cleanup, and a newcomer may wait for its place */
+	/*
+	 * an unauthenticated client has no cleanup request, and a new connection
+	 * may be waiting for its slot
+	 */
 	if (backend.has_rings && !(backend.is_ending && preauth_is_limited()))
-		say_last_words();
+		finish_cleanup();
 	exit(status);
 }
 
 /*
- * A request that ended with the connection may have submitted a cleanup, such
- * as the removal of the key of a lock that it waited for.  The postmaster
- * empties the rings after this process ends, so wait until the raft worker has
- * answered.  A login gets its audit event only if the authenticator takes it,
- * and a read from the token cache keeps its token alive only then.
+ * A request that ended with the connection may have submitted a cleanup
+ * request, such as the removal of the key of a lock that it waited for.  The
+ * postmaster empties the rings after this process ends, so wait until the raft
+ * worker has replied.  A login gets its audit event only if the authenticator
+ * takes it, and a read from the token cache keeps its token alive only then.
  */
 static void
-say_last_words(void)
+finish_cleanup(void)
 {
 	int64_t		until = clock_monotonic_ms() + LAST_WORDS_MS;
 	long		pause_ms = 1;
@@ -895,9 +899,9 @@ say_last_words(void)
 }
 
 /*
- * A cleanup may wait in its user's queue for any time, and events for a slow
- * audit.  The user gains nothing by the slot that they occupy meanwhile: an open
- * connection would occupy the slot too, and the same signals free it.
+ * A cleanup request may wait in its user's queue for any time, and events for a
+ * slow audit.  The user gains nothing by the slot that they occupy meanwhile:
+ * an open connection would occupy the slot too, and the same signals free it.
  */
 static void
 await_cleanups(void)

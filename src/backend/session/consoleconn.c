@@ -21,7 +21,7 @@
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
 
-/* how long the steward may take until the process of a CancelRequest ends */
+/* how long the process of a CancelRequest waits for the admin worker */
 #define CANCEL_MS 1000
 
 static bool is_loopback(const HbaOrigin *origin);
@@ -42,7 +42,9 @@ consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
 		.offers_tls = offers_tls,
 		.is_local = origin.is_local || is_loopback(&origin),
 		.lacks_tls = is_clear && !start->is_plain_too,
-		/* without users, the certificate is all that keeps strangers out */
+		/*
+		 * without users, only the certificate keeps unauthenticated clients out
+		 */
 		.lacks_certificate = is_clear && guc_trusted_ca_file[0] != '\0',
 		.pid = getpid(),
 		.cancel_key = make_cancel_key(),
@@ -105,15 +107,15 @@ claim_slot(void)
 }
 
 /*
- * This connection came only for this.  So wait here until the steward has
- * answered; a question of a process that has ended is lost.
+ * The client has connected only to cancel.  Wait here for the admin worker's
+ * reply, because the request of a process that has ended is lost.
  */
 static void
 cancel(int32_t pid, uint32_t key)
 {
 	char		number[16];
 	Buf			text;
-	Bytes		answer;
+	Bytes		reply;
 
 	snprintf(number, sizeof(number), "%d", pid);
 	buf_init(&text, NULL);
@@ -126,7 +128,7 @@ cancel(int32_t pid, uint32_t key)
 	buf_free(&text);
 	for (int ms = 0; ms < CANCEL_MS; ms++)
 	{
-		if (mailbox_poll(MAILBOX_ADMIN, &answer) != MAILBOX_WAITING)
+		if (mailbox_poll(MAILBOX_ADMIN, &reply) != MAILBOX_WAITING)
 			return;
 		nanosleep(&(struct timespec) {.tv_nsec = 1000000}, NULL);
 	}

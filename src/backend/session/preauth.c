@@ -1,18 +1,20 @@
 /*
  * preauth.c
- *	  The limits of a backend whose client has not proved an identity.
+ *	  The limits of a backend whose client has not authenticated.
  *
- * A password, a token or a certificate proves one.  Where authentication is off,
- * a permitted request does, unless it is open to everybody (health).  The
- * backend then says so in its slot, and postmaster/admission/admission.c leaves the connection alone.
+ * A client authenticates with a password, a token or a certificate.  Where
+ * authentication is off, a permitted request is enough, unless it is open to
+ * everybody (health).  The backend then says so in its slot, and
+ * postmaster/admission/admission.c leaves the connection alone.
  *
- * The protocols limit a stranger's unfinished requests and unread answers.  This
- * file measures the growth of the heap, which covers all protocols at once:
+ * The protocols limit an unauthenticated client's unfinished requests and
+ * unread responses.  This file measures the growth of the heap, which covers
+ * all protocols at once:
  *
- *	above FREE_BYTES     the backend reads only with a permit of the door, and
- *	                     the number of permits bounds the sum for all strangers
+ *	above FREE_BYTES     the backend reads only with a permit from admission.c;
+ *	                     the number of permits bounds the total memory
  *	above BUSY_BYTES     it does not read while requests run; one of them may
- *	                     prove the identity
+ *	                     authenticate the client
  *	above MAX_MESSAGES   it closes the connection
  *
  * An identity ends these limits only if its user may have one more connection
@@ -55,12 +57,12 @@ static struct
 	bool		is_reserved;
 	bool		is_for_metrics;
 	ErrCode		refusal;		/* not ERR_NONE: the session must end */
-	bool		needs_permit;	/* the few places of other kinds need none */
+	bool		needs_permit;	/* the few slots of other kinds need none */
 	bool		must_wait;
 	bool		holds_too_much;
-	int			bell_fd;
+	int			permit_fd;
 	size_t		first_bytes;	/* of the heap, before the session */
-} stranger;
+} preauth;
 
 #ifdef __SANITIZE_ADDRESS__
 extern size_t __sanitizer_get_current_allocated_bytes(void);
@@ -72,7 +74,7 @@ static ErrCode admit_user(const StoreVersion *v, const Identity *identity);
 static bool claim_user_slot(void);
 static uint32_t user_limit(void);
 static void on_login(void);
-static void become_known(void);
+static void become_authenticated(void);
 static void want_permit(bool is_wanted);
 static size_t heap_bytes(void);
 
@@ -81,9 +83,9 @@ preauth_begin(const BackendStart *start, bool has_user)
 {
 	static const IdentityOps ops = {.decided = on_decision,.logged_in = on_login};
 
-	stranger.bell_fd = start->bell_fd;
-	stranger.is_reserved = start->is_reserved;
-	stranger.is_for_metrics = start->use == LISTENER_FOR_METRICS;
+	preauth.permit_fd = start->permit_fd;
+	preauth.is_reserved = start->is_reserved;
+	preauth.is_for_metrics = start->use == LISTENER_FOR_METRICS;
 
 	/*
 	 * The console reads only a few kB before its login.  A certificate or a
@@ -94,33 +96,33 @@ preauth_begin(const BackendStart *start, bool has_user)
 	if (has_user && !start->is_reserved && !start->is_refused &&
 		claim_user_slot())
 	{
-		become_known();
+		become_authenticated();
 		return;
 	}
 	requests_report_identity(&ops);
-	stranger.is_limited = true;
-	stranger.needs_permit = !start->is_reserved && !start->is_refused &&
-		!stranger.is_for_metrics;
-	stranger.first_bytes = heap_bytes();
+	preauth.is_limited = true;
+	preauth.needs_permit = !start->is_reserved && !start->is_refused &&
+		!preauth.is_for_metrics;
+	preauth.first_bytes = heap_bytes();
 	outbox_set_room(UNREAD_BYTES);
 }
 
 void
 preauth_end(void)
 {
-	become_known();
+	become_authenticated();
 }
 
 bool
 preauth_is_limited(void)
 {
-	return stranger.is_limited;
+	return preauth.is_limited;
 }
 
 bool
 preauth_is_refused(void)
 {
-	return stranger.refusal != ERR_NONE;
+	return preauth.refusal != ERR_NONE;
 }
 
 void
@@ -129,47 +131,47 @@ preauth_measure_memory(void)
 	size_t		bytes;
 	bool		is_busy;
 
-	if (likely(!stranger.is_limited))
+	if (likely(!preauth.is_limited))
 		return;
-	bytes = size_max(heap_bytes(), stranger.first_bytes) - stranger.first_bytes;
+	bytes = size_max(heap_bytes(), preauth.first_bytes) - preauth.first_bytes;
 	is_busy = bytes > BUSY_BYTES && requests_outstanding() > 0;
-	stranger.holds_too_much = !is_busy &&
+	preauth.holds_too_much = !is_busy &&
 		bytes > MAX_MESSAGES * size_max(arrival_max_bytes(), MIN_MESSAGE_BYTES);
-	stranger.must_wait = is_busy || stranger.holds_too_much;
+	preauth.must_wait = is_busy || preauth.holds_too_much;
 	/* a permit is kept, because freed memory may stay with the process */
-	if (stranger.needs_permit && bytes > FREE_BYTES)
+	if (preauth.needs_permit && bytes > FREE_BYTES)
 	{
 		want_permit(true);
-		stranger.must_wait |= !atomic_load(&control_self()->has_permit);
+		preauth.must_wait |= !atomic_load(&control_self()->has_permit);
 	}
 }
 
 bool
 preauth_must_wait(void)
 {
-	return stranger.is_limited && stranger.must_wait;
+	return preauth.is_limited && preauth.must_wait;
 }
 
 bool
 preauth_holds_too_much(void)
 {
-	return stranger.is_limited && stranger.holds_too_much;
+	return preauth.is_limited && preauth.holds_too_much;
 }
 
 /* IdentityOps.decided */
 static ErrCode
 on_decision(const StoreVersion *v, const Identity *identity, ErrCode decision)
 {
-	if (stranger.refusal != ERR_NONE)
-		return stranger.refusal;
-	stranger.refusal = admit_user(v, identity);
-	if (stranger.refusal != ERR_NONE)
+	if (preauth.refusal != ERR_NONE)
+		return preauth.refusal;
+	preauth.refusal = admit_user(v, identity);
+	if (preauth.refusal != ERR_NONE)
 	{
 		counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
-		return stranger.refusal;
+		return preauth.refusal;
 	}
 	if (v->auth_enabled ? identity->kind != IDENTITY_NONE : decision == ERR_NONE)
-		become_known();
+		become_authenticated();
 	return decision;
 }
 
@@ -182,7 +184,7 @@ admit_user(const StoreVersion *v, const Identity *identity)
 
 	if (v->auth_enabled && authorize(v, identity, &admin) == ERR_NONE)
 		return ERR_NONE;
-	if (stranger.is_reserved)
+	if (preauth.is_reserved)
 		return ERR_TOO_MANY_CONNECTIONS;
 	if (!v->auth_enabled || identity->kind == IDENTITY_NONE || claim_user_slot())
 		return ERR_NONE;
@@ -193,8 +195,8 @@ admit_user(const StoreVersion *v, const Identity *identity)
 }
 
 /*
- * Count this connection for the user that its client has proved, until the
- * backend ends.  Returns false if that user is at the limit.
+ * Count this connection for the user that its client is authenticated as, until
+ * the backend ends.  Returns false if that user is at the limit.
  *
  * There is no counter that a crash could leave wrong: the postmaster clears the
  * slot of a dead backend.  The claim comes before the count, so simultaneous
@@ -208,7 +210,7 @@ claim_user_slot(void)
 	uint32_t	nused = 0;
 	uint32_t	nown = 0;
 
-	if (user_key == 0 || stranger.is_for_metrics)
+	if (user_key == 0 || preauth.is_for_metrics)
 		return true;
 	atomic_store(&control_self()->counted_user, user_key);
 
@@ -246,27 +248,27 @@ user_limit(void)
 static void
 on_login(void)
 {
-	if (!stranger.is_reserved && stranger.refusal == ERR_NONE && claim_user_slot())
-		become_known();
+	if (!preauth.is_reserved && preauth.refusal == ERR_NONE && claim_user_slot())
+		become_authenticated();
 }
 
 static void
-become_known(void)
+become_authenticated(void)
 {
-	stranger.is_limited = false;
+	preauth.is_limited = false;
 	requests_report_identity(NULL);
 	outbox_set_room(OUTBOX_MAX_BYTES);
 	atomic_store(&control_self()->claims_identity, true);
 	want_permit(false);
-	close(stranger.bell_fd);
+	close(preauth.permit_fd);
 }
 
-/* Rings the bell if the wish has changed. */
+/* Wakes the postmaster if the need for a permit has changed. */
 static void
 want_permit(bool is_wanted)
 {
 	if (atomic_exchange(&control_self()->wants_permit, is_wanted) != is_wanted)
-		(void) eventfd_write(stranger.bell_fd, 1);
+		(void) eventfd_write(preauth.permit_fd, 1);
 }
 
 static size_t

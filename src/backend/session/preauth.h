@@ -1,6 +1,6 @@
 /*
  * preauth.h
- *	  The limits of a backend whose client has not proved an identity.
+ *	  The limits of a backend whose client has not authenticated.
  */
 #ifndef SESSION_PREAUTH_H
 #define SESSION_PREAUTH_H
@@ -9,7 +9,7 @@
 
 #include "session/backend.h"
 
-/* before the session is made; has_user: by a certificate or a host rule */
+/* before the session is made; has_user: by a certificate or an HBA rule */
 extern void preauth_begin(const BackendStart *start, bool has_user);
 /* a client of the console has logged in: it is not evicted any more */
 extern void preauth_end(void);

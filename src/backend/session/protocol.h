@@ -2,8 +2,8 @@
  * protocol.h
  *	  Detects the protocol of a connection and calls its implementation.
  *
- *	"PRI * HTTP/2.0..."     gRPC, and over the same HTTP/2 JSON (rpc/)
- *	a method of HTTP/1.1    JSON and the plain pages (gateway/)
+ *	"PRI * HTTP/2.0..."     gRPC, and JSON over HTTP/2 (protocol/grpc/)
+ *	a method of HTTP/1.1    JSON and the plain pages (protocol/http/)
  *	by its listener         PostgreSQL's protocol (console/)
  *
  * protocol/grpc/grpc.h, protocol/http/http.h and console/pgsession.h say what the functions

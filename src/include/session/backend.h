@@ -17,7 +17,8 @@ typedef struct BackendStart
 	int			slot;
 	bool		is_refused;		/* refuse every request and end */
 	bool		is_reserved;	/* serve an administrator only */
-	int			bell_fd;		/* an eventfd that wakes the door */
+	int			permit_fd;		/* an eventfd that wakes the postmaster when the
+								 * backend's need for a permit changes */
 	int			death_fd;		/* its end of file: the postmaster is gone */
 	TlsContext *tls;			/* NULL: plain */
 	bool		is_plain_too;	/* with tls: the client may do without */
