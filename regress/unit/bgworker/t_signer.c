@@ -47,7 +47,7 @@ static const ControlSizes sizes = {
 	.max_request_bytes = 4096,
 };
 
-static int	vault_fd;
+static int	keystore_fd;
 static X509 *cert;
 static EVP_PKEY *private_key;
 static pid_t signer;
@@ -94,14 +94,14 @@ setup(void **state)
 		!signing_key_id(cert, id) || !control_create(&sizes, double_subsystems) ||
 		!ring_create_fds())
 		return -1;
-	vault_fd = keystore_create();
-	if (vault_fd < 0 || !keystore_put(vault_fd, 2, id, private_key))
+	keystore_fd = keystore_create();
+	if (keystore_fd < 0 || !keystore_put(keystore_fd, 2, id, private_key))
 		return -1;
 	signer_slot = control_claim_slot();
 	signer = fork();
 	if (signer == 0)
 		SignerMain(&(AuxiliaryStart) {
-			.slot = signer_slot,.vault_fd = vault_fd
+			.slot = signer_slot,.keystore_fd = keystore_fd
 		});
 	return 0;
 }
@@ -114,7 +114,7 @@ teardown(void **state)
 	control_reap_slot(signer_slot);
 	ring_close_fds();
 	control_destroy();
-	close(vault_fd);
+	close(keystore_fd);
 	X509_free(cert);
 	EVP_PKEY_free(private_key);
 	return 0;

@@ -1,19 +1,18 @@
 /*
  * adminworker.c
- *	  The steward: does for the console what a backend cannot do, because it is
- *	  sealed.
+ *	  The admin worker: does for the console what a sealed backend cannot do.
  *
- *	CANCEL   signal the backend of a console session     who has the session's key
+ *	CANCEL   signal the backend of a console session     holders of its key
  *	KILL     end the backend of any client               administrators
  *	SET      ALTER SYSTEM: write claviger.auto.conf      administrators
  *	RELOAD   signal the postmaster                       administrators
  *
  * It also keeps the history of calls (request/callhistory.h).
  *
- * Whether the client is an administrator, the steward asks authn/sessionauth.h and not
- * the backend.  A signal goes through a pidfd, and after it was opened the
- * process is looked for again, so that a number that was given to another
- * process hits nobody.
+ * The admin worker does not trust the backend: it looks up in
+ * authn/sessionauth.h whether the client is an administrator.  Signals are sent
+ * through a pidfd.  After opening it, the worker looks the process up again, so
+ * that a reused process id does not make it signal another process.
  */
 #include "server.h"
 
@@ -45,7 +44,7 @@ typedef struct Reply
 	char		text[1024];
 } Reply;
 
-/* a KILL SESSION that is not answered yet, because the process still runs */
+/* a KILL SESSION that has no reply yet, because the process still runs */
 typedef struct PendingKill
 {
 	LIST_ENTRY(PendingKill) link;
@@ -58,7 +57,7 @@ typedef struct PendingKill
 
 /* from SIGINT to SIGKILL */
 #define KILL_GRACE_MS 2000
-/* from SIGINT to the answer that the process has not ended */
+/* from SIGINT to the reply that the process has not ended */
 #define KILL_TIMEOUT_MS 4000
 #define KILL_POLL_MS 10
 
@@ -120,8 +119,8 @@ note_calls(void)
 }
 
 /*
- * Answer one question with an SQLSTATE and a text.  All but a cancellation need
- * an administrator.
+ * Reply to one request with an SQLSTATE and a text.  Every request except a
+ * cancellation needs an administrator.
  */
 static void
 serve(const MailboxRequest *request)
@@ -131,7 +130,7 @@ serve(const MailboxRequest *request)
 	bool		is_pending = false;
 
 	if (!authmsg_decode_request(request->text, &authreq))
-		refuse_request(&reply, "XX000", "the question makes no sense");
+		refuse_request(&reply, "XX000", "malformed request");
 	else if (authreq.kind == AUTHREQ_CANCEL)
 		cancel(&authreq);
 	else if (may_administer(request, &reply))
@@ -143,7 +142,7 @@ serve(const MailboxRequest *request)
 		else if (authreq.kind == AUTHREQ_RELOAD)
 			reload(&reply);
 		else
-			refuse_request(&reply, "XX000", "the question makes no sense");
+			refuse_request(&reply, "XX000", "malformed request");
 	}
 	if (!is_pending)
 		send_reply(request, &reply);
@@ -153,15 +152,15 @@ static void
 send_reply(const MailboxRequest *request, const Reply *reply)
 {
 	Buf			text;
-	Buf			answer;
+	Buf			encoded;
 
 	buf_init(&text, NULL);
-	buf_init(&answer, NULL);
+	buf_init(&encoded, NULL);
 	buf_printf(&text, "%s%s", reply->sqlstate, reply->text);
-	authmsg_encode_reply(&(AuthReply) {.text = buf_bytes(&text)}, &answer);
-	mailbox_reply(MAILBOX_ADMIN, request->slot, request->id, buf_bytes(&answer));
+	authmsg_encode_reply(&(AuthReply) {.text = buf_bytes(&text)}, &encoded);
+	mailbox_reply(MAILBOX_ADMIN, request->slot, request->id, buf_bytes(&encoded));
 	buf_free(&text);
-	buf_free(&answer);
+	buf_free(&encoded);
 }
 
 static void
@@ -172,7 +171,7 @@ refuse_request(Reply *reply, const char *sqlstate, const char *text)
 }
 
 /*
- * Has the asking client proved to be an administrator?  If not, sets the
+ * Is the requesting client authenticated as an administrator?  If not, sets the
  * refusal.
  */
 static bool
@@ -204,7 +203,7 @@ cancel(const AuthRequest *authreq)
 }
 
 /*
- * Begin KILL SESSION; advance_kills() answers it.  Returns false with the
+ * Begin KILL SESSION; advance_kills() sends the reply.  Returns false with the
  * refusal set if there is no such session.
  */
 static bool
@@ -228,8 +227,8 @@ begin_kill(const MailboxRequest *request, const AuthRequest *authreq, Reply *rep
 }
 
 /*
- * Answer each KILL SESSION that is over.  Returns after how many milliseconds
- * to call it again, or -1.
+ * Reply to each KILL SESSION that is finished.  Returns after how many
+ * milliseconds to call it again, or -1.
  */
 static int64_t
 advance_kills(void)
@@ -279,8 +278,8 @@ is_kill_over(PendingKill *pending, Reply *reply)
 }
 
 /*
- * ALTER SYSTEM.  The inquiry's user is the setting's name, its secret the
- * value; place 1 means RESET.
+ * ALTER SYSTEM.  The request's user is the setting's name, and its secret is
+ * the value.  The position 1 means RESET.
  */
 static void
 set(const AuthRequest *authreq, Reply *reply)
@@ -303,7 +302,7 @@ reload(Reply *reply)
 	elog_info("reload, by the console");
 	/* if it has ended, this process has another parent */
 	if (getppid() != postmaster || kill(postmaster, SIGHUP) != 0)
-		refuse_request(reply, "58000", "the postmaster does not answer");
+		refuse_request(reply, "58000", "the postmaster does not respond");
 }
 
 /* 0: it is no number */
@@ -337,7 +336,7 @@ find_client(int32_t pid)
 }
 
 /*
- * Signal a client's backend.  The pidfd and the second look ensure that no
+ * Signal a client's backend.  The pidfd and the second lookup ensure that no
  * other process with a reused id gets the signal.  Returns the pidfd, which the
  * caller closes, or -1.
  */

@@ -8,7 +8,7 @@
  * compaction comes a whole retention period later.
  *
  * One proposal is outstanding at a time.  If it is lost, or a client has
- * compacted further meanwhile, the next look proposes again.
+ * compacted further meanwhile, the next check proposes again.
  */
 #include "server.h"
 
@@ -25,7 +25,7 @@
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/raftstatus.h"
 
-/* between looks while the store is not loaded */
+/* between checks while the store is not loaded */
 #define NOT_READY_MS 100
 
 static CompactPolicy policy;
@@ -50,7 +50,7 @@ CompactorMain(const AuxiliaryStart *start)
 }
 
 /*
- * Propose a compaction if one is due.  Returns the ms until the next look; -1:
+ * Propose a compaction if one is due.  Returns the ms until the next check; -1:
  * never.
  */
 static int64_t

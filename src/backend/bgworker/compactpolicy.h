@@ -11,7 +11,7 @@
  * history up to its revision is compacted; from then on this happens once per
  * period.
  *
- * Mode revision keeps the newest `retention` revisions, and looks once per
+ * Mode revision keeps the newest `retention` revisions, and checks once per
  * interval.
  *
  * Both modes work as in etcd, so that the same settings keep the same history.
@@ -26,8 +26,8 @@ typedef struct CompactPolicy
 {
 	bool		by_revision;
 	int64_t		retention;		/* ms, or revisions; 0: never compact */
-	int64_t		interval_ms;	/* between looks */
-	int64_t		next_ms;		/* the next look; 0: now */
+	int64_t		interval_ms;	/* between checks */
+	int64_t		next_ms;		/* the next check; 0: now */
 	int64_t		last_revision;	/* of the last automatic compaction */
 
 	/* periodic */

@@ -21,17 +21,18 @@
  * that no version stays pinned for long.
  *
  * Rate.  The lessor proposes at most RATE revokes per second, as etcd does, and
- * at most OUTSTANDING of them have no answer yet.  So many leases that expire
+ * at most OUTSTANDING of them have no reply yet.  So many leases that expire
  * together do not fill the queue of the log.
  *
- * Order.  The owners of expired leases take turns; leases without an owner count
- * as those of one.  Of one owner, leases with keys are revoked first, because
- * clients may wait for the deletion of the keys.  Then the earliest deadline
- * comes first.
+ * Order.  The owners of expired leases are served round robin; all leases
+ * without an owner count as one owner's.  Of one owner, leases with keys are
+ * revoked first, because clients may wait for the deletion of the keys.  Then
+ * the earliest deadline comes first.
  *
  * Work.  The lessor has one budget in the raft worker, like a user, and its
  * revokes wait in one ring.  So that one owner cannot fill the ring with large
- * revokes, an owner misses its turns while OWNER_KEYS of its keys are on their way.
+ * revokes, the lessor skips an owner while OWNER_KEYS of its keys are in
+ * outstanding revokes.
  *
  * Checkpoints.  Deadlines are kept in memory only, so after a restart each
  * lease would have its full time again.  Therefore the remaining time of a
@@ -67,14 +68,14 @@
 
 /* between walks; less than the minimum time to live of a lease */
 #define SCAN_MS 1000
-/* between looks for members that have connected, in a cluster */
+/* between checks for members that have connected, in a cluster */
 #define PEERS_MS 100
 /* leases looked at under one pin */
 #define SLICE 4096
-/* revokes per second, and revokes that have no answer yet */
+/* revokes per second, and revokes that have no reply yet */
 #define RATE 1000
 #define OUTSTANDING 256
-/* keys in the unanswered revokes of one owner: about 10 ms of apply */
+/* keys in the outstanding revokes of one owner: about 10 ms of apply */
 #define OWNER_KEYS 4096
 /* pause after a revoke that failed */
 #define BACK_OFF_MS 1000
@@ -102,8 +103,8 @@ typedef struct DueHeap
 typedef struct Owner
 {
 	/*
-	 * The address of the LeaseOwner, never followed.  A user who gets a used
-	 * address only inherits a place in the turns.
+	 * The address of the LeaseOwner, never dereferenced.  A user who gets a
+	 * reused address only inherits a position in the round robin.
 	 */
 	uintptr_t	id;
 	TAILQ_ENTRY(Owner) link;
@@ -112,19 +113,19 @@ typedef struct Owner
 	DueHeap		with_keys;
 	DueHeap		empty;
 
-	/* revokes that have no answer yet, and their keys */
+	/* revokes that have no reply yet, and their keys */
 	uint32_t	nrevoking;
 	uint64_t	nkeys_revoking;
 } Owner;
 
-/* a revoke that has no answer yet */
+/* a revoke that has no reply yet */
 typedef struct Revoke
 {
 	Owner	   *owner;
 	uint64_t	nkeys;
 } Revoke;
 
-static TAILQ_HEAD(, Owner) turns = TAILQ_HEAD_INITIALIZER(turns);
+static TAILQ_HEAD(, Owner) round_robin = TAILQ_HEAD_INITIALIZER(round_robin);
 static void *owners_by_id;		/* for tsearch() */
 
 static int64_t next_scan_ms;
@@ -136,7 +137,7 @@ static uint32_t nrevoking;
 static LeaseCheckpoint checkpoints[CHECKPOINT_LEASES];
 static uint32_t ncheckpoints;
 
-/* for each place of RaftStatus.members: connected_since_ms at the last note */
+/* for each entry of RaftStatus.members: connected_since_ms at the last note */
 static int64_t noted_since_ms[STATUS_MAX_MEMBERS];
 
 static int64_t look(void);
@@ -200,7 +201,7 @@ look(void)
 	return next_ms <= now_ms ? 0 : next_ms - now_ms;
 }
 
-/* ---- looking ---- */
+/* ---- scanning ---- */
 
 /*
  * Walk over all leases: remember those that can expire until horizon_ms, and
@@ -266,13 +267,16 @@ remember_due(const LeaseEntry *lease, int64_t deadline_ms)
 			  (Due) {.deadline_ms = deadline_ms,.id = lease->id});
 }
 
-/* Empty all heaps.  An owner that still waits keeps its place in the turns. */
+/*
+ * Empty all heaps.  An owner that still waits keeps its position in the round
+ * robin.
+ */
 static void
 forget_due(void)
 {
 	Owner	   *next;
 
-	for (Owner *owner = TAILQ_FIRST(&turns); owner != NULL; owner = next)
+	for (Owner *owner = TAILQ_FIRST(&round_robin); owner != NULL; owner = next)
 	{
 		bool		is_waiting = owner->with_keys.n + owner->empty.n > 0;
 
@@ -280,7 +284,7 @@ forget_due(void)
 		owner->with_keys.n = owner->empty.n = 0;
 		if (is_waiting || owner->nrevoking > 0)
 			continue;
-		TAILQ_REMOVE(&turns, owner, link);
+		TAILQ_REMOVE(&round_robin, owner, link);
 		(void) tdelete(owner, &owners_by_id, owner_compare);
 		free(owner->with_keys.items);
 		free(owner->empty.items);
@@ -288,7 +292,7 @@ forget_due(void)
 	}
 }
 
-/* Find the owner, or add it at the end of the turns. */
+/* Find the owner, or add it at the end of the round robin. */
 static Owner *
 owner_of(const LeaseEntry *lease)
 {
@@ -302,7 +306,7 @@ owner_of(const LeaseEntry *lease)
 	*owner = key;
 	if (tsearch(owner, &owners_by_id, owner_compare) == NULL)
 		elog_fatal("out of memory");
-	TAILQ_INSERT_TAIL(&turns, owner, link);
+	TAILQ_INSERT_TAIL(&round_robin, owner, link);
 	return owner;
 }
 
@@ -319,7 +323,7 @@ owner_compare(const void *a, const void *b)
 
 /*
  * Revoke expired leases, as many as the limits allow.  Returns the time of the
- * next call; INT64_MAX: after the next answer or walk.
+ * next call; INT64_MAX: after the next reply or walk.
  */
 static int64_t
 revoke_due(int64_t now_ms)
@@ -333,7 +337,7 @@ revoke_due(int64_t now_ms)
 
 		if (now_ms < paused_until_ms)
 			return paused_until_ms;
-		/* the next answer wakes this process */
+		/* the next reply wakes this process */
 		if (nrevoking >= OUTSTANDING)
 			return INT64_MAX;
 		if (now_ms < next_revoke_ms)
@@ -341,8 +345,8 @@ revoke_due(int64_t now_ms)
 		if (!revoke(owner, heap->items[0].id))
 			return now_ms + 1;
 		heap_pop(heap);
-		TAILQ_REMOVE(&turns, owner, link);
-		TAILQ_INSERT_TAIL(&turns, owner, link);
+		TAILQ_REMOVE(&round_robin, owner, link);
+		TAILQ_INSERT_TAIL(&round_robin, owner, link);
 	}
 	return next_ms;
 }
@@ -357,7 +361,7 @@ next_owner(int64_t now_ms, int64_t *next_ms)
 	Owner	   *owner;
 
 	*next_ms = INT64_MAX;
-	TAILQ_FOREACH(owner, &turns, link)
+	TAILQ_FOREACH(owner, &round_robin, link)
 	{
 		const DueHeap *heap = next_due(owner, now_ms);
 

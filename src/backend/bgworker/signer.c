@@ -1,16 +1,17 @@
 /*
  * signer.c
- *	  The signer: has the private key of the TLS certificate, and signs for the
- *	  handshakes of the backends.
+ *	  The signer: holds the private key of the TLS certificate, and signs for
+ *	  the handshakes of the backends.
  *
- * No other process that lives on has the key.  The signer talks to no client; its
- * only input are the questions in the mailboxes, and a backend that an attacker has
- * taken over may have written one.  So a question is answered only if
- *	- it asks for the signature of a handshake (signing_decode()), and
+ * No other long-lived process has the key.  The signer talks to no client; its
+ * only input is the requests in the mailboxes, and a backend that an attacker
+ * has taken over may have written one.  So the signer signs only if
+ *	- the request is for the signature of a handshake (signing_decode()), and
  *	- the connection has not had one yet.  A handshake needs one.
  *
- * The keys come from the vault (keystore.h), each when it is first asked for.  An
- * earlier key is kept for handshakes that began before a reload.
+ * The signer loads each key from the key store (keystore.h) at the first
+ * request for it.  An earlier key is kept for handshakes that began before a
+ * reload.
  */
 #include "server.h"
 
@@ -43,10 +44,10 @@
 typedef struct SignerKey
 {
 	uint8_t		id[SIGNING_ID_BYTES];
-	EVP_PKEY   *key;			/* NULL: the place is free */
+	EVP_PKEY   *key;			/* NULL: the entry is free */
 } SignerKey;
 
-/* a question, copied out of the mailbox */
+/* a request, copied out of the mailbox */
 typedef struct Task
 {
 	int			slot;
@@ -55,27 +56,27 @@ typedef struct Task
 	uint8_t		text[SIGNING_MAX_REQUEST_BYTES];
 } Task;
 
-static int	vault_fd;
+static int	keystore_fd;
 
-/* protects the mailboxes' answering side, and keys */
+/* protects the service side of the mailboxes, and keys */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static SignerKey keys[KEYSTORE_SLOTS];
 
-/* posted when a question is taken and others wait behind it */
+/* posted when a request is taken and others wait behind it */
 static sem_t more;
 
 /*
- * By slot: the generation of the owner that was answered, or refused.  No lock:
- * a slot has one question at a time.
+ * For each slot, the generation of the owner that got a signature or a refusal.
+ * No lock is needed, because a slot has one request at a time.
  */
 static uint64_t *served;
 static uint64_t *refused;
 
 static void start_helpers(void);
 static void *help(void *unused);
-static bool answer_next(void);
+static bool serve_next(void);
 static bool take(Task *task);
-static size_t answer(const Task *task, uint8_t *signature, size_t size);
+static size_t sign_task(const Task *task, uint8_t *signature, size_t size);
 static size_t refuse_signature(int slot, const char *reason);
 static bool is_first(int slot);
 static EVP_PKEY *find_key(const uint8_t id[SIGNING_ID_BYTES]);
@@ -89,14 +90,14 @@ SignerMain(const AuxiliaryStart *start)
 		elog_fatal("could not protect the memory of the signer: %s",
 				   strerror(errno));
 	auxprocess_begin(start, "signer");
-	vault_fd = start->vault_fd;
+	keystore_fd = start->keystore_fd;
 	served = xcalloc(control_sizes()->nslots, sizeof(*served));
 	refused = xcalloc(control_sizes()->nslots, sizeof(*refused));
 	start_helpers();
 	mailbox_serve(MAILBOX_SIGNATURES);
 	do
 	{
-		while (answer_next())
+		while (serve_next())
 			continue;
 	} while (auxprocess_wait(-1));
 	auxprocess_end();
@@ -114,9 +115,8 @@ start_helpers(void)
 }
 
 /*
- * Askers wake the main thread only, which wakes helpers if it finds several
- * questions.  So a question that comes alone costs one switch to another
- * thread.
+ * Backends wake only the main thread, which wakes helpers if it finds several
+ * requests.  So a single request costs one thread switch.
  */
 static void *
 help(void *unused)
@@ -125,15 +125,15 @@ help(void *unused)
 	{
 		while (sem_wait(&more) != 0)
 			continue;
-		while (answer_next())
+		while (serve_next())
 			continue;
 	}
 	return NULL;
 }
 
-/* Any thread.  False if there is no question. */
+/* Any thread.  False if there is no request. */
 static bool
-answer_next(void)
+serve_next(void)
 {
 	Task		task;
 	uint8_t		signature[SIGNING_MAX_BYTES];
@@ -143,8 +143,8 @@ answer_next(void)
 		return false;
 	if (mailbox_has_more(MAILBOX_SIGNATURES))
 		sem_post(&more);
-	(void) INJECTION_POINT("signer-asked");
-	len = answer(&task, signature, sizeof(signature));
+	(void) INJECTION_POINT("signer-request-taken");
+	len = sign_task(&task, signature, sizeof(signature));
 	pthread_mutex_lock(&lock);
 	mailbox_reply(MAILBOX_SIGNATURES, task.slot, task.id,
 				   bytes_make(signature, len));
@@ -152,7 +152,7 @@ answer_next(void)
 	return true;
 }
 
-/* A question that is too long becomes an empty one, which is refused. */
+/* A request that is too long becomes an empty one, which is refused. */
 static bool
 take(Task *task)
 {
@@ -174,11 +174,11 @@ take(Task *task)
 	return is_there;
 }
 
-/* ---- answers ---- */
+/* ---- replies ---- */
 
 /* Returns the length of the signature, or 0: refused. */
 static size_t
-answer(const Task *task, uint8_t *signature, size_t size)
+sign_task(const Task *task, uint8_t *signature, size_t size)
 {
 	SigningRequest request;
 	EVP_PKEY   *key;
@@ -198,7 +198,10 @@ answer(const Task *task, uint8_t *signature, size_t size)
 	return len;
 }
 
-/* Returns 0.  One line for each connection, however often it asks. */
+/*
+ * Returns 0.  Logs one line for each connection, however many requests it
+ * sends.
+ */
 static size_t
 refuse_signature(int slot, const char *reason)
 {
@@ -226,8 +229,9 @@ is_first(int slot)
 }
 
 /*
- * Needs the lock, also while a key comes from the vault, which is memory.  The
- * caller frees the key.  NULL: the vault does not have it.
+ * The caller holds the lock, also while a key is read from the key store, which
+ * is in memory.  The caller frees the key.  Returns NULL if the key store does
+ * not have it.
  */
 static EVP_PKEY *
 find_key(const uint8_t id[SIGNING_ID_BYTES])
@@ -241,7 +245,7 @@ find_key(const uint8_t id[SIGNING_ID_BYTES])
 		if (key != NULL && memcmp(keys[i].id, id, SIGNING_ID_BYTES) == 0)
 			return EVP_PKEY_up_ref(key) == 1 ? key : NULL;
 	}
-	key = keystore_get(vault_fd, id);
+	key = keystore_get(keystore_fd, id);
 	if (key == NULL || EVP_PKEY_up_ref(key) != 1)
 		return NULL;
 	next = (next + 1) % lengthof(keys);
