@@ -39,7 +39,7 @@
 
 /*
  * PostgreSQL's protocol, "Message Formats": a client that wants encryption asks
- * for it before anything else, in clear.  The answer is one byte.
+ * for it before anything else, in clear.  The response is one byte.
  */
 static const uint8_t ssl_request[STARTUP_BYTES] = {0, 0, 0, 8, 4, 210, 22, 47};
 static const uint8_t gssenc_request[STARTUP_BYTES] = {0, 0, 0, 8, 4, 210, 22, 48};
@@ -70,7 +70,7 @@ static BIO_METHOD *socket_bio_method;
 
 static bool attach_tls(Conn *conn, TlsContext *tls);
 static ConnResult find_out_tls(Conn *conn);
-static ConnResult answer_tls_request(Conn *conn);
+static ConnResult respond_to_tls_request(Conn *conn);
 static void go_on_plain(Conn *conn);
 static ConnResult receive(Conn *conn, void *data, size_t size, int flags, size_t *got);
 static void remember_handshake(Conn *conn);
@@ -111,7 +111,7 @@ conn_create(int fd, TlsContext *tls)
 	return conn;
 }
 
-/* Bytes on their way do not count, so a long line stays full. */
+/* Bytes in flight do not count, so a link with a long delay stays full. */
 void
 conn_limit_unsent(Conn *conn, int bytes)
 {
@@ -227,7 +227,7 @@ conn_read(Conn *conn, void *data, size_t size, size_t *got)
 	if (rc != 1)
 		return tls_result(conn, rc);
 	/*
-	 * SSL_has_pending() is also true for half a record, so it is asked only
+	 * SSL_has_pending() is also true for half a record, so it is called only
 	 * after a read that returned bytes.
 	 */
 	conn->has_pending = SSL_has_pending(conn->ssl) != 0;
@@ -369,7 +369,7 @@ find_out_tls(Conn *conn)
 	if (first == TLS_HANDSHAKE_RECORD)
 		conn->may_be_plain = false;
 	else if (conn->may_request_tls)
-		return answer_tls_request(conn);
+		return respond_to_tls_request(conn);
 	else
 		go_on_plain(conn);
 	return CONN_OK;
@@ -381,7 +381,7 @@ find_out_tls(Conn *conn)
  * handshake fails on it.
  */
 static ConnResult
-answer_tls_request(Conn *conn)
+respond_to_tls_request(Conn *conn)
 {
 	for (;;)
 	{
@@ -621,7 +621,7 @@ name_peer(Conn *conn)
 
 /*
  * If there are unread bytes at close(), the kernel sends a reset, which can
- * reach the client before the last answer or alert.  So read the bytes that
+ * reach the client before the last response or alert.  So read the bytes that
  * have arrived, without blocking.
  */
 static void

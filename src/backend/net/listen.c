@@ -622,7 +622,7 @@ cannot_listen(ListenJob *job, const ListenUrl *url, const char *address,
 				"; stop the other server or choose another port";
 			break;
 		case EACCES:
-			hint = url->is_unix ? "; check the rights on the directory" :
+			hint = url->is_unix ? "; check the permissions of the directory" :
 				"; ports below 1024 need privileges";
 			break;
 		case EADDRNOTAVAIL:

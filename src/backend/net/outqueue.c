@@ -3,9 +3,9 @@
  *	  What a connection has still to send, and the one limit on it.
  *
  * A queue is a list of blocks.  A block never moves in memory, so the socket
- * can be given its bytes while more is written behind them.  Small messages
- * are copied into a block of their size; a large one keeps its memory, so that
- * an answer of 200 MB is not held twice.
+ * can be given its bytes while more is written behind them.  Small messages are
+ * copied into a block of their size; a large one keeps its memory, so that a
+ * response of 200 MB is not held twice.
  */
 #include "server.h"
 
@@ -182,7 +182,7 @@ outbox_has_room(Outbox *box)
 	return false;
 }
 
-/* Half of the limit, so that those who wait are not woken for each frame. */
+/* Half of the limit, so that waiting senders are not woken for each frame. */
 bool
 outbox_has_relief(Outbox *box)
 {

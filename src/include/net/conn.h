@@ -2,7 +2,8 @@
  * conn.h
  *	  One connection as a stream of bytes, plain or TLS.
  *
- * Never blocks.  Used by a backend, which owns exactly one, and by peer/.
+ * Never blocks.  Used by a backend, which owns exactly one, and by
+ * raftworker/transport/.
  */
 #ifndef NET_CONN_H
 #define NET_CONN_H

@@ -2,21 +2,22 @@
  * outqueue.h
  *	  What a connection has still to send, and the one limit on it.
  *
- * A connection has one Outbox.  Each of its HTTP/2 streams has an OutQueue,
- * and so has an HTTP/1.1 session; the Outbox adds up their bytes.  Without a
- * limit a client that asks and does not read would fill the memory:
+ * A connection has one Outbox.  Each of its HTTP/2 streams has an OutQueue, and
+ * so has an HTTP/1.1 session; the Outbox adds up their bytes.  Without a limit
+ * a client that sends requests and reads no responses would fill the memory:
  *
  *	unsent bytes              what the connection may do
  *	below OUTBOX_MAX_BYTES    everything
  *	from there on             no request begins; a stream sends only when the
  *	                          client has taken all that it sent before
  *	from twice that on        no stream sends
- *	beyond four times         the connection is closed (HTTP/2 only: answers of
- *	                          requests that ran side by side came together)
+ *	beyond four times         the connection is closed (HTTP/2 only: responses
+ *	                          of concurrent requests were ready together)
  *
- * gRPC calls with short answers may begin a little longer (protocol/grpc/priority.c).
+ * gRPC calls with short responses may begin a little longer
+ * (protocol/grpc/priority.c).
  *
- * Nothing that is written is refused here: senders ask outqueue_backlog()
+ * Nothing that is written is refused here: senders call outqueue_backlog()
  * first.
  */
 #ifndef NET_OUTQUEUE_H
@@ -37,7 +38,7 @@ typedef struct Outbox
 	size_t		bytes;			/* unsent, of all queues */
 	uint32_t	nmoving;		/* queues with must_move that are not empty */
 	int64_t		moved_ms;		/* when one of those last moved */
-	bool		is_short;		/* somebody was told to wait for room */
+	bool		is_short;		/* a sender was told to wait for room */
 } Outbox;
 
 typedef struct OutBlock OutBlock;
@@ -77,11 +78,9 @@ extern size_t outqueue_read(OutQueue *queue, uint8_t *out, size_t size);
 /* unsent bytes, or SIZE_MAX if the connection has no room for more of them */
 extern size_t outqueue_backlog(const OutQueue *queue);
 
-/*
- * may a request begin?  If not, outbox_has_relief() will say when to ask again
- */
+/* may a request begin?  If not, outbox_has_relief() says when to check again */
 extern bool outbox_has_room(Outbox *box);
-/* true once when there is room again for those that were told to wait */
+/* true once when there is room again for senders that were told to wait */
 extern bool outbox_has_relief(Outbox *box);
 /* for all of this process: no request begins from so many unsent bytes on */
 extern void outbox_set_room(size_t bytes);

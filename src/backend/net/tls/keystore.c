@@ -2,11 +2,11 @@
  * keystore.c
  *	  Private keys on their way from key_file to the signer.
  *
- *	place 0 | place 1 | ...		each: id (32) | key in PEM | 0
+ *	slot 0 | slot 1 | ...		each: id (32) | key in PEM | 0
  *
- * A place may be overwritten while the signer reads it.  So a writer first
- * takes the id away and writes it again last, and a reader looks at it before
- * and after.
+ * A slot may be overwritten while the signer reads it.  So a writer first
+ * clears the id and writes it again last, and a reader checks the id before and
+ * after it reads the key.
  */
 #include "server.h"
 
@@ -25,8 +25,8 @@
 #include "net/tls/keystore.h"
 
 /* RSA with 16384 bits needs 13 kB */
-#define PLACE_BYTES 16384
-#define TEXT_BYTES (PLACE_BYTES - SIGNING_ID_BYTES)
+#define SLOT_BYTES 16384
+#define TEXT_BYTES (SLOT_BYTES - SIGNING_ID_BYTES)
 
 static bool write_text(int fd, off_t at, BIO *text);
 static bool has_id(int fd, off_t at, const uint8_t id[SIGNING_ID_BYTES]);
@@ -36,7 +36,7 @@ keystore_create(void)
 {
 	int			fd = memfd_create("claviger keys", MFD_CLOEXEC);
 
-	if (fd >= 0 && ftruncate(fd, KEYSTORE_SLOTS * PLACE_BYTES) != 0)
+	if (fd >= 0 && ftruncate(fd, KEYSTORE_SLOTS * SLOT_BYTES) != 0)
 	{
 		int			saved_errno = errno;
 
@@ -52,15 +52,15 @@ keystore_create(void)
  * key.
  */
 bool
-keystore_put(int fd, uint32_t place, const uint8_t id[SIGNING_ID_BYTES],
+keystore_put(int fd, uint32_t slot, const uint8_t id[SIGNING_ID_BYTES],
 			 EVP_PKEY *key)
 {
 	static const uint8_t none[SIGNING_ID_BYTES];
-	off_t		at = (off_t) place * PLACE_BYTES;
+	off_t		at = (off_t) slot * SLOT_BYTES;
 	BIO		   *text = BIO_new(BIO_s_mem());
 	bool		is_good;
 
-	Assert(place < KEYSTORE_SLOTS);
+	Assert(slot < KEYSTORE_SLOTS);
 	errno = ENOMEM;
 	is_good = text != NULL &&
 		PEM_write_bio_PrivateKey(text, key, NULL, NULL, 0, NULL, NULL) == 1 &&
@@ -83,7 +83,7 @@ keystore_get(int fd, const uint8_t id[SIGNING_ID_BYTES])
 
 	for (int i = 0; i < KEYSTORE_SLOTS && key == NULL; i++)
 	{
-		off_t		at = (off_t) i * PLACE_BYTES;
+		off_t		at = (off_t) i * SLOT_BYTES;
 		BIO		   *bio;
 
 		if (!has_id(fd, at, id) ||

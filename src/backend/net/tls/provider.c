@@ -7,8 +7,9 @@
  *
  *	libssl --digest_sign()--> SigningRequest --provider_set_signer()--> signer
  *
- * The kind of key wraps the public key of OpenSSL's own provider, which answers
- * all that libssl wants to know of a key: bits, curve, size of a signature.
+ * The kind of key wraps the public key of OpenSSL's own provider, which
+ * supplies all parameters that libssl queries: bits, curve, size of a
+ * signature.
  *
  * The provider lives in a library context of its own.  In the default context, a
  * search for "RSA" could find these functions for any key of the process.

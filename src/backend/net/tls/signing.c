@@ -1,9 +1,10 @@
 /*
  * signing.c
- *	  Questions to the signer: their format, their check, and the signature.
+ *	  Requests to the signer: their format, their validation, and signing.
  *
- * A question comes from a process that may be in the hands of an attacker.  The
- * check is here, beside the format, and has no state, so that a test can feed it.
+ * A request comes from a process that an attacker may have taken over.  The
+ * check is here, beside the format, and has no state, so that a test can feed
+ * it.
  */
 #include "server.h"
 
@@ -160,7 +161,7 @@ is_server_key_exchange(Bytes message)
 		cursor_left(&cursor) == point_bytes;
 }
 
-/* Does the question name digest and padding as keys of this type need them? */
+/* Does the request name digest and padding as keys of this type need them? */
 static bool
 fits(const EVP_PKEY *key, const SigningRequest *request)
 {

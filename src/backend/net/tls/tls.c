@@ -12,8 +12,8 @@
  *	  HTTP/2 forbids the rest (RFC 9113, 9.2.2), unless cipher_suites says else.
  *	- No session is resumed: see forbid_resumption().  So every handshake checks
  *	  the revocation list.
- *	- The context has the certificate and a key that asks the signer (provider.h);
- *	  the private key is in no process that talks to clients.
+ *	- The context has the certificate and a key that calls the signer
+ *	  (provider.h); the private key is in no process that talks to clients.
  *	- When a reload revokes a certificate or removes its CA, the connections of
  *	  that client end (tls_session_is_still_good).
  *	- The policy for the verify callback belongs to the SSL_CTX, because
@@ -68,7 +68,7 @@ static bool load_certificate(TlsJob *job);
 static bool use_remote_key(TlsJob *job);
 static bool use_key_file(TlsJob *job);
 static bool use_self_signed(TlsJob *job);
-static int	refuse_passphrase(char *buf, int size, int rwflag, void *asked);
+static int	refuse_passphrase(char *buf, int size, int rwflag, void *was_called);
 static bool set_client_certificates(TlsJob *job);
 static void forbid_resumption(SSL_CTX *ctx);
 static int	choose_alpn(SSL *ssl, const unsigned char **out,
@@ -544,9 +544,9 @@ use_self_signed(TlsJob *job)
 
 /* No person is there to type a passphrase, so the load fails. */
 static int
-refuse_passphrase(char *buf, int size, int rwflag, void *asked)
+refuse_passphrase(char *buf, int size, int rwflag, void *was_called)
 {
-	*(bool *) asked = true;
+	*(bool *) was_called = true;
 	return -1;
 }
 
@@ -568,9 +568,9 @@ set_client_certificates(TlsJob *job)
 }
 
 /*
- * Every handshake is a full one.  The keys of tickets would have to be in all
- * backends, and one that was taken over could read the connections of others with
- * them.
+ * Every handshake is a full one.  The keys of session tickets would have to be
+ * in all backends, and a compromised backend could read the connections of
+ * others with them.
  */
 static void
 forbid_resumption(SSL_CTX *ctx)

@@ -159,7 +159,7 @@ tls_session_names(const SSL *ssl, Buf *names)
 		const char *kind = other->type == GEN_DNS ? "DNS:" : other->type == GEN_URI ? "URI:" :
 			other->type == GEN_EMAIL ? "email:" : NULL;
 
-		/* all three are ASCII strings at the same place */
+		/* all three are ASCII strings at the same offset */
 		if (kind != NULL)
 			add_name(names, kind, ASN1_STRING_get0_data(other->d.ia5),
 					 (size_t) ASN1_STRING_length(other->d.ia5));

@@ -26,8 +26,8 @@
 /* A descriptor, or -1 with errno set. */
 extern int	keystore_create(void);
 
-/* Replaces the key in a place.  False with errno set. */
-extern bool keystore_put(int fd, uint32_t place,
+/* Replaces the key in a slot.  False with errno set. */
+extern bool keystore_put(int fd, uint32_t slot,
 						 const uint8_t id[SIGNING_ID_BYTES],
 						 struct evp_pkey_st *key);
 

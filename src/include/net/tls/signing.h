@@ -1,6 +1,6 @@
 /*
  * signing.h
- *	  What a backend asks the signer in a TLS handshake.
+ *	  The request that a backend sends to the signer in a TLS handshake.
  *
  *	key id (32) | digest (1) | padding (1) | message
  *
@@ -68,7 +68,10 @@ extern bool signing_digest_by_name(const char *name, SigningDigest *digest);
 
 extern void signing_encode(const SigningRequest *request, Buf *out);
 
-/* False if the bytes are no question, or the message is none of a handshake. */
+/*
+ * Returns false if the request is malformed, or its message is not that of a
+ * handshake.
+ */
 extern bool signing_decode(Bytes bytes, SigningRequest *request);
 
 /*

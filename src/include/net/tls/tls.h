@@ -4,7 +4,7 @@
  *
  * The postmaster makes the context at start and on reload, before it forks the
  * backends that use it.  So a backend reads no files.  The context contains no
- * private key; its handshakes ask the signer (provider.h).  A mistake (missing
+ * private key; its handshakes call the signer (provider.h).  A mistake (missing
  * file, key that does not fit, bad CRL) is reported with file and reason, and
  * the earlier context stays in force.
  *
