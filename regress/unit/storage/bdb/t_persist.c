@@ -968,7 +968,7 @@ test_refusals(void **state)
 		Bytes		value;		/* data NULL: take the record away */
 		const char *message;
 	}			cases[] = {
-		{TABLE_META, B("format"), {0}, "table \"meta\" is not sound at key "
+		{TABLE_META, B("format"), {0}, "table \"meta\" is invalid at key "
 		"0x666f726d6174 (\"format\"): the record is missing"},
 		{TABLE_META, B("format"), NUMBER("\2"), "the tables have format 2; "
 		"this release reads format 1"},
@@ -992,7 +992,7 @@ test_refusals(void **state)
 		{TABLE_META, B("configuration"), {0}, "(\"configuration\"): the "
 		"record is missing"},
 		{TABLE_META, B("configurationIndex"), {0}, "(\"configurationIndex\")"},
-		{TABLE_AUTH, B("authEnabled"), {0}, "table \"auth\" is not sound at "
+		{TABLE_AUTH, B("authEnabled"), {0}, "table \"auth\" is invalid at "
 		"key 0x61757468456e61626c6564 (\"authEnabled\"): the record is "
 		"missing"},
 		{TABLE_AUTH, B("authEnabled"), B("\2"), "neither on nor off"},
@@ -1002,7 +1002,7 @@ test_refusals(void **state)
 		"revision"},
 		{TABLE_USERS, B("eve"), B("\1rubbish"), "table \"authUsers\" is not "
 		"sound at key 0x657665 (\"eve\"): the record is not a user"},
-		{TABLE_ROLES, B("r\n"), B("\1"), "table \"authRoles\" is not sound at "
+		{TABLE_ROLES, B("r\n"), B("\1"), "table \"authRoles\" is invalid at "
 		"key 0x720a: the record is not a role"},
 		{TABLE_MEMBER, B("short"), B(""), "the key is not a member id"},
 		{TABLE_MEMBER, B("\0\0\0\0\0\0\0\1"), B("\1"), "the record is not "
@@ -1024,7 +1024,7 @@ test_refusals(void **state)
 		"the record is of an unknown version"},
 		{TABLE_KEY, B("short"), B("\1"), "the key is not a revision"},
 		{TABLE_KEY, KEY("\1", "\0"), B("\2\0\1\1\0\1k"), "table \"key\" is "
-		"not sound at key 0x000000000000000100000000: the record of revision "
+		"invalid at key 0x000000000000000100000000: the record of revision "
 		"1.0 is not a version of a key"},
 		{TABLE_KEY, KEY("\2", "\0"), B("\1\0\2\1\0\1k"), "revision 2 is "
 		"beyond the last, 1"},

@@ -313,15 +313,15 @@ run_steal(void)
 
 	/* the successor writes the id of the victim's question */
 	box = &slot_page(slot)->mailboxes[LANE];
-	atomic_store(&box->asked, request.id);
+	atomic_store(&box->request_id, request.id);
 	mailbox_reply(LANE, slot, request.id, secret);
-	CHECK(atomic_load(&box->answered) != request.id);
+	CHECK(atomic_load(&box->reply_id) != request.id);
 	CHECK(memmem(control_subsystem(SUBSYSTEM_MAILBOXES), mailbox_shmem_size(&sizes),
 				 secret.data, secret.len) == NULL);
 
 	/* and the id of a question that the next owner will ask */
 	id = (control_generation(slot) + 2) << 24 | 1;
-	atomic_store(&box->asked, id);
+	atomic_store(&box->request_id, id);
 	/* its bit is set: the answer above found another question */
 	CHECK(mailbox_has_more(LANE));
 	CHECK(!mailbox_next(LANE, &request));

@@ -13,11 +13,11 @@
  *	pwrite of a page ->  pending (memory)
  *	sync of a file   ->  1. write all pending pages as one batch to the file
  *	                        "doublewrite", and sync it
- *	                     2. write each page to its place, and sync those files
+ *	                     2. write each page to its table, and sync those files
  *
- * At any time, a page is complete in its place or in the batch: step 1 changes
+ * At any time, a page is complete in its table or in the batch: step 1 changes
  * no table, and in step 2 the batch is durable.  The next start writes the
- * pages of a complete batch to their places again.  That is harmless if step 2
+ * pages of a complete batch to their tables again.  That is harmless if step 2
  * was finished: the tables have not changed since, because every later change
  * overwrites the batch first.
  *
@@ -36,7 +36,7 @@
  * The first writes to a new table do not come through these functions.  They
  * need no protection, because an unfinished creation of the tables is repeated.
  *
- * Errors.  If pwrite fails, the library would write the page to its place by
+ * Errors.  If pwrite fails, the library would write the page to its table by
  * itself.  If fdatasync fails, the library would try again and trust a success,
  * although the kernel has dropped the data.  So hook_pwrite() never fails, but
  * keeps the page.  After the first error no sync succeeds, and so no checkpoint
@@ -79,7 +79,7 @@
  */
 #define FILE_BYTES (BATCH_BYTES + BATCH_BYTES / 4)
 #define MAX_NAME_BYTES 64
-/* a page begins with its place in the library's log and its number */
+/* a page begins with its position in the library's log and its number */
 #define PAGE_ID_BYTES 12
 
 typedef struct OpenFile
@@ -139,7 +139,7 @@ static void add_page(OpenFile *file, const void *data, size_t n,
 					 off_t offset);
 static int	drain(void);
 static int	write_batch(void);
-static int	write_places(void);
+static int	write_to_tables(void);
 static void forget_pages(void);
 static int	write_all(int fd, const void *data, size_t n, off_t offset);
 
@@ -161,7 +161,7 @@ doublewrite_begin(const char *dir)
 	return 0;
 }
 
-/* Clears the batch if all pages are in their places. */
+/* Clears the batch if all pages are in their tables. */
 void
 doublewrite_end(void)
 {
@@ -169,7 +169,7 @@ doublewrite_end(void)
 
 	set_hooks(false);
 	/*
-	 * all pages are in their places: the next start need not write them again
+	 * all pages are in their tables: the next start need not write them again
 	 */
 	if (dw.fd >= 0 && STAILQ_EMPTY(&dw.pages) && dw.error == 0)
 	{
@@ -273,8 +273,8 @@ open_batch_file(const char *dir)
 }
 
 /*
- * Write the pages of the last batch to their places.  Returns 0 or an errno.  A
- * batch that is not complete is ignored: then no page was written to its place.
+ * Write the pages of the last batch to their tables.  Returns 0 or an errno.  A
+ * batch that is not complete is ignored: then no page was written to its table.
  */
 static int
 put_back(void)
@@ -546,8 +546,8 @@ add_page(OpenFile *file, const void *data, size_t n, off_t offset)
 }
 
 /*
- * Write all pending pages to their places, and make them durable.  Returns 0
- * or the first error since the start.
+ * Write all pending pages to their tables, and make them durable.  Returns 0 or
+ * the first error since the start.
  */
 static int
 drain(void)
@@ -555,7 +555,7 @@ drain(void)
 	if (dw.error == 0 && !STAILQ_EMPTY(&dw.pages))
 		dw.error = write_batch();
 	if (dw.error == 0 && !STAILQ_EMPTY(&dw.pages))
-		dw.error = write_places();
+		dw.error = write_to_tables();
 	if (dw.error == 0)
 		forget_pages();
 	return dw.error;
@@ -597,9 +597,9 @@ write_batch(void)
 	return rc;
 }
 
-/* Step 2: write each page to its place, and sync the files. */
+/* Step 2: write each page to its table, and sync the files. */
 static int
-write_places(void)
+write_to_tables(void)
 {
 	const PendingPage *page;
 	OpenFile   *file;

@@ -3,13 +3,13 @@
  *	  Keeps Berkeley DB from removing tables after an error.
  *
  * When the library opens an environment, it reads its log forward until an
- * error, and takes that place for the end of the log.  The error may be a torn
- * record, but also an allocation or a read that fails.  The library then rolls
- * back every transaction without a commit before that place.  If the place is
- * near the front of the first log file, that includes the transaction that made
- * the tables: the library removes them and overwrites the end of its log.  In
- * tests, a single failed allocation or read was enough.  Other failed
- * allocations during recovery crash the library.
+ * error, and takes that position for the end of the log.  The error may be a
+ * torn record, but also an allocation or a read that fails.  The library then
+ * rolls back every transaction without a commit before that position.  If the
+ * position is near the front of the first log file, that includes the
+ * transaction that made the tables: the library removes them and overwrites the
+ * end of its log.  In tests, a single failed allocation or read was enough.
+ * Other failed allocations during recovery crash the library.
  *
  * Three guards prevent this:
  * - An allocation that fails ends the process at once.  Recovery has written

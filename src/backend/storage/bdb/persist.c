@@ -101,10 +101,10 @@ typedef struct Persist
 	Batch	   *spare;			/* an empty one to use again, or NULL */
 	bool		is_stopping;
 	int64_t		stop_until_ms;	/* then the rest of the queue is left out */
-	uint64_t	defragment_wanted;	/* the last ticket given */
+	uint64_t	defragment_wanted;	/* last sequence number given */
 
 	/* persist thread only */
-	uint64_t	defragment_running; /* ticket being worked for; 0: none */
+	uint64_t	defragment_running; /* current sequence number, or 0 */
 	uint64_t	defragment_done;
 	TableId		defragment_table;
 	Buf			defragment_from;
@@ -337,13 +337,13 @@ persist_keeps_up(void)
 uint64_t
 persist_defragment(void)
 {
-	uint64_t	ticket;
+	uint64_t	seqno;
 
 	pthread_mutex_lock(&persist.lock);
-	ticket = ++persist.defragment_wanted;
+	seqno = ++persist.defragment_wanted;
 	pthread_cond_signal(&persist.has_work);
 	pthread_mutex_unlock(&persist.lock);
-	return ticket;
+	return seqno;
 }
 
 void
@@ -613,7 +613,10 @@ defragment_is_due(void)
 	return persist.defragment_wanted > persist.defragment_done;
 }
 
-/* Begin to work for the newest ticket, unless a defragmentation is running. */
+/*
+ * Start a defragmentation for the newest sequence number, unless one is
+ * running.
+ */
 static bool
 is_defragmenting(void)
 {

@@ -33,7 +33,7 @@ tables_hint(int rc)
 /* version byte and a u64 big-endian */
 #define NUMBER_RECORD_BYTES 9
 
-/* Fill meta from the table "meta"; FATAL if a record there is not sound. */
+/* Fill meta from the table "meta"; FATAL if a record there is invalid. */
 extern void tables_read_meta(const TableReader *reader, PersistMeta *meta);
 
 /* Call put for each record of a new table "meta"; 0, or its first error. */

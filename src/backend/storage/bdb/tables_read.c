@@ -1,12 +1,12 @@
 /*
  * tables_read.c
- *	  Reads the tables at start, and refuses what is not sound.
+ *	  Reads the tables at start, and refuses invalid records.
  *
  * A table may be damaged, or written by another release or by another program.
  * A record that is missing, cannot be decoded or is out of order stops the
- * start.  The message names table and key and says what to do.  A user who
- * loses his password, or a role that loses a bound, would be worse than a
- * server that does not start.  Messages never show values.
+ * start.  The message names table and key and says what to do.  A user without
+ * the password, or a role without a bound, would be worse than a server that
+ * does not start.  Messages never show values.
  *
  * This file does not interpret the records: state/apply/load.c puts them into
  * the store.  Only the table "meta" is read here.
@@ -92,7 +92,7 @@ table_refuse(TableId table, Bytes key, const char *fmt,...)
 	buf_init(&text, NULL);
 	show_key(key, &text);
 	elog_fatal_hint(NULL, DAMAGE_HINT,
-					"table \"%s\" is not sound at key %s: %s",
+					"table \"%s\" is invalid at key %s: %s",
 					table_name(table), (char *) text.data, reason);
 }
 

@@ -4,7 +4,7 @@
  *
  *	inner, 1 KB                            leaf, 1 KB
  *	+-----------------------------------+  +--------------------------------+
- *	| stamp | n | skip | nliving        |  | stamp | n | skip | living      |
+ *	| stamp | n | skip | nlive          |  | stamp | n | skip | live        |
  *	| heads    h0    h1    ...  h(n-1)  |  | heads  h0   h1   ...  h(n-1)   |
  *	| seps     s0    s1    ...  s(n-1)  |  | items  i0   i1   ...  i(n-1)   |
  *	| children c0   c1   c2  ...  cn    |  +---------+----+-----------------+
@@ -37,10 +37,10 @@
  * full, except the root and the right edge: there a leaf has at least one item,
  * and an inner node two children.
  *
- * Living items.  An item may be a tombstone (CowItem.is_tombstone); all others
- * are living.  A leaf has a bit for each living item, and an inner node has the
- * number of living items below it.  So counting a range reads only the nodes
- * along its two ends and their neighbours, and a walk over living items skips
+ * Live items.  An item may be a tombstone (CowItem.is_tombstone); all others
+ * are live.  A leaf has a bit for each live item, and an inner node has the
+ * number of live items below it.  So counting a range reads only the nodes
+ * along its two ends and their neighbours, and a walk over live items skips
  * subtrees that have none.  This costs 8 bytes per node.
  */
 #include "server.h"
@@ -53,7 +53,7 @@
 #include "storage/cow/store.h"
 
 #define NODE_BYTES 1024
-#define LEAF_MAX 62				/* items; living has a bit for each */
+#define LEAF_MAX 62				/* items; the field live has a bit for each */
 #define INNER_MAX 41			/* separators; one child more */
 
 /* a deletion joins or balances a node that has less than this */
@@ -83,8 +83,8 @@ struct CowNode
 	bool		is_leaf;
 	union
 	{
-		uint64_t	live;		/* leaf: bit i is set if item i lives */
-		uint64_t	nliving;	/* inner node: living items below it */
+		uint64_t	live;		/* leaf: bit i is set if item i is live */
+		uint64_t	nlive;	/* inner node: live items below it */
 	};
 };
 
@@ -227,7 +227,7 @@ cowtree_live(const CowTree *tree)
 	return tree->root == NULL ? 0 : node_live(tree->root);
 }
 
-/* Add up the living items to the left of the path to the key. */
+/* Add up the live items to the left of the path to the key. */
 uint64_t
 cowtree_live_below(const CowTree *tree, Bytes key)
 {
@@ -246,7 +246,7 @@ cowtree_live_below(const CowTree *tree, Bytes key)
 		if (at <= node->n / 2)
 			n += children_live(inner, 0, at);
 		else
-			n += node->nliving - children_live(inner, at, node->n + 1);
+			n += node->nlive - children_live(inner, at, node->n + 1);
 		node = inner->children[at];
 		prefetch_node(node);
 	}
@@ -287,7 +287,7 @@ cowtree_put(CowTree *tree, const CowItem *item)
 		Inner	   *root = (Inner *) node_create(false, 0);
 
 		root->children[0] = node;
-		root->node.nliving = node_live(node);
+		root->node.nlive = node_live(node);
 		child_split(root, 0, fences, is_append);
 		node = &root->node;
 		tree->root = node;
@@ -321,7 +321,7 @@ cowtree_put(CowTree *tree, const CowItem *item)
 	/* 1, 0 or -1; the unsigned sum wraps around as intended */
 	live = node_live(node) - live;
 	for (uint32_t i = 0; live != 0 && i < depth; i++)
-		path[i]->node.nliving += live;
+		path[i]->node.nlive += live;
 	Assert(depth == 0 || live_is_right(path[depth - 1]));
 	return old;
 }
@@ -360,17 +360,17 @@ cowtree_drop(CowTree *tree)
 	*tree = (CowTree) {0};
 }
 
-/* ---- living items ---- */
+/* ---- live items ---- */
 
-/* The number of living items in a leaf, or below an inner node. */
+/* The number of live items in a leaf, or below an inner node. */
 static uint64_t
 node_live(const CowNode *node)
 {
 	return node->is_leaf ? (uint64_t) __builtin_popcountll(node->live) :
-		node->nliving;
+		node->nlive;
 }
 
-/* The number of living items below the children [from, to). */
+/* The number of live items below the children [from, to). */
 static uint64_t
 children_live(const Inner *inner, uint32_t from, uint32_t to)
 {
@@ -388,7 +388,7 @@ children_live(const Inner *inner, uint32_t from, uint32_t to)
 static bool
 live_is_right(const Inner *inner)
 {
-	return inner->node.nliving ==
+	return inner->node.nlive ==
 		children_live(inner, 0, inner->node.n + 1);
 }
 
@@ -401,7 +401,7 @@ bits_below(uint32_t n)
 }
 
 /*
- * The first living item from this slot of the cursor's leaf on, also in later
+ * The first live item from this slot of the cursor's leaf on, also in later
  * leaves.
  */
 static const CowItem *
@@ -439,7 +439,7 @@ live_from(CowCursor *cursor, uint32_t at)
 
 /*
  * At this level, move the cursor to the first child from `from` on that has
- * living items.  Returns false if there is none.
+ * live items.  Returns false if there is none.
  */
 static bool
 enter_live(CowCursor *cursor, uint32_t level, uint32_t from)
@@ -564,7 +564,7 @@ inner_find(const CowNode *node, Bytes key)
 	return low;
 }
 
-/* The place of the first item whose key is not smaller, or n. */
+/* The position of the first item whose key is not smaller, or n. */
 static uint32_t
 leaf_find(const CowNode *node, Bytes key, bool *is_equal)
 {
@@ -777,7 +777,7 @@ fences_skip(Fences fences)
 
 /* ---- filling ---- */
 
-/* The bit for the item at this place of a leaf; 0 if it is a tombstone. */
+/* The bit for the item at this position of a leaf; 0 if it is a tombstone. */
 static uint64_t
 live_bit(const CowItem *item, uint32_t at)
 {
@@ -833,8 +833,8 @@ leaf_remove(Leaf *leaf, uint32_t at)
 
 /*
  * Insert a separator and the child to its right.  That child is split off the
- * one to its left, so the number of living items below the inner node stays
- * the same.
+ * one to its left, so the number of live items below the inner node stays the
+ * same.
  */
 static void
 inner_insert(Inner *inner, uint32_t at, const Separator *sep, CowNode *child)
@@ -912,7 +912,7 @@ inner_fill(Inner *inner, const Separator *const *seps, CowNode *const *children,
 	}
 	for (uint32_t i = 0; i <= n; i++)
 		inner->children[i] = children[i];
-	inner->node.nliving = children_live(inner, 0, n + 1);
+	inner->node.nlive = children_live(inner, 0, n + 1);
 }
 
 /*
@@ -938,7 +938,7 @@ inner_cut(Inner *inner, uint32_t n, uint32_t skip)
 {
 	Assert(n > 0 && n <= inner->node.n);
 	inner->node.n = (uint16_t) n;
-	inner->node.nliving = children_live(inner, 0, n + 1);
+	inner->node.nlive = children_live(inner, 0, n + 1);
 	if (skip == inner->node.skip)
 		return;
 	inner->node.skip = skip;
@@ -1049,7 +1049,7 @@ delete_below(CowNode *node, Fences fences, Bytes key)
 	at = inner_find(node, key);
 	child = child_writable(parent, at);
 	old = delete_below(child, child_fences(parent, at, fences), key);
-	node->nliving -= !old->is_tombstone;
+	node->nlive -= !old->is_tombstone;
 	if (child->n < (child->is_leaf ? LEAF_MIN : INNER_MIN))
 		child_refill(parent, at, fences);
 	Assert(live_is_right(parent));
@@ -1128,8 +1128,8 @@ inners_join(Inner *parent, uint32_t at, Fences around)
 }
 
 /*
- * Join the child at this place with a neighbour, or divide the entries of both
- * evenly.
+ * Join the child at this position with a neighbour, or divide the entries of
+ * both evenly.
  */
 static void
 child_refill(Inner *parent, uint32_t at, Fences around)
@@ -1202,7 +1202,7 @@ check_leaf(const Leaf *leaf, Fences fences, CheckState *state)
 			return "head of an item is wrong";
 		if ((leaf->node.live & UINT64_C(1) << i) !=
 			live_bit(leaf->items[i], i))
-			return "living item is marked as deleted, or the reverse";
+			return "live item is marked as deleted, or the reverse";
 		state->last = leaf->items[i];
 		state->nitems++;
 	}
@@ -1263,7 +1263,7 @@ check_below(const CowNode *node, Fences fences, uint32_t depth,
 		return check_leaf(leaf_of(node), fences, state);
 	fault = check_seps(inner_of(node), fences);
 	if (fault == NULL && !live_is_right(inner_of(node)))
-		fault = "count of living items is wrong";
+		fault = "count of live items is wrong";
 	for (uint32_t i = 0; fault == NULL && i <= node->n; i++)
 		fault = check_below(inner_of(node)->children[i],
 							child_fences(inner_of(node), i, fences), depth + 1,

@@ -47,7 +47,7 @@
 #include "storage/cow/store.h"
 #include "store_private.h"
 
-/* older headers lack them; an older kernel answers EINVAL */
+/* older headers lack them; an older kernel returns EINVAL */
 #ifndef MADV_POPULATE_WRITE
 #define MADV_POPULATE_WRITE 23
 #endif

@@ -61,7 +61,7 @@ static StorePinWord *own_pin_word;
 static uint32_t pin_depth;
 static const StoreVersion *pinned_version;
 
-/* versions that are held over several turns of the event loop */
+/* versions that are held over several iterations of the event loop */
 static StorePinWord *own_hold_word;
 static HoldList holds;
 
@@ -354,7 +354,7 @@ store_bytes_retired(void)
 	return retired_bytes;
 }
 
-/* Thread: apply.  Visits the pieces that the recall would free. */
+/* Thread: apply.  Visits the pieces that expiring the epoch would free. */
 uint64_t
 store_epoch_to_expire(size_t keep_bytes)
 {

@@ -5,9 +5,9 @@
  * An auxiliary process has the same rings as a backend, and sleeps by the same
  * rule: arm the wakeup, look for completions, wait.
  *
- * Each proposal has a number and a place in a table, number % PLACES.  The
- * numbers increase by one, so a place that is still taken means that as many
- * proposals are outstanding as the table holds; then auxprocess_propose()
+ * Each proposal has a number and an entry in a table, number % MAX_PROPOSALS.
+ * The numbers increase by one, so an entry that is still in use means that as
+ * many proposals are outstanding as the table holds; then auxprocess_propose()
  * returns false.
  *
  * The postmaster sends CONTROL_STOP_SIGNAL when no client is left and before it
@@ -38,11 +38,11 @@
 #include "storage/ipc/takesettings.h"
 #include "storage/ipc/wakeup.h"
 
-#define PLACES RING_MAX_OUTSTANDING
+#define MAX_PROPOSALS RING_MAX_OUTSTANDING
 
 typedef struct Proposal
 {
-	uint64_t	id;				/* 0: the place is free */
+	uint64_t	id;				/* 0: the entry is free */
 	AuxiliaryDoneFn done;
 	void	   *arg;
 } Proposal;
@@ -52,7 +52,7 @@ static int	signal_fd = -1;
 static int	death_fd = -1;
 static bool is_stopping;
 static uint64_t reload_generation;
-static Proposal proposals[PLACES];
+static Proposal proposals[MAX_PROPOSALS];
 static uint64_t last_id;
 static uint32_t noutstanding;
 static Buf	entry;
@@ -63,7 +63,7 @@ static void set_signals(void);
 static void sleep_until(int64_t until_ms);
 static void read_signals(void);
 static void deliver(void);
-static void reload_if_asked(void);
+static void reload_if_requested(void);
 
 /* Called once, before any other function of this file. */
 void
@@ -102,7 +102,7 @@ auxprocess_wait(int64_t timeout_ms)
 	if (!is_stopping)
 		sleep_until(timeout_ms < 0 ? -1 : clock_monotonic_ms() + timeout_ms);
 	deliver();
-	reload_if_asked();
+	reload_if_requested();
 	return !is_stopping;
 }
 
@@ -121,7 +121,7 @@ auxprocess_wait_outstanding(int64_t timeout_ms)
 	return noutstanding == 0;
 }
 
-/* The id of a proposal, modulo PLACES, is its place in the table. */
+/* The id of a proposal, modulo MAX_PROPOSALS, is its index in the table. */
 bool
 auxprocess_propose(LogOp *op, AuxiliaryDoneFn done, void *arg)
 {
@@ -157,12 +157,12 @@ auxprocess_end(void)
 static bool
 submit(SubmitKind kind, Bytes payload, AuxiliaryDoneFn done, void *arg)
 {
-	Proposal   *place = &proposals[(last_id + 1) % PLACES];
+	Proposal   *stored = &proposals[(last_id + 1) % MAX_PROPOSALS];
 
-	Assert(noutstanding <= PLACES);
-	if (place->id != 0 || !ring_submit(kind, last_id + 1, payload))
+	Assert(noutstanding <= MAX_PROPOSALS);
+	if (stored->id != 0 || !ring_submit(kind, last_id + 1, payload))
 		return false;
-	*place = (Proposal) {.id = ++last_id,.done = done,.arg = arg};
+	*stored = (Proposal) {.id = ++last_id,.done = done,.arg = arg};
 	noutstanding++;
 	return true;
 }
@@ -227,7 +227,8 @@ read_signals(void)
 	while (read(signal_fd, &info, sizeof(info)) == (ssize_t) sizeof(info))
 	{
 		/*
-		 * SIGHUP only wakes the process: reload_if_asked() compares generations
+		 * SIGHUP only wakes the process: reload_if_requested() compares
+		 * generations
 		 */
 		if (info.ssi_signo == CONTROL_STOP_SIGNAL)
 			is_stopping = true;
@@ -242,14 +243,14 @@ deliver(void)
 
 	while (ring_completion_next(&done))
 	{
-		Proposal   *place = &proposals[done.request_id % PLACES];
-		Proposal	proposal = *place;
+		Proposal   *stored = &proposals[done.request_id % MAX_PROPOSALS];
+		Proposal	proposal = *stored;
 
-		/* free the place first, because the callback may propose again */
+		/* free the entry first, because the callback may propose again */
 		if (proposal.id == done.request_id)
 		{
 			Assert(noutstanding > 0);
-			place->id = 0;
+			stored->id = 0;
 			noutstanding--;
 			if (proposal.done != NULL)
 				proposal.done(proposal.arg, &done);
@@ -259,11 +260,11 @@ deliver(void)
 }
 
 /*
- * Open the log files again and take the settings over if the postmaster has asked
- * for it since the last look.
+ * Reopen the log files and take the settings over, if the postmaster has
+ * announced a reload since the last call.
  */
 static void
-reload_if_asked(void)
+reload_if_requested(void)
 {
 	uint64_t	generation = control_reload_generation();
 

@@ -19,7 +19,7 @@
  *	 '-- pin cleared, rings empty <-- DEAD g=4 <------' process is gone
  *
  * Races that look harmful and are not:
- * - The raft worker may write an answer for the dead owner while the postmaster
+ * - The raft worker may write a reply for the dead owner while the postmaster
  *	 reaps the slot, or while the next owner runs.  Each entry carries the
  *	 generation of the owner that it is for; see ring.c.
  * - The store's writer may see the pin of a dead process until the postmaster

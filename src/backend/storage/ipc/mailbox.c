@@ -1,24 +1,28 @@
 /*
  * mailbox.c
- *	  Questions of backends to the authenticator and the signer.
+ *	  Requests from backends to the authenticator, the signer and the admin
+ *	  worker.
  *
- *	MailboxService[lanes] | bitmaps | texts of each slot: question, answer of each lane
+ *	MailboxService[channels] | bitmaps | request, reply of each slot and channel
  *
- * The words of a mailbox stand in the page of its slot (slotpage.h).
+ * The control words of a mailbox are in the page of its slot (slotpage.h).
  *
- * A question has an id that no other question of the slot ever has: it contains the
- * generation of the slot's owner.  Question and answer are there when `asked` and
- * `answered` hold the id, which is written after the text.
+ * A request has an id that no other request of the slot ever has: it contains
+ * the generation of the slot's owner.  The request and the reply are complete
+ * when `request_id` and `reply_id` hold the id, which is written after the
+ * text.
  *
- * Slots change hands, and an asker may replace its question.  Harmless, because:
- * - The service copies a question and then looks whether `asked` is still the same.
- * - The service may write an answer to a dead owner into the mailbox of its
+ * Slots get new owners, and a requester may replace its request.  Both are
+ * harmless:
+ * - The service copies a request and then checks that `request_id` is
+ *	 unchanged.
+ * - The service may write a reply for a dead owner into the mailbox of its
  *	 successor.  The successor waits for another id, and the service takes the
- *	 successor's question afterwards.
+ *	 successor's request afterwards.
  *
- * The bitmap of slots with questions works like that of the rings (ring.c): the
- * asker writes the question and then sets the bit; the service clears the bit and
- * then looks for the question.
+ * The bitmap of slots with requests works like that of the rings (ring.c): the
+ * requester writes the request and then sets the bit; the service clears the
+ * bit and then looks for the request.
  */
 #include "server.h"
 
@@ -37,17 +41,16 @@
 #include "storage/ipc/mailbox.h"
 #include "storage/ipc/wakeup.h"
 
-/* questions and answers of a slot; whole pages */
-/* of one slot */
+/* the requests and replies of one slot; whole pages */
 #define TEXTS_BYTES page_align((size_t) MAILBOX_CHANNELS * 2 * MAILBOX_MAX_BYTES)
 
 /* of an id; the rest is the generation */
 #define COUNTER_BITS 24
 
-/* of a lane; written by its service and by the postmaster */
+/* one for each channel; written by its service and by the postmaster */
 typedef struct MailboxService
 {
-	/* atomic: slot + 1 of the process that serves the lane; 0: none */
+	/* atomic: slot + 1 of the process that serves the channel; 0: none */
 	alignas(CACHE_LINE_BYTES) _Atomic uint32_t slot;
 } MailboxService;
 
@@ -56,18 +59,18 @@ static uint32_t nslots;
 static uint32_t npending_words;
 static MailboxService *services;
 
-/* atomic, a bit per slot: set by askers, cleared by the service */
+/* atomic, a bit per slot: set by requesters, cleared by the service */
 static _Atomic uint64_t *pending[MAILBOX_CHANNELS];
 static uint8_t *texts;
 
-/* the asker's: the last question of each lane; 0: nothing to wait for */
+/* requester: id of the last request of each channel; 0: no reply is awaited */
 static uint64_t awaited[MAILBOX_CHANNELS];
 static uint64_t counter;
 
-/* the service's: for each slot the id of the question that it works on, or 0 */
+/* service: for each slot, the id of the request in progress, or 0 */
 static uint64_t *taken[MAILBOX_CHANNELS];
 
-/* the service's: the question that it looks at */
+/* service: its copy of the current request */
 static uint8_t copy[MAILBOX_MAX_BYTES] LARGE_VARIABLE;
 static size_t copied;
 
@@ -75,7 +78,7 @@ static size_t texts_offset(const ControlSizes *sizes);
 static size_t pending_bytes(const ControlSizes *sizes);
 static Mailbox *mailbox(int slot, MailboxChannel channel);
 static uint8_t *request_text(int slot, MailboxChannel channel);
-static uint8_t *answer_text(int slot, MailboxChannel channel);
+static uint8_t *reply_text(int slot, MailboxChannel channel);
 static void check_length(Bytes text);
 static bool is_of(uint64_t id, uint64_t generation);
 static void wipe(int slot, MailboxChannel channel);
@@ -122,15 +125,15 @@ mailbox_reap(int slot)
 	{
 		if (atomic_load(&services[channel].slot) == (uint32_t) slot + 1)
 			lose_requests(channel);
-		if (atomic_exchange(&mailbox(slot, channel)->asked, 0) != 0)
+		if (atomic_exchange(&mailbox(slot, channel)->request_id, 0) != 0)
 			wipe(slot, channel);
 	}
 }
 
-/* ---- asking ---- */
+/* ---- the requester's side ---- */
 
 /*
- * The id of a question has the slot's generation in it, so that an answer never
+ * The id of a request has the slot's generation in it, so that a reply never
  * reaches a later owner.
  */
 void
@@ -143,14 +146,14 @@ mailbox_send(MailboxChannel channel, Bytes request)
 	counter = (counter + 1) & ((UINT64_C(1) << COUNTER_BITS) - 1);
 	awaited[channel] = control_generation(control_own_slot()) << COUNTER_BITS |
 		counter;
-	/* a service that copies the text meanwhile finds no question afterwards */
-	atomic_store(&own->asked, 0);
+	/* a service that copies the text meanwhile finds no request afterwards */
+	atomic_store(&own->request_id, 0);
 	if (request.len > 0)
 		memcpy(request_text(slot, channel), request.data, request.len);
-	atomic_store(&own->question_bytes, (uint32_t) request.len);
-	atomic_store(&own->asked, awaited[channel]);
+	atomic_store(&own->request_bytes, (uint32_t) request.len);
+	atomic_store(&own->request_id, awaited[channel]);
 	set_pending(channel, slot);
-	(void) INJECTION_POINT("mailbox-asked");
+	(void) INJECTION_POINT("mailbox-sent");
 	mailbox_wake_service(channel);
 }
 
@@ -166,21 +169,21 @@ mailbox_wake_service(MailboxChannel channel)
 }
 
 MailboxState
-mailbox_poll(MailboxChannel channel, Bytes *answer)
+mailbox_poll(MailboxChannel channel, Bytes *reply)
 {
 	int			slot = control_own_slot();
 	Mailbox    *own = mailbox(slot, channel);
 
-	*answer = BYTES_EMPTY;
+	*reply = BYTES_EMPTY;
 	if (awaited[channel] == 0)
 		return MAILBOX_WAITING;
-	if (atomic_load(&own->answered) == awaited[channel])
+	if (atomic_load(&own->reply_id) == awaited[channel])
 	{
-		*answer = bytes_make(answer_text(slot, channel),
-							 size_min(atomic_load(&own->answer_bytes),
+		*reply = bytes_make(reply_text(slot, channel),
+							 size_min(atomic_load(&own->reply_bytes),
 									  MAILBOX_MAX_BYTES));
 		awaited[channel] = 0;
-		(void) INJECTION_POINT("mailbox-answered");
+		(void) INJECTION_POINT("mailbox-replied");
 		return MAILBOX_REPLIED;
 	}
 	if (atomic_load(&own->lost) != awaited[channel])
@@ -201,7 +204,7 @@ mailbox_wipe(MailboxChannel channel)
 	wipe(control_own_slot(), channel);
 }
 
-/* ---- answering ---- */
+/* ---- the service's side ---- */
 
 void
 mailbox_serve(MailboxChannel channel)
@@ -209,10 +212,10 @@ mailbox_serve(MailboxChannel channel)
 	Assert(taken[channel] == NULL);
 	taken[channel] = xcalloc(nslots, sizeof(*taken[channel]));
 	atomic_store(&services[channel].slot, (uint32_t) control_own_slot() + 1);
-	/* some may have asked before there was somebody to wake */
+	/* requests may have been sent before there was a service to wake */
 	for (uint32_t i = 0; i < nslots; i++)
 	{
-		if (atomic_load(&mailbox((int) i, channel)->asked) != 0)
+		if (atomic_load(&mailbox((int) i, channel)->request_id) != 0)
 			set_pending(channel, (int) i);
 	}
 }
@@ -252,26 +255,28 @@ mailbox_has_more(MailboxChannel channel)
 }
 
 void
-mailbox_reply(MailboxChannel channel, int slot, uint64_t id, Bytes answer)
+mailbox_reply(MailboxChannel channel, int slot, uint64_t id, Bytes reply)
 {
 	Mailbox    *box = mailbox(slot, channel);
 
 	Assert(taken[channel][slot] == id);
-	check_length(answer);
+	check_length(reply);
 	taken[channel][slot] = 0;
-	if (atomic_load(&box->asked) != id || !is_of(id, control_generation(slot)))
+	if (atomic_load(&box->request_id) != id || !is_of(id, control_generation(slot)))
 	{
-		/* the asker is gone, or has another question, which waited for this */
+		/*
+		 * the requester is gone, or its next request has waited for this reply
+		 */
 		set_pending(channel, slot);
 		return;
 	}
-	if (answer.len > 0)
-		memcpy(answer_text(slot, channel), answer.data, answer.len);
-	atomic_store(&box->answer_bytes, (uint32_t) answer.len);
-	atomic_store(&box->answered, id);
-	/* the asker died meanwhile: the next owner must not find this */
+	if (reply.len > 0)
+		memcpy(reply_text(slot, channel), reply.data, reply.len);
+	atomic_store(&box->reply_bytes, (uint32_t) reply.len);
+	atomic_store(&box->reply_id, id);
+	/* the requester died meanwhile: the next owner must not see the reply */
 	if (!is_of(id, control_generation(slot)))
-		secret_wipe(answer_text(slot, channel), answer.len);
+		secret_wipe(reply_text(slot, channel), reply.len);
 	wakeup_send(slot);
 }
 
@@ -289,7 +294,7 @@ check_length(Bytes text)
 }
 
 /*
- * Is it the id of a question by this owner of a slot?  A backend that was taken
+ * Is it the id of a request by this owner of a slot?  A backend that was taken
  * over can write any id, also that of the owner before it.
  */
 static bool
@@ -327,7 +332,7 @@ request_text(int slot, MailboxChannel channel)
 }
 
 static uint8_t *
-answer_text(int slot, MailboxChannel channel)
+reply_text(int slot, MailboxChannel channel)
 {
 	return request_text(slot, channel) + MAILBOX_MAX_BYTES;
 }
@@ -339,9 +344,9 @@ wipe(int slot, MailboxChannel channel)
 	Mailbox    *box = mailbox(slot, channel);
 
 	secret_wipe(request_text(slot, channel),
-				size_min(atomic_load(&box->question_bytes), MAILBOX_MAX_BYTES));
-	secret_wipe(answer_text(slot, channel),
-				size_min(atomic_load(&box->answer_bytes), MAILBOX_MAX_BYTES));
+				size_min(atomic_load(&box->request_bytes), MAILBOX_MAX_BYTES));
+	secret_wipe(reply_text(slot, channel),
+				size_min(atomic_load(&box->reply_bytes), MAILBOX_MAX_BYTES));
 }
 
 static void
@@ -350,25 +355,25 @@ set_pending(MailboxChannel channel, int slot)
 	atomic_fetch_or(&pending[channel][slot / 64], UINT64_C(1) << slot % 64);
 }
 
-/* Copy the slot's question, if it has one that is new. */
+/* Copy the slot's request, if it has one that is new. */
 static bool
 take(MailboxChannel channel, int slot, MailboxRequest *request)
 {
 	Mailbox    *box = mailbox(slot, channel);
 	/* not from the id, which a broken backend may have made up */
 	uint64_t	generation = control_generation(slot);
-	uint64_t	id = atomic_load(&box->asked);
-	uint32_t	len = atomic_load(&box->question_bytes);
+	uint64_t	id = atomic_load(&box->request_id);
+	uint32_t	len = atomic_load(&box->request_bytes);
 
-	if (id == 0 || id == atomic_load(&box->answered) ||
+	if (id == 0 || id == atomic_load(&box->reply_id) ||
 		id == atomic_load(&box->lost) || taken[channel][slot] != 0)
 		return false;
-	/* its answer would be for another owner of the slot */
+	/* its reply would be for another owner of the slot */
 	if (!is_of(id, generation))
 		return false;
 	if (len > MAILBOX_MAX_BYTES)
 	{
-		elog_error("the question of slot %d has an impossible length", slot);
+		elog_error("the request of slot %d has an impossible length", slot);
 		return false;
 	}
 	memcpy(copy, request_text(slot, channel), len);
@@ -377,8 +382,8 @@ take(MailboxChannel channel, int slot, MailboxRequest *request)
 	/* TSan knows no fences */
 	atomic_thread_fence(memory_order_acquire);
 #endif
-	/* replaced meanwhile: the asker has set the bit again, or will */
-	if (atomic_load(&box->asked) != id ||
+	/* replaced meanwhile: the requester has set the bit again, or will */
+	if (atomic_load(&box->request_id) != id ||
 		control_generation(slot) != generation || generation % 2 == 0)
 		return false;
 	taken[channel][slot] = id;
@@ -392,7 +397,7 @@ take(MailboxChannel channel, int slot, MailboxRequest *request)
 	return true;
 }
 
-/* The service is dead: tell those whose questions it may have had. */
+/* The service is dead: tell the requesters whose requests it may have taken. */
 static void
 lose_requests(MailboxChannel channel)
 {
@@ -400,9 +405,9 @@ lose_requests(MailboxChannel channel)
 	for (uint32_t i = 0; i < nslots; i++)
 	{
 		Mailbox    *box = mailbox((int) i, channel);
-		uint64_t	id = atomic_load(&box->asked);
+		uint64_t	id = atomic_load(&box->request_id);
 
-		if (id == 0 || id == atomic_load(&box->answered))
+		if (id == 0 || id == atomic_load(&box->reply_id))
 			continue;
 		atomic_store(&box->lost, id);
 		wakeup_send((int) i);

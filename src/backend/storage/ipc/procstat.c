@@ -1,11 +1,11 @@
 /*
  * procstat.c
- *	  Boards: small records that each process shows to the console.
+ *	  Process statistics: small records that each process shows to the console.
  *
- *	boards of slot 0 | boards of slot 1 | ... | boards of the postmaster
+ *	records of slot 0 | records of slot 1 | ... | records of the postmaster
  *
- * Each record has a version, which is odd while it is written.  The memory of a
- * board that is not used is never touched.
+ * Each record has a version, which is odd while it is written.  The memory of
+ * unused records is never touched.
  */
 #include "server.h"
 
@@ -38,13 +38,13 @@ static const struct
 };
 
 /* set before the first fork, the same in all processes */
-static uint8_t *boards;
+static uint8_t *stats;
 static uint32_t nslots;
 
 static size_t record_bytes(ProcStatId id);
 static size_t owner_bytes(void);
-static uint32_t own_place(void);
-static ProcStatRecord *record_at(uint32_t owner, ProcStatId id, uint32_t place);
+static uint32_t own_index(void);
+static ProcStatRecord *record_at(uint32_t owner, ProcStatId id, uint32_t index);
 
 size_t
 procstat_shmem_size(const ControlSizes *sizes)
@@ -55,41 +55,41 @@ procstat_shmem_size(const ControlSizes *sizes)
 void
 procstat_shmem_init(void *memory, const ControlSizes *sizes)
 {
-	boards = memory;
+	stats = memory;
 	nslots = sizes->nslots;
 }
 
 void
 procstat_seal(int slot)
 {
-	control_allow_write(boards + (size_t) slot * owner_bytes(), owner_bytes());
+	control_allow_write(stats + (size_t) slot * owner_bytes(), owner_bytes());
 }
 
 /* The version of a record is odd while the record is written. */
 void
-procstat_put(ProcStatId id, uint32_t place, const void *data, size_t bytes)
+procstat_put(ProcStatId id, uint32_t index, const void *data, size_t bytes)
 {
 	ProcStatRecord *record;
 	uint32_t	version;
 
 	Assert(bytes <= kinds[id].bytes);
-	if (boards == NULL)
+	if (stats == NULL)
 		return;
-	record = record_at(own_place(), id, place % kinds[id].records);
+	record = record_at(own_index(), id, index % kinds[id].records);
 	version = atomic_load(&record->version);
 	atomic_store(&record->version, version | 1);
 	record->is_there = 1;
-	record->generation = own_place() < nslots ? control_generation((int) own_place()) : 0;
+	record->generation = own_index() < nslots ? control_generation((int) own_index()) : 0;
 	memcpy(record->data, data, bytes);
 	/* 0 would mean that it was never used */
 	atomic_store(&record->version, (version | 1) + 1 == 0 ? 2 : (version | 1) + 1);
 }
 
 void
-procstat_remove(ProcStatId id, uint32_t place)
+procstat_remove(ProcStatId id, uint32_t index)
 {
-	if (boards != NULL)
-		record_at(own_place(), id, place % kinds[id].records)->is_there = 0;
+	if (stats != NULL)
+		record_at(own_index(), id, index % kinds[id].records)->is_there = 0;
 }
 
 /* A record that changes while it is copied is skipped. */
@@ -97,13 +97,13 @@ bool
 procstat_next(ProcStatId id, uint32_t *position, void *data, size_t bytes, int *slot, bool *is_current)
 {
 	Assert(bytes <= kinds[id].bytes);
-	while (boards != NULL && *position < (nslots + 1) * kinds[id].records)
+	while (stats != NULL && *position < (nslots + 1) * kinds[id].records)
 	{
 		uint32_t	owner = *position / kinds[id].records;
 		const ProcStatRecord *record = record_at(owner, id, *position % kinds[id].records);
 		uint32_t	version = atomic_load(&record->version);
 
-		/* places are used from the first one on */
+		/* records are used in order, from the first one */
 		if (version == 0)
 		{
 			*position = (owner + 1) * kinds[id].records;
@@ -137,17 +137,17 @@ owner_bytes(void)
 }
 
 static uint32_t
-own_place(void)
+own_index(void)
 {
 	return control_own_slot() < 0 ? nslots : (uint32_t) control_own_slot();
 }
 
 static ProcStatRecord *
-record_at(uint32_t owner, ProcStatId id, uint32_t place)
+record_at(uint32_t owner, ProcStatId id, uint32_t index)
 {
-	uint8_t    *at = boards + owner * owner_bytes();
+	uint8_t    *at = stats + owner * owner_bytes();
 
 	for (ProcStatId before = 0; before < id; before++)
 		at += kinds[before].records * record_bytes(before);
-	return (ProcStatRecord *) (at + place * record_bytes(id));
+	return (ProcStatRecord *) (at + index * record_bytes(id));
 }

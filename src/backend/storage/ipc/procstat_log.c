@@ -44,16 +44,16 @@ procstat_log_next(uint32_t *position, ProcStatLogLine *line)
 	return true;
 }
 
-/* Any thread.  Two of them write to different places. */
+/* Any thread may call this; two threads write to different records. */
 static void
 keep(LogLevel level, int64_t at_ms, const char *process, const char *message)
 {
-	static _Atomic uint32_t place;
+	static _Atomic uint32_t index;
 	ProcStatLogLine line = {.at_ms = at_ms,.pid = getpid(),.level = (int32_t) level};
 
 	if (level == LOG_LEVEL_DEBUG)
 		return;
 	snprintf(line.process, sizeof(line.process), "%s", process);
 	snprintf(line.message, sizeof(line.message), "%s", message);
-	procstat_put(PROCSTAT_LOG, atomic_fetch_add(&place, 1), &line, sizeof(line));
+	procstat_put(PROCSTAT_LOG, atomic_fetch_add(&index, 1), &line, sizeof(line));
 }

@@ -11,7 +11,7 @@
 #include "storage/ipc/procstat.h"
 #include "storage/ipc/procstat_watch.h"
 
-/* which places this process uses */
+/* the record indexes that this process uses */
 static bool is_used[PROCSTAT_MAX_WATCHES];
 
 static uint32_t copy_bytes(void *to, size_t size, Bytes from);
@@ -23,27 +23,27 @@ procstat_watch_add(const KeyRange *range, Bytes user)
 		.began_ms = clock_realtime_ms(),
 		.range_kind = (uint32_t) range->kind,
 	};
-	int			place = 0;
+	int			index = 0;
 
-	while (place < PROCSTAT_MAX_WATCHES && is_used[place])
-		place++;
-	if (place == PROCSTAT_MAX_WATCHES)
+	while (index < PROCSTAT_MAX_WATCHES && is_used[index])
+		index++;
+	if (index == PROCSTAT_MAX_WATCHES)
 		return -1;
-	is_used[place] = true;
+	is_used[index] = true;
 	entry.begin_len = copy_bytes(entry.begin, sizeof(entry.begin), range->begin);
 	entry.end_len = copy_bytes(entry.end, sizeof(entry.end), range->end);
 	control_copy_user(entry.user, user);
-	procstat_put(PROCSTAT_WATCHES, (uint32_t) place, &entry, sizeof(entry));
-	return place;
+	procstat_put(PROCSTAT_WATCHES, (uint32_t) index, &entry, sizeof(entry));
+	return index;
 }
 
 void
-procstat_watch_remove(int place)
+procstat_watch_remove(int index)
 {
-	if (place < 0)
+	if (index < 0)
 		return;
-	procstat_remove(PROCSTAT_WATCHES, (uint32_t) place);
-	is_used[place] = false;
+	procstat_remove(PROCSTAT_WATCHES, (uint32_t) index);
+	is_used[index] = false;
 }
 
 /*

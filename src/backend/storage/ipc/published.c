@@ -2,7 +2,7 @@
  * published.c
  *	  Texts of the postmaster that running processes take over at a reload.
  *
- *	SharedText[PUBLISHED_COUNT] | settings ... | trust ... | rules ...
+ *	SharedText[PUBLISHED_COUNT] | settings ... | trust ... | HBA rules ...
  *
  * Each text has address space for its greatest size.  The kernel provides pages
  * when they are written.
@@ -40,7 +40,7 @@ static const struct
 	[PUBLISHED_SETTINGS] = {"the settings", 2 * MIB},
 	/* revocation lists of large CAs have tens of megabytes */
 	/* a file has at most 1 MiB */
-	[PUBLISHED_HBA] = {"the host rules", 4 * MIB},
+	[PUBLISHED_HBA] = {"the HBA rules", 4 * MIB},
 	[PUBLISHED_TRUST] = {"trusted_ca_file and client_crl_file", 128 * MIB},
 };
 
@@ -52,8 +52,8 @@ static uint8_t *text_of(PublishedText which);
 bool
 published_set(PublishedText which, Bytes text)
 {
-	SharedText *place = &shared[which];
-	uint64_t	version = atomic_load(&place->version);
+	SharedText *entry = &shared[which];
+	uint64_t	version = atomic_load(&entry->version);
 
 	Assert(version % 2 == 0);
 	if (text.len > kinds[which].max_bytes)
@@ -67,30 +67,30 @@ published_set(PublishedText which, Bytes text)
 	}
 	/* no reader misses a text that has not changed */
 	if (version > 0 &&
-		bytes_equal(text, bytes_make(text_of(which), atomic_load(&place->len))))
+		bytes_equal(text, bytes_make(text_of(which), atomic_load(&entry->len))))
 		return true;
-	atomic_store(&place->version, version + 1);
+	atomic_store(&entry->version, version + 1);
 	atomic_thread_fence(memory_order_seq_cst);
-	atomic_store(&place->len, text.len);
+	atomic_store(&entry->len, text.len);
 	if (text.len > 0)
 		memcpy(text_of(which), text.data, text.len);
 	atomic_thread_fence(memory_order_seq_cst);
-	atomic_store(&place->version, version + 2);
+	atomic_store(&entry->version, version + 2);
 	return true;
 }
 
 bool
 published_get(PublishedText which, Buf *out)
 {
-	const SharedText *place = &shared[which];
-	uint64_t	version = atomic_load(&place->version);
-	uint64_t	len = atomic_load(&place->len);
+	const SharedText *entry = &shared[which];
+	uint64_t	version = atomic_load(&entry->version);
+	uint64_t	len = atomic_load(&entry->len);
 
 	if (version == 0 || version % 2 == 1 || len > kinds[which].max_bytes)
 		return false;
 	memcpy(buf_reserve(out, len), text_of(which), len);
 	atomic_thread_fence(memory_order_seq_cst);
-	if (atomic_load(&place->version) != version)
+	if (atomic_load(&entry->version) != version)
 		return false;
 	out->len += len;
 	return true;

@@ -41,7 +41,7 @@
  *	 sets its tail to 0 and stores the generation in tail_generation.  Until
  *	 then the new owner takes tail as 0, because nothing of its ring has been
  *	 consumed.
- * - The worker may have checked the generation and then write an answer for the
+ * - The worker may have checked the generation and then write a reply for the
  *	 old owner after the new owner has attached.  The entry carries the
  *	 generation, so the new owner skips it.  There is at most one such entry,
  *	 because the worker checks the generation for each; RING_ENTRIES has room

@@ -1,6 +1,6 @@
 /*
  * ring_backend.c
- *	  A backend's side of the rings: submit, and take answers.
+ *	  A backend's side of the rings: submit, and take replies.
  *
  * One thread of the process uses this (the event loop).  See ring.c for the
  * protocol and for why its races are harmless.
@@ -111,13 +111,15 @@ ring_withdraw(uint64_t position, uint64_t request_id)
 		return;
 	atomic_store((_Atomic uint32_t *) (record + offsetof(RingRecord, kind)),
 				 SUBMIT_WITHDRAWN);
-	/* the gate may have deferred the slot because of this record */
+	/*
+	 * the submission filter may have throttled the slot because of this record
+	 */
 	wake_worker();
 }
 
 /*
- * Look at the next answer; call ring_completion_done() afterwards.  FATAL if
- * the worker has rejected this process.
+ * Look at the next reply; call ring_completion_done() afterwards.  FATAL if the
+ * worker has rejected this process.
  */
 bool
 ring_completion_next(Completion *completion)
@@ -159,7 +161,7 @@ ring_completion_done(void)
 }
 
 /*
- * Ask the worker to write the eventfd for the next answer.  False if there is
+ * Ask the worker to write the eventfd for the next reply.  False if there is
  * something to do already; then do not sleep.
  */
 bool
@@ -257,7 +259,7 @@ disarm(void)
 	is_armed = false;
 }
 
-/* FATAL, because no request of this process gets an answer any more. */
+/* FATAL, because no request of this process gets a reply any more. */
 static void
 check_not_rejected(void)
 {

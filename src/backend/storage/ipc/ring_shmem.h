@@ -7,7 +7,7 @@
  *	slot memory:  completion entries, withdrawn ids | submission bytes
  *	              (whole pages each)
  *
- * The words that both sides look at stand apart from the bytes, so that the
+ * The words that both sides look at are kept apart from the bytes, so that the
  * bytes of a slot can be punched out when nobody owns it.
  */
 #ifndef STORAGE_IPC_RING_SHMEM_H
@@ -22,8 +22,8 @@
 #include "storage/ipc/ring.h"
 
 /*
- * A few more than can be outstanding: an answer for a dead owner that the
- * worker had begun to write may land after its successor has attached.
+ * A few more than can be outstanding: a reply for a dead owner that the worker
+ * had begun to write may land after its successor has attached.
  */
 #define RING_ENTRIES (RING_MAX_OUTSTANDING + 64)
 

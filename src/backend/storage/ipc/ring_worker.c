@@ -1,17 +1,17 @@
 /*
  * ring_worker.c
- *	  The raft worker's side of the rings: take submissions, post answers.
+ *	  The raft worker's side of the rings: take submissions, post replies.
  *
  * Only the consensus thread takes submissions.  The consensus and the apply
- * thread post answers, under a private lock per slot.  The bodies of answers
+ * thread post replies, under a private lock per slot.  The bodies of replies
  * are store memory.  A queue per slot, in the worker's heap, remembers them
  * until the backend has moved past their entry or is gone.  The apply thread
  * then frees them, because only that thread may free store memory.
  *
  * This file checks every position, kind and length that a backend wrote.  A
- * backend that breaks the rules is rejected: the worker neither reads nor
- * answers its generation any more, and the backend ends itself when it looks at
- * its rings.
+ * backend that breaks the rules is rejected: the worker no longer reads records
+ * of its generation or replies to them, and the backend ends itself when it
+ * looks at its rings.
  */
 #include "server.h"
 
@@ -43,7 +43,7 @@ typedef struct Body
 	uint64_t	generation;		/* of the backend it is for; 0: none, free it */
 	uint64_t	position;		/* of its entry */
 	int64_t		posted_ms;
-	uint64_t	lent_index;		/* of its log entry, if it has loans; else 0 */
+	uint64_t	lent_index;		/* log index if it has a ValueRef; else 0 */
 } Body;
 
 typedef struct WorkerSlot
@@ -51,7 +51,7 @@ typedef struct WorkerSlot
 	/* consensus thread only */
 	uint64_t	generation;		/* of the owner whose records we read */
 	uint64_t	tail;
-	bool		is_put_off;		/* the record at tail */
+	bool		is_throttled;		/* the record at tail */
 
 	/* protected by lock */
 	pthread_mutex_t lock;
@@ -70,7 +70,7 @@ typedef enum TakeResult
 
 static WorkerSlot *worker_slots;
 
-/* atomic, a bit per slot: answers posted and not yet announced */
+/* atomic, a bit per slot: replies posted and not yet announced */
 static _Atomic uint64_t *unannounced;
 
 /* atomic, a bit per slot: the slot's queue has bodies */
@@ -82,7 +82,7 @@ static bool is_armed;
 static int	turn_slot = -1;
 static uint32_t turn_left;
 static uint32_t next_slot;
-static RingFilter submission_gate;
+static RingFilter submission_filter;
 static uint8_t *payload;
 static size_t payload_cap;
 
@@ -97,7 +97,7 @@ static bool skip_wrap(uint32_t slot, uint64_t head);
 static bool record_is_valid(const RingRecord *record, uint64_t waiting);
 static bool copy_was_of(uint32_t slot, uint64_t generation);
 static void move_tail(uint32_t slot, uint64_t tail);
-static bool is_answerable(uint32_t slot, uint64_t generation);
+static bool can_reply(uint32_t slot, uint64_t generation);
 static void reject(uint32_t slot, uint64_t generation, const char *what);
 static void post_entry(uint32_t slot, uint64_t generation,
 					   const Completion *completion);
@@ -138,7 +138,7 @@ ring_detach_worker(void)
 	unannounced = NULL;
 	with_bodies = NULL;
 	atomic_store(&body_bytes, 0);
-	submission_gate = NULL;
+	submission_filter = NULL;
 	payload = NULL;
 	payload_cap = 0;
 	is_armed = false;
@@ -155,8 +155,8 @@ ring_submission_fd(void)
 /* ---- submissions; Thread: consensus ---- */
 
 /*
- * The next record of any slot, in turn.  Its payload is good until the next
- * call.  False if no slot has one.
+ * The next record of any slot, round robin.  Its payload is valid until the
+ * next call.  False if no slot has one.
  */
 bool
 ring_submission_next(uint32_t *slot, uint64_t *generation,
@@ -213,9 +213,9 @@ ring_arm_submissions(void)
 }
 
 void
-ring_set_submission_filter(RingFilter gate)
+ring_set_submission_filter(RingFilter filter)
 {
-	submission_gate = gate;
+	submission_filter = filter;
 }
 
 bool
@@ -238,15 +238,15 @@ ring_is_abandoned(uint32_t slot, uint64_t generation, uint64_t request_id)
 	Assert(slot < ring_layout.nslots);
 	return (atomic_load(&ring_control(slot)->has_withdrawn) &&
 			atomic_load(ring_withdrawn_id(slot, request_id)) >= request_id) ||
-		!is_answerable(slot, generation);
+		!can_reply(slot, generation);
 }
 
-/* ---- answers; Thread: consensus and apply ---- */
+/* ---- replies; Thread: consensus and apply ---- */
 
 /*
- * Post an answer, and keep its body until the backend has read it.  The backend
- * is not woken before ring_flush_completions().  Without a living owner of this
- * generation only the body is freed.
+ * Post a reply, and keep its body until the backend has read it.  The backend
+ * is not woken before ring_flush_completions().  If the owner of this
+ * generation is gone, the body is only freed.
  */
 void
 ring_complete(uint32_t slot, uint64_t generation, const Completion *completion)
@@ -257,7 +257,7 @@ ring_complete(uint32_t slot, uint64_t generation, const Completion *completion)
 
 	Assert(slot < ring_layout.nslots);
 	pthread_mutex_lock(&ws->lock);
-	if (is_answerable(slot, generation))
+	if (can_reply(slot, generation))
 	{
 		/* a position beyond ours gives a huge number, as it is unsigned */
 		uint64_t	unread = ws->posted - atomic_load(&control->consumed);
@@ -272,10 +272,10 @@ ring_complete(uint32_t slot, uint64_t generation, const Completion *completion)
 		keep_body(slot, 0, completion, 0);
 	pthread_mutex_unlock(&ws->lock);
 	if (is_overrun)
-		reject(slot, generation, "its position in the answers is impossible");
+		reject(slot, generation, "its position in the completion ring is invalid");
 }
 
-/* Wake the backends that sleep and have new answers. */
+/* Wake the backends that sleep and have new replies. */
 void
 ring_flush_completions(void)
 {
@@ -361,7 +361,9 @@ disarm(void)
 	is_armed = false;
 }
 
-/* Choose the next slot with submissions, in turn.  False if there is none. */
+/*
+ * Choose the next slot with submissions, round robin.  False if there is none.
+ */
 static bool
 begin_turn(void)
 {
@@ -424,8 +426,9 @@ find_pending(uint32_t from, uint32_t to)
 
 /*
  * Copy one record of the slot's owner into submission.  TAKE_EMPTY if there is
- * none, if the gate defers it, if the owner is rejected, or if the slot gets a
- * new owner meanwhile, whose next record sets the slot's bit again.
+ * none, if the submission filter throttles it, if the owner is rejected, or if
+ * the slot gets a new owner meanwhile, whose next record sets the slot's bit
+ * again.
  */
 static TakeResult
 take_record(uint32_t slot, Submission *submission)
@@ -434,7 +437,7 @@ take_record(uint32_t slot, Submission *submission)
 	RingControl *control = ring_control(slot);
 	uint64_t	generation = control_generation((int) slot);
 	RingRecord	record;
-	RingFilterResult answer;
+	RingFilterResult result;
 	uint64_t	head;
 
 	if (!follow_generation(slot, generation))
@@ -454,7 +457,7 @@ take_record(uint32_t slot, Submission *submission)
 				break;
 		}
 		if (copy_was_of(slot, generation))
-			reject(slot, generation, "its submissions make no sense");
+			reject(slot, generation, "its submissions are malformed");
 		return TAKE_EMPTY;
 	}
 	if (head == ws->tail)
@@ -472,15 +475,15 @@ take_record(uint32_t slot, Submission *submission)
 	submission->request_id = record.request_id;
 	submission->kind = (SubmitKind) record.kind;
 	submission->payload = bytes_make(payload, record.payload_bytes);
-	submission->was_put_off = ws->is_put_off;
-	answer = submission_gate == NULL ? RING_FILTER_TAKE :
-		submission_gate(slot, submission);
-	if (answer == RING_FILTER_THROTTLE)
+	submission->was_put_off = ws->is_throttled;
+	result = submission_filter == NULL ? RING_FILTER_TAKE :
+		submission_filter(slot, submission);
+	if (result == RING_FILTER_THROTTLE)
 	{
-		ws->is_put_off = true;
+		ws->is_throttled = true;
 		return TAKE_EMPTY;
 	}
-	if (answer == RING_FILTER_TAKE_ONE)
+	if (result == RING_FILTER_TAKE_ONE)
 		turn_left = 1;
 	move_tail(slot, ws->tail + ring_record_bytes(record.payload_bytes));
 	return TAKE_GOT;
@@ -493,13 +496,13 @@ follow_generation(uint32_t slot, uint64_t generation)
 	WorkerSlot *ws = &worker_slots[slot];
 	RingControl *control = ring_control(slot);
 
-	if (!is_answerable(slot, generation))
+	if (!can_reply(slot, generation))
 		return false;
 	if (ws->generation == generation)
 		return true;
 	ws->generation = generation;
 	ws->tail = 0;
-	ws->is_put_off = false;
+	ws->is_throttled = false;
 	atomic_store(&control->tail, 0);
 	/* after the tail: a backend that sees this sees that, too */
 	atomic_store(&control->tail_generation, generation);
@@ -545,14 +548,14 @@ static void
 move_tail(uint32_t slot, uint64_t tail)
 {
 	worker_slots[slot].tail = tail;
-	worker_slots[slot].is_put_off = false;
+	worker_slots[slot].is_throttled = false;
 	atomic_store_explicit(&ring_control(slot)->tail, tail,
 						  memory_order_release);
 }
 
 /* Does this owner still have the slot, and is it not rejected? */
 static bool
-is_answerable(uint32_t slot, uint64_t generation)
+can_reply(uint32_t slot, uint64_t generation)
 {
 	return generation % 2 == 1 &&
 		control_generation((int) slot) == generation &&
@@ -561,23 +564,23 @@ is_answerable(uint32_t slot, uint64_t generation)
 }
 
 /*
- * Neither read nor answer this owner again, log that once, and wake the owner
- * so that it ends itself.
+ * Stop reading from and replying to this owner, log that once, and wake the
+ * owner so that it ends itself.
  */
 static void
 reject(uint32_t slot, uint64_t generation, const char *what)
 {
 	/* a new owner changed the ring while we looked: nothing was wrong */
-	if (!is_answerable(slot, generation))
+	if (!can_reply(slot, generation))
 		return;
 	atomic_store(&ring_control(slot)->rejected_generation, generation);
-	elog_write(LOG_LEVEL_ERROR, "Its requests are no longer answered.", NULL,
+	elog_write(LOG_LEVEL_ERROR, "Its requests get no more replies.", NULL,
 			   "backend %d (slot %u) broke the rules of its rings: %s",
 			   (int) atomic_load(&control_slot((int) slot)->pid), slot, what);
 	wakeup_send((int) slot);
 }
 
-/* ---- answers ---- */
+/* ---- replies ---- */
 
 /* Lock of the slot held. */
 static void
@@ -627,7 +630,7 @@ keep_body(uint32_t slot, uint64_t generation, const Completion *completion,
 	set_bit(with_bodies, slot);
 }
 
-/* Double the circular array of a slot's answer bodies. */
+/* Double the circular array of a slot's reply bodies. */
 static void
 grow_bodies(WorkerSlot *ws)
 {
@@ -658,7 +661,7 @@ collect_slot(uint32_t slot)
 }
 
 /*
- * Remove the oldest answer bodies that a slot no longer needs, and return their
+ * Remove the oldest reply bodies that a slot no longer needs, and return their
  * number.  The caller frees them.
  */
 static uint32_t
@@ -686,7 +689,7 @@ take_free_bodies(uint32_t slot, Body taken[COLLECT_BODIES])
 /*
  * A generation that is over has no process that could read the body.  A
  * position that the owner cannot have reached frees nothing: the owner is
- * rejected at its next answer, and its bodies go when it does.
+ * rejected at its next reply, and its bodies go when it does.
  */
 static bool
 body_is_free(uint32_t slot, const Body *body)

@@ -3,8 +3,9 @@
  *	  The page of each process slot: what its owner may write.
  *
  * A backend that has sealed itself (control_seal()) can write its own page, its
- * own rings and mailboxes, and some bitmaps and counters that all share.  So all
- * small structs of a slot stand in one page, and no other slot has a part of it.
+ * own rings and mailboxes, and some bitmaps and counters that all share.  So
+ * all small structs of a slot are in one page, and no other slot has a part of
+ * it.
  */
 #ifndef STORAGE_IPC_SLOTPAGE_H
 #define STORAGE_IPC_SLOTPAGE_H
@@ -50,16 +51,17 @@ typedef struct RingControl
 /* the words of a mailbox; see mailbox.c */
 typedef struct Mailbox
 {
-	/* atomic: written by the owner of the slot; 0: nothing was asked */
-	alignas(CACHE_LINE_BYTES) _Atomic uint64_t asked;
-	_Atomic uint32_t question_bytes;
+	/* atomic: written by the owner of the slot; 0: no request */
+	alignas(CACHE_LINE_BYTES) _Atomic uint64_t request_id;
+	_Atomic uint32_t request_bytes;
 
 	/* atomic: written by the service */
-	alignas(CACHE_LINE_BYTES) _Atomic uint64_t answered;
-	_Atomic uint32_t answer_bytes;
-	_Atomic uint64_t read;		/* the last question that it has taken */
+	alignas(CACHE_LINE_BYTES) _Atomic uint64_t reply_id;
+	_Atomic uint32_t reply_bytes;
+	_Atomic uint64_t read;		/* the last request that the service has
+								 * taken */
 
-	/* atomic: written by the postmaster; the question that a dead service had */
+	/* atomic: written by the postmaster; the request that a dead service had */
 	_Atomic uint64_t lost;
 } Mailbox;
 

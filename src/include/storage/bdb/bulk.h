@@ -2,7 +2,7 @@
  * bulk.h
  *	  Writes new tables in one go, without log and transactions.
  *
- * The tables are sound only after bulk_finish(), so the caller writes them in a
+ * The tables are valid only after bulk_finish(), so the caller writes them in a
  * directory that nothing opens after a crash.  All calls come from one thread,
  * which uses no other tables meanwhile.  Other threads may use open tables, but
  * must not open or close them.  Results are 0 or a code for TableOps.text.

@@ -48,7 +48,7 @@ typedef struct PersistOptions
 	/* Thread: persist.  The tables are durable up to this index. */
 	void		(*on_durable) (void *arg, uint64_t index, uint64_t term);
 	/* Thread: persist.  See persist_defragment(); may be NULL. */
-	void		(*on_defragmented) (void *arg, uint64_t ticket);
+	void		(*on_defragmented) (void *arg, uint64_t seqno);
 	void	   *arg;
 } PersistOptions;
 
@@ -64,10 +64,10 @@ extern void persist_initialise(const TableOps *ops, const char *dir,
 							   void *arg);
 
 /*
- * Open and recover the tables, read meta, and call options->load for the
- * other tables.  FATAL if a record or page is not sound.  *options is copied,
- * but what it points to must stay valid.  meta need not be initialised; the
- * caller frees meta->configuration.
+ * Open and recover the tables, read meta, and call options->load for the other
+ * tables.  FATAL if a record or page is invalid.  *options is copied, but what
+ * it points to must stay valid.  meta need not be initialised; the caller frees
+ * meta->configuration.
  */
 extern void persist_open_and_load(const PersistOptions *options,
 								  PersistMeta *meta);
@@ -92,8 +92,8 @@ extern void persist_configuration(Bytes encoded, uint64_t index);
 
 /*
  * Release the space of removed records in the tables, in small steps between
- * batches.  Any thread.  Returns a ticket.  When the work is finished and
- * checkpointed, on_defragmented is called with this ticket or a later one.
+ * batches.  Any thread.  Returns a sequence number.  When the work is finished
+ * and checkpointed, on_defragmented is called with this number or a later one.
  */
 extern uint64_t persist_defragment(void);
 

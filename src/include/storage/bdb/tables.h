@@ -10,7 +10,7 @@
  *	table      key                          record
  *	auth       "authEnabled"                u8 0 or 1
  *	           "authRevision"               u64 big-endian
- *	           name of 8 bytes, log index   logins: authstore/simpletoken.c
+ *	           name of 8 bytes, log index   see authstore/simpletoken.c
  *	authUsers  user name                    user_encode()
  *	authRoles  role name                    role_encode()
  *	key        mod revision u64be, sub u32be  state/mvcc/kvrecord.h
@@ -131,7 +131,7 @@ extern uint64_t table_scan(const TableReader *reader, TableId table,
 						   TableRecordFn fn, void *arg);
 
 /*
- * End the process with FATAL, because a record is not sound.  The message says
+ * End the process with FATAL, because a record is invalid.  The message says
  * what to do.
  */
 extern void table_refuse(TableId table, Bytes key, const char *fmt,...)

@@ -28,8 +28,7 @@ typedef struct CowItem
 {
 	uint32_t	key_len;
 	uint32_t	key_offset:31;	/* from the start of the item */
-	uint32_t	is_tombstone:1; /* marks a deleted key: the item is not
-								 * living */
+	uint32_t	is_tombstone:1; /* marks a deleted key: the item is not live */
 } CowItem;
 
 typedef struct CowNode CowNode;
@@ -93,15 +92,15 @@ extern const CowItem *cowtree_next(CowCursor *cursor);
 			 item != NULL; item = cowtree_next(item##_at))
 
 /*
- * The same for living items only.  The cursor skips parts of the tree that
- * have only tombstones, however large they are.
+ * The same for live items only.  The cursor skips parts of the tree that have
+ * only tombstones, however large they are.
  */
 extern const CowItem *cowtree_seek_live(const CowTree *tree,
 										  CowCursor *cursor, Bytes key);
 extern const CowItem *cowtree_next_live(CowCursor *cursor);
 
 /*
- * The number of living items in the whole tree, and of those with a key below
+ * The number of live items in the whole tree, and of those with a key below
  * `key`.  The cost grows with the height of the tree, not with the number of
  * items.
  */

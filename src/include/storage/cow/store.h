@@ -41,14 +41,15 @@ typedef struct VersionLog
 								 * exist */
 } VersionLog;
 
-/* the logins behind simple tokens; see authstore/simpletoken.c */
+/* simple tokens; see authstore/simpletoken.c */
 typedef struct LoginTable
 {
 	CowTree		by_index;
 	CowTree		by_use;
 	CowTree		by_owner;
 	CowTree		revoked;
-	uint64_t	invalid_up_to;		/* log index: logins up to here are void */
+	uint64_t	invalid_up_to;		/* log index: simple tokens up to here are
+									 * invalid */
 } LoginTable;
 
 typedef struct StoreVersion
@@ -121,7 +122,10 @@ typedef struct StoreStatus
 	/* store_bytes_used(), store_bytes_retired() at the last store_reclaim() */
 	_Atomic uint64_t used_bytes;
 	_Atomic uint64_t retired_bytes;
-	/* readers of this epoch and of earlier ones must let go; never falls */
+	/*
+	 * readers of this epoch and of earlier ones must release their versions;
+	 * never decreases
+	 */
 	_Atomic uint64_t too_old_epoch;
 	_Atomic bool auth_enabled;	/* for the postmaster, which pins no version */
 } StoreStatus;
@@ -200,11 +204,11 @@ extern const StoreVersion *store_pin(void);
 extern void store_unpin(void);
 
 /*
- * Holds a version over many turns of the event loop, while other requests of
- * the process pin newer ones.  All holds of a process share one word, which has
- * the epoch of the oldest.  The writer must look at the pin word of a process
- * before its hold word, because a hold begins while the version is still
- * pinned.  Only the thread that pins may hold and release.
+ * Holds a version over many iterations of the event loop, while other requests
+ * of the process pin newer ones.  All holds of a process share one word, which
+ * has the epoch of the oldest.  The writer must look at the pin word of a
+ * process before its hold word, because a hold begins while the version is
+ * still pinned.  Only the thread that pins may hold and release.
  */
 typedef struct StoreHold
 {
@@ -220,8 +224,8 @@ extern void store_release(StoreHold *hold);
 
 /*
  * Does the writer need the memory of this version back?  The version stays
- * readable, but the holder must ask at least once a second, and release it if
- * so.  Otherwise its process is killed.
+ * readable, but the holder must call this at least once a second, and release
+ * the version if it returns true.  Otherwise its process is killed.
  */
 extern bool store_hold_is_too_old(const StoreHold *hold);
 /* the same for the pinned version; false if there is none */
@@ -231,7 +235,7 @@ extern bool store_pin_is_too_old(void);
  * The same for the raft worker, where any thread may hold and any other may
  * release.  Neither waits for the apply thread.  Between two batches the apply
  * thread gets the version that it has just published.  Nothing ends such a hold
- * from outside: the holder asks store_hold_is_too_old().
+ * from outside: the holder calls store_hold_is_too_old().
  */
 extern const StoreVersion *store_hold_in_worker(StoreHold *hold);
 extern void store_release_in_worker(StoreHold *hold);

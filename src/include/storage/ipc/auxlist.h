@@ -9,7 +9,7 @@
  * grows up to this many milliseconds.  It is short where clients wait for the
  * process.
  *
- * The name stands in log lines and, after "clav ", in top, which shows 15
+ * The name appears in log lines and, after "clav ", in top, which shows 15
  * bytes.  regress/lib/claviger.py has these names too, to tell the processes
  * from backends.  No include guard: the list is expanded where it is needed.
  */

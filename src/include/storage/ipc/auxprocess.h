@@ -41,7 +41,7 @@ typedef struct AuxiliaryStart
 {
 	int			slot;			/* given by the postmaster, marked internal */
 	int			death_fd;		/* reaches its end when the postmaster has ended */
-	int			vault_fd;		/* the signer's: private keys; else -1 */
+	int			keystore_fd;		/* the signer's: private keys; else -1 */
 	int			log_fd;			/* the logger's: elog_pipe_end(); else -1 */
 } AuxiliaryStart;
 

@@ -27,8 +27,8 @@
  */
 #define CONTROL_STOP_SIGNAL SIGUSR1
 /*
- * The steward's to a backend: the client of its console wants the running
- * statement to end.
+ * The admin worker sends this to a backend when the client of its console
+ * cancels the running statement.
  */
 #define CONTROL_CANCEL_SIGNAL SIGUSR2
 
@@ -89,10 +89,13 @@ typedef struct ProcSlot
 	_Atomic uint64_t watch_from;
 	_Atomic uint64_t watch_read;
 
-	/* atomic: the owner writes, and postmaster/admission/admission.c reads with suspicion */
+	/*
+	 * atomic: the owner writes, and postmaster/admission/admission.c reads
+	 * without trusting it
+	 */
 	_Atomic bool claims_identity;
 	_Atomic bool wants_permit;
-	/* atomic: the postmaster's answer; it never reads this back */
+	/* atomic: the postmaster's reply; it never reads this back */
 	_Atomic bool has_permit;
 
 	/*

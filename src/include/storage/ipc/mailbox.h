@@ -1,18 +1,18 @@
 /*
  * mailbox.h
- *	  Questions of a backend to a process that serves all backends.
+ *	  Requests from a backend to a process that serves all backends.
  *
- *	backend                                  service (authenticator, signer)
- *	mailbox_send()    --- question, wake --->  mailbox_next()
- *	mailbox_poll()   <--- answer, wake -----  mailbox_reply()
+ *	backend                                  service (e.g. the signer)
+ *	mailbox_send()    --- request, wake ---->  mailbox_next()
+ *	mailbox_poll()    <--- reply, wake ------  mailbox_reply()
  *
- * Each process slot has a mailbox in each lane, with room for one question and one
- * answer.  So a connection has at most one question with a service at a time, and
- * cannot fill the service's queue.
+ * Each process slot has a mailbox in each channel, with room for one request
+ * and one reply.  So a connection has at most one request with a service at a
+ * time, and cannot fill the service's queue.
  *
- * A question that is asked while the service is not there waits for its start.  A
- * question that was with the service when it died is lost: the asker is told, and
- * the client may try again.
+ * A request that is sent while the service is not running waits for its start.
+ * A request that was with the service when it died is lost: the requester is
+ * told, and the client may try again.
  */
 #ifndef STORAGE_IPC_MAILBOX_H
 #define STORAGE_IPC_MAILBOX_H
@@ -34,7 +34,9 @@ typedef enum MailboxChannel
 	MAILBOX_CHANNELS
 } MailboxChannel;
 
-/* of a question, and of an answer; a process that sends more ends (FATAL) */
+/*
+ * limit for a request and for a reply; a process that sends more ends (FATAL)
+ */
 #define MAILBOX_MAX_BYTES (36 * 1024)
 
 /* subsystemlist.h */
@@ -43,35 +45,38 @@ extern void mailbox_shmem_init(void *memory, const ControlSizes *sizes);
 extern void mailbox_reap(int slot);
 extern void mailbox_seal(int slot);
 
-/* ---- the asking side: the one thread of a process that uses its mailboxes ---- */
+/* ---- the requester's side: one thread of a process uses its mailboxes ---- */
 
 /*
- * Replaces an earlier question of the lane, whose answer will not be seen.  At most
- * MAILBOX_MAX_BYTES.
+ * Send a request of at most MAILBOX_MAX_BYTES.  It replaces an earlier request
+ * of the channel, whose reply will not be seen.
  */
 extern void mailbox_send(MailboxChannel channel, Bytes request);
 
 typedef enum MailboxState
 {
-	MAILBOX_WAITING,			/* or nothing was asked */
+	MAILBOX_WAITING,			/* or no request was sent */
 	MAILBOX_REPLIED,
-	MAILBOX_LOST				/* the service died with the question */
+	MAILBOX_LOST				/* the service died with the request */
 } MailboxState;
 
 /*
- * Look for the answer to the last question.  Tells of it once; the answer is good
- * until mailbox_send() or mailbox_wipe().  The eventfd of the slot (wakeup.h) is
- * written when there is something to see.
+ * Check for the reply to the last request.  A reply is returned once, and is
+ * valid until mailbox_send() or mailbox_wipe().  The eventfd of the slot
+ * (wakeup.h) is written when the state changes.
  */
-extern MailboxState mailbox_poll(MailboxChannel channel, Bytes *answer);
+extern MailboxState mailbox_poll(MailboxChannel channel, Bytes *reply);
 
-/* Has the service yet to take the last question?  It would be lost with the asker. */
+/*
+ * Has the service not yet taken the last request?  Such a request is lost if
+ * the requester ends.
+ */
 extern bool mailbox_is_unread(MailboxChannel channel);
 
-/* Overwrite question and answer: they may hold a password or a token. */
+/* Overwrite request and reply: they may hold a password or a token. */
 extern void mailbox_wipe(MailboxChannel channel);
 
-/* ---- the answering side: one thread of the service at a time ---- */
+/* ---- the service's side: one thread of the service at a time ---- */
 
 typedef struct MailboxRequest
 {
@@ -81,22 +86,23 @@ typedef struct MailboxRequest
 	Bytes		text;			/* a copy, good until the next mailbox_next() */
 } MailboxRequest;
 
-/* This process answers the questions of this lane from now on. */
+/* This process serves the requests of this channel from now on. */
 extern void mailbox_serve(MailboxChannel channel);
 /* Wake the process that does; any process and thread may call this. */
 extern void mailbox_wake_service(MailboxChannel channel);
 
 /*
- * The next question, or false if there is none.  A question that a broken backend
- * has made too long is passed over.  Each question is to be answered.
+ * Get the next request, or return false if there is none.  A request that a
+ * broken backend has made too long is skipped.  The service must reply to each
+ * request that it gets.
  */
 extern bool mailbox_next(MailboxChannel channel, MailboxRequest *request);
 
-/* Does another question seem to wait?  Any thread of the service. */
+/* Does another request seem to wait?  Any thread of the service. */
 extern bool mailbox_has_more(MailboxChannel channel);
 
-/* At most MAILBOX_MAX_BYTES.  Harmless if the asker is gone. */
+/* At most MAILBOX_MAX_BYTES.  Harmless if the requester is gone. */
 extern void mailbox_reply(MailboxChannel channel, int slot, uint64_t id,
-						   Bytes answer);
+						   Bytes reply);
 
 #endif							/* STORAGE_IPC_MAILBOX_H */

@@ -31,7 +31,7 @@ typedef struct NamedCounter
  */
 extern void namedcounter_add(const char *module, Bytes name, uint64_t n);
 
-/* The counter at this place, from 0 on; NULL: there are no more. */
+/* The counter at this position, from 0 on; NULL: there are no more. */
 extern const NamedCounter *namedcounter_get(uint32_t i);
 
 /* subsystemlist.h */

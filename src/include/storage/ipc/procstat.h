@@ -1,13 +1,13 @@
 /*
  * procstat.h
- *	  Boards: small records that each process shows to the console.
+ *	  Process statistics: small records that each process shows to the console.
  *
- * A process writes only its own boards, also when it is sealed
- * (control_seal()).  All processes read all of them.  A record that is written
- * at the moment is passed over.  A record of another process may hold anything,
- * so the reader checks it.
+ * A process writes only its own records, also when it is sealed
+ * (control_seal()).  All processes read all of them.  Readers skip a record
+ * that is being written.  A record of another process may hold anything, so the
+ * reader checks it.
  *
- * The postmaster, which has no slot, has boards behind those of the slots.
+ * The postmaster, which has no slot, has its records behind those of the slots.
  */
 #ifndef STORAGE_IPC_PROCSTAT_H
 #define STORAGE_IPC_PROCSTAT_H
@@ -31,12 +31,12 @@ extern void procstat_shmem_init(void *memory, const ControlSizes *sizes);
 extern void procstat_seal(int slot);
 
 /*
- * Put a record of `bytes` at a place, modulo the number of places: a place that
- * only grows makes a board of the last records.  Nothing happens in a program
- * without boards.
+ * Put a record of `bytes` at an index, modulo the number of records.  So an
+ * index that only grows keeps the latest records.  Does nothing in a program
+ * without this shared memory.
  */
-extern void procstat_put(ProcStatId id, uint32_t place, const void *record, size_t bytes);
-extern void procstat_remove(ProcStatId id, uint32_t place);
+extern void procstat_put(ProcStatId id, uint32_t index, const void *record, size_t bytes);
+extern void procstat_remove(ProcStatId id, uint32_t index);
 
 /*
  * The next record after *position, which begins at 0, and the slot that it

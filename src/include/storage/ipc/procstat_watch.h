@@ -26,12 +26,12 @@ typedef struct ProcStatWatch
 	char		user[SLOT_USER_BYTES];	/* cut, NUL-terminated */
 } ProcStatWatch;
 
-/* Returns a place for procstat_watch_remove(), or -1 if there is none left. */
+/* Returns an index for procstat_watch_remove(), or -1 if there is none left. */
 extern int	procstat_watch_add(const KeyRange *range, Bytes user);
-extern void procstat_watch_remove(int place);
+extern void procstat_watch_remove(int index);
 
 /*
- * The next watch of a living process after *position, which begins at 0.  False
+ * The next watch of a live process after *position, which begins at 0.  False
  * at the end.
  */
 extern bool procstat_watch_next(uint32_t *position, ProcStatWatch *entry, int32_t *pid);

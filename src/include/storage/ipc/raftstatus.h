@@ -33,13 +33,13 @@ typedef struct ProcessUsage
 
 /*
  * A member of the raft configuration that has been applied here, as this member
- * sees it.  A member keeps its place in RaftStatus.members until it is removed.
+ * sees it.  A member keeps its entry in RaftStatus.members until it is removed.
  */
 typedef struct MemberStatus
 {
-	_Atomic uint64_t id;		/* 0: the place is free */
+	_Atomic uint64_t id;		/* 0: the entry is free */
 	_Atomic bool is_voter;
-	_Atomic bool is_other_cluster;	/* another cluster answers at its URL */
+	_Atomic bool is_other_cluster;	/* another cluster responds at its URL */
 	/* CLOCK_MONOTONIC; 0: not connected.  This member: since its start. */
 	_Atomic int64_t connected_since_ms;
 
@@ -51,7 +51,7 @@ typedef struct MemberStatus
 /* the streams to and from one other member; written by the consensus thread */
 typedef struct PeerTraffic
 {
-	_Atomic uint64_t id;		/* 0: the place is free */
+	_Atomic uint64_t id;		/* 0: the entry is free */
 	_Atomic uint64_t sent_bytes;
 	_Atomic uint64_t received_bytes;
 	_Atomic uint64_t sent_failures; /* frames that found no stream */
@@ -59,7 +59,7 @@ typedef struct PeerTraffic
 	_Atomic uint64_t disconnects;
 } PeerTraffic;
 
-/* written by the threads of peer/ */
+/* written by the threads of raftworker/transport/ */
 typedef struct PeerStatus
 {
 	_Atomic bool has_peers;		/* so the peer settings must be right */
@@ -67,13 +67,16 @@ typedef struct PeerStatus
 	_Atomic bool has_ca;
 	_Atomic uint64_t failed_handshakes; /* in both directions */
 	_Atomic uint64_t refused_hellos;	/* in both directions */
-	/* a cluster that has lately dialled this member or answered it; 0: none */
+	/*
+	 * a cluster that has lately connected to this member, or that this member
+	 * has reached; 0: none
+	 */
 	_Atomic uint64_t other_cluster_id;
 	_Atomic int64_t valid_until_s;	/* of its certificates and CAs; 0: none */
 	PeerTraffic traffic[STATUS_MAX_MEMBERS];
 } PeerStatus;
 
-/* written by raft/archive; times are since 1970, and 0 means none */
+/* written by raftworker/archive; times are since 1970, and 0 means none */
 typedef struct ArchiveStatus
 {
 	_Atomic uint64_t timeline;	/* 0: archiving is off */
@@ -117,8 +120,8 @@ typedef struct RaftStatus
 	 */
 	_Atomic uint64_t watch_notified;
 	_Atomic uint64_t watch_ranges;	/* registered by backends */
-	_Atomic uint64_t defragmented;	/* ticket of the last defragmentation
-									 * that was finished */
+	_Atomic uint64_t defragmented;	/* sequence number of the last finished
+									 * defragmentation */
 	_Atomic bool is_learner;
 	_Atomic bool is_removed;	/* from the cluster: the server has to stop */
 	MemberStatus members[STATUS_MAX_MEMBERS];

@@ -8,10 +8,10 @@
  * backend uses few pages.  The worker checks each record like input from
  * outside, because a backend may be broken or taken over by a client.
  *
- * Completion ring (worker to backend): an entry for each request that a
- * backend may have outstanding (RING_MAX_OUTSTANDING), so it is never full.
- * The body of an answer is in store memory, which the backend can only read.
- * It is freed when the backend has consumed the entry.
+ * Completion ring (worker to backend): an entry for each request that a backend
+ * may have outstanding (RING_MAX_OUTSTANDING), so it is never full.  The body
+ * of a reply is in store memory, which the backend can only read.  It is freed
+ * when the backend has consumed the entry.
  *
  * Wakeups: the worker sleeps on an eventfd of its own, a backend on that of its
  * slot (wakeup.h).  Both sides say in shared memory that they are about to
@@ -33,19 +33,20 @@
 typedef enum SubmitKind
 {
 	SUBMIT_LOGOP = 1,			/* payload: an encoded LogOp; replicate it */
-	SUBMIT_READ = 2,			/* no payload: answer when a linearizable read
+	SUBMIT_READ = 2,			/* no payload: reply when a linearizable read
 								 * may be served from the published version */
-	SUBMIT_CLUSTER = 3,			/* member change, transfer: raftworker/worker.h */
+	SUBMIT_CLUSTER = 3,			/* member change, leadership transfer:
+								 * raftworker/worker.h */
 	SUBMIT_LEASE_RENEW = 4,		/* payload: the client's identity
 								 * (identity_encode()), then state/lease/renewal.h;
 								 * no log entry */
 	SUBMIT_WATCH = 5,			/* payload: ranges that the backend watches,
 								 * state/watch/registry.h; served by any member,
-								 * answered by the apply thread */
-	SUBMIT_DEFRAGMENT = 6,		/* payload: the client's identity; answered at once, with a
-								 * ticket as count; RaftStatus.defragmented
-								 * tells when
-								 * it is done */
+								 * the apply thread replies */
+	SUBMIT_DEFRAGMENT = 6,		/* payload: the client's identity; the reply
+								 * comes at once, with a sequence number as
+								 * count; RaftStatus.defragmented tells when it
+								 * is done */
 	SUBMIT_WITHDRAWN = 7		/* set by ring_withdraw() in place of
 								 * another kind */
 } SubmitKind;
@@ -57,7 +58,7 @@ typedef struct Submission
 	SubmitKind	kind;
 	Bytes		payload;		/* valid until the next
 								 * ring_submission_next() */
-	bool		was_put_off;	/* the gate has put it off before */
+	bool		was_put_off;	/* the filter has throttled it before */
 } Submission;
 
 typedef struct Completion
@@ -96,7 +97,7 @@ extern int	ring_completion_fd(void);
 
 /*
  * Queue a record.  Returns false if the ring has no room now or
- * RING_MAX_OUTSTANDING are outstanding: the caller tries again when answers
+ * RING_MAX_OUTSTANDING are outstanding: the caller tries again when replies
  * have come, of which at least one is on its way.  A payload over
  * max_request_bytes + 64 KB is a programming error.
  */
@@ -109,19 +110,19 @@ extern bool ring_submit(SubmitKind kind, uint64_t request_id, Bytes payload);
 extern uint64_t ring_last_position(void);
 
 /*
- * Withdraw a record whose answer is no longer needed, so that the worker need
+ * Withdraw a record whose reply is no longer needed, so that the worker need
  * not execute it.  If the worker has taken the record already, it learns of the
  * withdrawal from ring_is_abandoned(); request ids must count up for that.  A
- * withdrawn record is answered too, so that the count of outstanding requests
+ * withdrawn record gets a reply too, so that the count of outstanding requests
  * stays right.
  */
 extern void ring_withdraw(uint64_t position, uint64_t request_id);
 
 /*
- * Get the next completion, or return false if there is none.  Its body is
- * valid until ring_completion_done(), which the caller must call before it
- * asks for the next one.  FATAL if the worker has closed the rings of this
- * process because of an invalid record: no request would be answered any more.
+ * Get the next completion, or return false if there is none.  Its body is valid
+ * until ring_completion_done(), which the caller must call before it gets the
+ * next one.  FATAL if the worker has closed the rings of this process because
+ * of an invalid record: no request would get a reply any more.
  */
 extern bool ring_completion_next(Completion *completion);
 extern void ring_completion_done(void);
@@ -134,14 +135,15 @@ extern bool ring_arm_completions(void);
 
 /* ---- raft worker side (consensus thread unless said otherwise) ---- */
 extern void ring_attach_worker(void);
-/* free memory and descriptors; other threads must not answer any more */
+/* free memory and descriptors; other threads must not post replies any more */
 extern void ring_detach_worker(void);
 /* an eventfd; the caller reads it when it is readable */
 extern int	ring_submission_fd(void);
 
 /*
- * Get the next record of any backend; the backends take turns.  Returns false
- * when all rings are empty.  *slot and *generation are those to answer.
+ * Get the next record of any backend; the backends are served round robin.
+ * Returns false when all rings are empty.  *slot and *generation say where the
+ * reply goes.
  */
 extern bool ring_submission_next(uint32_t *slot, uint64_t *generation,
 								 Submission *submission);
@@ -155,37 +157,40 @@ typedef enum RingFilterResult
 } RingFilterResult;
 
 /*
- * The worker calls the gate for each record before it takes the record out of
- * its ring; NULL: no gate.  After RING_FILTER_THROTTLE the worker skips the slot
- * until ring_submission_resume().  If the backend submits or withdraws a record,
- * the gate is called again earlier.
+ * The worker calls the filter for each record before it takes the record out of
+ * its ring; NULL: no filter.  After RING_FILTER_THROTTLE the worker skips the
+ * slot until ring_submission_resume().  If the backend submits or withdraws a
+ * record, the filter is called again earlier.
  */
 typedef RingFilterResult (*RingFilter) (uint32_t slot, const Submission *submission);
-extern void ring_set_submission_filter(RingFilter gate);
-/* As ring_submission_next(), but from this slot, which the gate has put off. */
+extern void ring_set_submission_filter(RingFilter filter);
+/*
+ * As ring_submission_next(), but from this slot, which the filter has
+ * throttled.
+ */
 extern bool ring_submission_resume(uint32_t slot, uint64_t *generation,
 								   Submission *submission);
 
 /*
  * Has the backend withdrawn this request, or ended?  Never false for such a
- * request.  May also be true for a request that RING_MAX_OUTSTANDING later ones
- * have overtaken.
+ * request.  May also be true for a request after which RING_MAX_OUTSTANDING
+ * others were submitted.
  */
 extern bool ring_is_abandoned(uint32_t slot, uint64_t generation,
 							  uint64_t request_id);
 
 /*
- * Answer a request.  The body is store memory from store_alloc(body_len), and
+ * Reply to a request.  The body is store memory from store_alloc(body_len), and
  * the ring takes it over.  It is freed when the backend has consumed the entry
- * or has ended.  To save system calls, the worker posts all answers of a batch
+ * or has ended.  To save system calls, the worker posts all replies of a batch
  * first, and then wakes each sleeping backend once with
- * ring_flush_completions().  Thread: consensus and apply (with a mutex for
- * each slot); the apply thread frees the bodies in ring_collect_bodies().
+ * ring_flush_completions().  Thread: consensus and apply (with a mutex for each
+ * slot); the apply thread frees the bodies in ring_collect_bodies().
  */
 extern void ring_complete(uint32_t slot, uint64_t generation,
 						  const Completion *completion);
 extern void ring_flush_completions(void);
-/* wake this backend with the next flush, even without an answer for it */
+/* wake this backend with the next flush, even without a reply for it */
 extern void ring_notify(uint32_t slot);
 extern void ring_collect_bodies(void);	/* Thread: apply */
 
@@ -194,7 +199,7 @@ typedef struct RingUnread
 {
 	size_t		bytes;
 	int64_t		since_ms;		/* clock_coarse_ms() of the oldest; 0: none */
-	uint64_t	lent_index;		/* of the oldest with loans; 0: none */
+	uint64_t	lent_index;		/* of the oldest with a ValueRef; 0: none */
 } RingUnread;
 
 /* Both as of the last ring_collect_bodies().  Thread: apply. */

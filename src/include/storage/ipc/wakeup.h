@@ -27,7 +27,7 @@ extern void wakeup_close_fds(void);
 
 /*
  * In a backend: close the eventfds of other backends.  Those of auxiliary
- * processes stay, because a backend asks them.
+ * processes stay, because a backend sends requests to them.
  */
 extern void wakeup_forget_others(int own_slot);
 
