@@ -124,7 +124,7 @@ extern const char *elog_errno_hint(int errnum);
  */
 extern int	elog_message_errno(const char *message);
 
-/* The place of a call, for the log format json. */
+/* The source location of a call, for the log format json. */
 #define ELOG_TEXT(x) #x
 #define ELOG_LINE(line) ELOG_TEXT(line)
 #define ELOG_HERE __FILE__ ":" ELOG_LINE(__LINE__)

@@ -23,7 +23,7 @@ typedef struct ErrInfo
 	const char *text;
 } ErrInfo;
 
-/* Never NULL; a number outside the table is answered as ERR_INTERNAL. */
+/* Never NULL; a number outside the table is treated as ERR_INTERNAL. */
 extern const ErrInfo *err_info(ErrCode code);
 
 #endif							/* UTILS_ERRCODES_H */

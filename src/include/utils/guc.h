@@ -115,8 +115,8 @@ typedef struct GucInfo
 } GucInfo;
 
 /*
- * The setting at this place, from 0 on.  False: there are no more.  value and
- * default_value may point into info.
+ * The setting at this position, from 0 on.  False: there are no more.  value
+ * and default_value may point into info.
  */
 extern bool guc_describe(size_t i, GucInfo *info);
 /*

@@ -11,7 +11,7 @@
  *	GUC_IGNORED_BOOL(name, text)     the latter take no separate value
  *	GUC_REFUSED(name, text)          etcd flags that stop the start, because it
  *	GUC_REFUSED_BOOL(name, text)     would be dangerous to pass over them; empty,
- *	                                 off and false are no wish and are accepted
+ *	                                 off and false are accepted
  *
  * name is etcd's flag with underscores; --flag-name, CLAVIGER_FLAG_NAME,
  * ETCD_FLAG_NAME and flag_name in claviger.conf are the same setting, in this
@@ -19,8 +19,8 @@
  * start) or GUC_RELOAD (also on reload).  The sample file and doc/settings.md
  * are made from this list.
  *
- * No include guard: expanded where needed.  The last six of the kinds above
- * may be left undefined by who does not want them.
+ * No include guard: expanded where needed.  The last six of the kinds above may
+ * be left undefined by a file that does not need them.
  */
 #ifndef GUC_GROUP
 #define GUC_GROUP(title)
@@ -89,8 +89,8 @@ GUC_INT(lease_checkpoint_interval, 300000, 1000, 86400000, "ms", GUC_RELOAD, "Ti
 GUC_INT(worker_restart_pause, 5000, 0, 60000, "ms", GUC_RELOAD, "Longest pause before a raft worker that ends again and again is started anew.")
 GUC_INT(worker_stall_timeout, 60000, 0, 86400000, "ms", GUC_RELOAD, "Time after which a raft worker or an auxiliary process that has been stopped is replaced, 10 s at least; 0 means never.")
 GUC_INT(persist_queue_bytes, 67108864, 1048576, INT64_MAX, "bytes", GUC_START, "Bytes that may wait to be written to the tables.")
-GUC_INT(snapshot_send_rate, 536870912, 65536, INT64_MAX, "bytes", GUC_RELOAD, "Bytes a second at which the state is sent to a member that lags or joins.")
-GUC_INT(corrupt_check_time, 300000, 0, INT32_MAX, "ms", GUC_RELOAD, "Time between comparisons of the members of a cluster; 0 means that this member asks for none, not even after its start.")
+GUC_INT(snapshot_send_rate, 536870912, 65536, INT64_MAX, "bytes", GUC_RELOAD, "Bytes a second at which a snapshot is sent to a member that lags or joins.")
+GUC_INT(corrupt_check_time, 300000, 0, INT32_MAX, "ms", GUC_RELOAD, "Time between corruption checks, which compare the members of a cluster; 0 means that this member requests none, not even after its start.")
 GUC_ALIAS(experimental_corrupt_check_time, corrupt_check_time)
 GUC_INT(snapshot_catchup_entries, 5000, 0, 100000000, "", GUC_START, "Log entries kept behind a checkpoint for slow members.")
 
@@ -133,7 +133,7 @@ GUC_BOOL(peer_allow_unauthenticated, false, GUC_START, "Allow members without ch
 GUC_GROUP("Authentication")
 GUC_STRING(auth_token, "simple", GUC_START, "Token provider: simple; jwt,sign-method=METHOD,pub-key=FILE,priv-key=FILE,ttl=TIME; or empty for certificates only.")
 GUC_INT(auth_token_ttl, 300, 1, 31536000, "s", GUC_START, "Idle time after which a simple token opens no new request; running watches go on.")
-GUC_INT(auth_max_staleness, 60, -1, 31536000, "s", GUC_RELOAD, "Time for which a member that cannot ask the leader permits serializable reads and new watches by the rights that it knows; 0: it always asks; -1: no limit.")
+GUC_INT(auth_max_staleness, 60, -1, 31536000, "s", GUC_RELOAD, "Time for which a member that cannot reach the leader authorizes serializable reads and new watches by the permissions that it knows; 0: it always checks with the leader; -1: no limit.")
 GUC_INT(token_cache_size, 65536, 256, 16777216, "", GUC_START, "Simple tokens that the cluster holds.")
 GUC_INT(token_max_per_user, 10000, 1, 16777216, "", GUC_START, "Tokens that one user may hold.")
 GUC_INT(argon2_memory, 19456, 8, 4194304, "KiB", GUC_RELOAD, "Memory of one password hash.")
@@ -145,28 +145,28 @@ GUC_BOOL(backend_sandbox, true, GUC_START, "Forbid the processes that serve clie
 GUC_INT(auth_hash_slots, 0, 0, 1024, "", GUC_START, "Password hashes computed at one time on this machine; 0 means the number of cores.")
 GUC_INT(auth_hash_queue, 1000, 1, 1000000, "", GUC_START, "Logins that may wait for a password hash.")
 
-GUC_STRING(hba_file, "", GUC_RELOAD, "Host rules: which user may connect from where, and with which proof; empty means claviger_hba.conf in the data directory if it is there.")
-GUC_STRING(ident_file, "", GUC_RELOAD, "Identity maps for the host rules; empty means claviger_ident.conf in the data directory if it is there.")
+GUC_STRING(hba_file, "", GUC_RELOAD, "HBA rules: which user may connect from where, and with which authentication method; empty means claviger_hba.conf in the data directory if it is there.")
+GUC_STRING(ident_file, "", GUC_RELOAD, "Identity maps for the HBA rules; empty means claviger_ident.conf in the data directory if it is there.")
 GUC_STRING(modules, "", GUC_RELOAD, "Modules that every login, password or request goes through, with their options: NAME OPTION=VALUE ...; NAME ...")
 GUC_BOOL(rbac, true, GUC_RELOAD, "Let the roles of users decide which keys they may read and write; otherwise modules decide alone, and what none of them allows is denied to all but administrators.")
-GUC_BOOL(audit_required, false, GUC_RELOAD, "Answer a request only when the modules that keep an audit have its event.")
-GUC_INT(module_timeout, 4000, 10, 600000, "ms", GUC_RELOAD, "Time after which a module that has not answered is ended, and the request fails.")
+GUC_BOOL(audit_required, false, GUC_RELOAD, "Respond to a request only when the modules that keep an audit have its event.")
+GUC_INT(module_timeout, 4000, 10, 600000, "ms", GUC_RELOAD, "Time after which a module that has not replied is ended, and the request fails.")
 GUC_INT(module_login_lifetime, 3600, 0, 31536000, "s", GUC_RELOAD, "Time after which a client whose password a module has checked must log in again, if the module sets no end; 0 means never.")
 GUC_INT(module_processes, 4, 1, 64, "", GUC_RELOAD, "Greatest number of processes of one module.")
 
 GUC_GROUP("HTTP/2")
-GUC_INT(client_send_timeout, 30000, 100, 3600000, "ms", GUC_RELOAD, "Time after which a client that takes nothing of its answers is disconnected.")
+GUC_INT(client_send_timeout, 30000, 100, 3600000, "ms", GUC_RELOAD, "Time after which a client that reads nothing of its responses is disconnected.")
 GUC_INT(first_request_timeout, 60000, 0, 3600000, "ms", GUC_RELOAD, "Time for a new connection to make a request that succeeds, or may wait for a lock or events; 0 means any.")
 GUC_INT(grpc_keepalive_min_time, 5000, 0, 86400000, "ms", GUC_RELOAD, "Shortest time a client may leave between pings.")
 GUC_INT(grpc_keepalive_interval, 7200000, 1000, INT32_MAX, "ms", GUC_RELOAD, "Idle time after which the server pings a client.")
-GUC_INT(grpc_keepalive_timeout, 20000, 100, 3600000, "ms", GUC_RELOAD, "Time after which an unanswered ping closes the connection.")
-GUC_INT(watch_progress_notify_interval, 600000, 100, INT32_MAX, "ms", GUC_RELOAD, "Time without events after which a watch that asks for it is told how far it is.")
+GUC_INT(grpc_keepalive_timeout, 20000, 100, 3600000, "ms", GUC_RELOAD, "Time after which an unacknowledged ping closes the connection.")
+GUC_INT(watch_progress_notify_interval, 600000, 100, INT32_MAX, "ms", GUC_RELOAD, "Time without events after which a watch that has requested it gets a progress notification.")
 GUC_ALIAS(experimental_watch_progress_notify_interval, watch_progress_notify_interval)
 
 GUC_GROUP("HTTP")
 GUC_BOOL(enable_grpc_gateway, true, GUC_RELOAD, "Serve the API in JSON under /v3/.")
 GUC_STRING(cors, "", GUC_RELOAD, "Foreign origins whose web pages may use the HTTP API, separated by commas; * means any, but not where clients show certificates.")
-GUC_STRING(host_whitelist, "", GUC_RELOAD, "Host names under which plain HTTP requests are answered, separated by commas; * means any.  If it is empty, a loopback listener answers to localhost, IP addresses and the hosts of the server's URLs, and other listeners to any.")
+GUC_STRING(host_whitelist, "", GUC_RELOAD, "Host names under which plain HTTP requests are served, separated by commas; * means any.  If it is empty, a loopback listener accepts localhost, IP addresses and the hosts of the server's URLs, and other listeners accept any.")
 GUC_STRING(metrics, "basic", GUC_START, "Metrics: basic, or extensive for times of each RPC as well.")
 GUC_INT(warning_apply_duration, 100, 1, 86400000, "ms", GUC_RELOAD, "Time after which an applied operation or a range counts as slow in the metrics.")
 GUC_ALIAS(experimental_warning_apply_duration, warning_apply_duration)
@@ -253,10 +253,10 @@ GUC_IGNORED(experimental_distributed_tracing_instance_id, "Traces are not sent."
 GUC_IGNORED(experimental_distributed_tracing_sampling_rate, "Traces are not sent.")
 
 /* ---- ignored: features and unsafe ---- */
-GUC_IGNORED(compact_hash_check_time, "Members are compared after each start and every corrupt_check_time.")
-GUC_IGNORED(experimental_compact_hash_check_time, "Members are compared after each start and every corrupt_check_time.")
-GUC_IGNORED_BOOL(experimental_initial_corrupt_check, "Members are compared after each start and every corrupt_check_time.")
-GUC_IGNORED_BOOL(experimental_compact_hash_check_enabled, "Members are compared after each start and every corrupt_check_time.")
+GUC_IGNORED(compact_hash_check_time, "A corruption check runs after each start and every corrupt_check_time.")
+GUC_IGNORED(experimental_compact_hash_check_time, "A corruption check runs after each start and every corrupt_check_time.")
+GUC_IGNORED_BOOL(experimental_initial_corrupt_check, "A corruption check runs after each start and every corrupt_check_time.")
+GUC_IGNORED_BOOL(experimental_compact_hash_check_enabled, "A corruption check runs after each start and every corrupt_check_time.")
 GUC_IGNORED(compaction_batch_limit, "Compaction removes keys between batches.")
 GUC_IGNORED(compaction_sleep_interval, "Compaction removes keys between batches.")
 GUC_IGNORED(experimental_compaction_batch_limit, "Compaction removes keys between batches.")
@@ -266,7 +266,7 @@ GUC_IGNORED(experimental_bootstrap_defrag_threshold_megabytes, "There is nothing
 GUC_IGNORED_BOOL(next_cluster_version_compatible, "There is one cluster version.")
 GUC_IGNORED(downgrade_check_time, "There is one cluster version.")
 GUC_IGNORED(experimental_downgrade_check_time, "There is one cluster version.")
-GUC_IGNORED_BOOL(unsafe_no_fsync, "The log is always flushed before an answer.")
+GUC_IGNORED_BOOL(unsafe_no_fsync, "The log is always flushed before a response.")
 GUC_IGNORED_BOOL(experimental_enable_lease_checkpoint, "The remaining time of leases is always noted; see lease_checkpoint_interval.")
 GUC_IGNORED_BOOL(experimental_enable_lease_checkpoint_persist, "The remaining time of leases is always noted; see lease_checkpoint_interval.")
 GUC_IGNORED_BOOL(experimental_stop_grpc_service_on_defrag, "There is no such mode.")

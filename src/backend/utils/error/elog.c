@@ -27,7 +27,7 @@
 
 #define MAX_OUTPUTS 8
 #define MAX_HELD 200
-#define COPIES_PER_TURN 1000
+#define COPIES_PER_ITERATION 1000
 #define OPEN_FLAGS (O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC)
 
 typedef struct LogOutput
@@ -250,7 +250,7 @@ elog_copy_lines(int pipe_end)
 	char		message[LOGPIPE_MAX_BYTES];
 	int			n;
 
-	for (n = 0; n < COPIES_PER_TURN; n++)
+	for (n = 0; n < COPIES_PER_ITERATION; n++)
 	{
 		size_t		len = logpipe_read(pipe_end, message);
 		uint8_t		i = (uint8_t) message[0];

@@ -71,8 +71,8 @@ typedef struct GucValue
 } GucValue;
 
 /*
- * a flag or an environment variable, collected before the file is read: a YAML
- * file makes them void
+ * a flag or an environment variable, collected before the file is read: they
+ * are ignored if the file is YAML
  */
 typedef struct GucGiven
 {
@@ -203,7 +203,7 @@ extern bool guc_is_yaml(const char *text);
 /* read settings in the syntax of etcd's file */
 extern bool guc_read_yaml(GucDraft *draft, const char *path, const Buf *text);
 
-/* ---- guc_check.c: what may not stand ---- */
+/* ---- guc_check.c: validation ---- */
 /* check one value by itself; may replace it by its canonical spelling */
 extern bool guc_check_value(GucDraft *draft, const GucEntry *entry);
 extern bool guc_check_together(GucDraft *draft);

@@ -48,7 +48,7 @@ static void read_variable(GucDraft *draft, const Prefix *prefix,
 static void give(GucDraft *draft, const GucEntry *entry, const char *text,
 				 GucSource source, const char *where);
 static bool is_not_a_setting(const char *name);
-static bool is_no_wish(const char *value);
+static bool is_unset_value(const char *value);
 
 bool
 guc_read_command_line(GucDraft *draft, int argc, char *const *argv,
@@ -160,7 +160,7 @@ guc_pass_over(GucDraft *draft, const GucEntry *entry, const char *value,
 {
 	Assert(entry->variable == NULL);
 	if (entry->kind == GUC_KIND_REFUSED || entry->kind == GUC_KIND_REFUSED_BOOL)
-		return is_no_wish(value) ||
+		return is_unset_value(value) ||
 			guc_draft_fail(draft, "%s: setting \"%s\" is refused: %s", where,
 						   entry->name, entry->text);
 	if (!draft->is_reload)
@@ -171,11 +171,11 @@ guc_pass_over(GucDraft *draft, const GucEntry *entry, const char *value,
 }
 
 /*
- * True if the value asks for nothing.  NULL stands for a value that cannot be
- * written as text.
+ * True if the value turns no feature on.  NULL stands for a value that cannot
+ * be written as text.
  */
 static bool
-is_no_wish(const char *value)
+is_unset_value(const char *value)
 {
 	bool		is_on;
 

@@ -3,7 +3,7 @@
  *	  Settings that ALTER SYSTEM has made, in claviger.auto.conf.
  *
  * The file is written anew and renamed, so that a reader sees the old or the
- * new one.  One process writes it, the steward.
+ * new one.  One process writes it, the admin worker.
  */
 #include "server.h"
 

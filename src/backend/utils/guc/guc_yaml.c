@@ -102,7 +102,7 @@ static const char *value_text(YamlFile *file, const GucEntry *entry,
 							  const yaml_node_t *node);
 static const char *scalar_text(YamlFile *file, const GucEntry *entry,
 							   const yaml_node_t *node);
-static const char *place(const YamlFile *file, const yaml_node_t *node);
+static const char *location(const YamlFile *file, const yaml_node_t *node);
 
 bool
 guc_is_yaml(const char *text)
@@ -159,7 +159,7 @@ take_document(YamlFile *file)
 		return true;
 	if (root->type != YAML_MAPPING_NODE)
 		return guc_draft_fail(file->draft, "%s: the file does not consist of "
-							  "settings (name: value)", place(file, root));
+							  "settings (name: value)", location(file, root));
 	return take_pairs(file, root, NULL);
 }
 
@@ -174,7 +174,7 @@ take_pairs(YamlFile *file, const yaml_node_t *mapping, const char *block)
 														pair->key);
 		const yaml_node_t *value = yaml_document_get_node(&file->document,
 														  pair->value);
-		const char *where = place(file, key);
+		const char *where = location(file, key);
 
 		if (key->type != YAML_SCALAR_NODE)
 			return guc_draft_fail(file->draft, "%s: the name of a setting must "
@@ -325,7 +325,7 @@ scalar_text(YamlFile *file, const GucEntry *entry, const yaml_node_t *node)
 
 /* The position for a message: "FILE:LINE". */
 static const char *
-place(const YamlFile *file, const yaml_node_t *node)
+location(const YamlFile *file, const yaml_node_t *node)
 {
 	return mcx_printf(file->draft->mcx, "%s:%zu", file->path,
 					  node->start_mark.line + 1);

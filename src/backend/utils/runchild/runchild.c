@@ -33,7 +33,7 @@ run_in_child(ChildFn work, const void *arg, char *error, size_t error_size)
 	pid = fork();
 	if (pid == 0)
 	{
-		proctitle_set("errand");
+		proctitle_set("helper");
 		if (work(arg, error, error_size))
 			_exit(0);
 		/* the pipe has room for it: nobody reads before this process ends */
