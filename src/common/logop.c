@@ -5,8 +5,8 @@
  *	entry    := version u8, kind u16, identity, operation
  *	identity := kind u8, user bytes, credential revision varint,
  *	            login index varint (if the kind has KIND_HAS_LOGIN),
- *	            roles bytes (IDENTITY_GRANT only),
- *	            limits bytes (if the kind has KIND_HAS_LIMITS)
+ *	            roles bytes (IDENTITY_MODULE only),
+ *	            policy bytes (if the kind has KIND_HAS_POLICY)
  *	bytes    := length varint, that many bytes
  *	range    := kind u8, begin bytes, end bytes (KEYRANGE_SPAN only)
  *	flags    := u8, a set bit that has no meaning here is refused
@@ -36,9 +36,9 @@
 #define ENTRY_VERSION 5
 
 /* bits in the kind of an identity */
-#define KIND_HAS_LIMITS 0x80
+#define KIND_HAS_POLICY 0x80
 #define KIND_HAS_LOGIN 0x40
-#define KIND_FLAGS (KIND_HAS_LIMITS | KIND_HAS_LOGIN)
+#define KIND_FLAGS (KIND_HAS_POLICY | KIND_HAS_LOGIN)
 
 #define MAX_ROLE_NAME_BYTES 1024	/* AUTH_MAX_NAME_BYTES */
 
@@ -167,7 +167,7 @@ identity_encode(const Identity *identity, Buf *out)
 	Assert(identity->kind <= IDENTITY_GRANT);
 	buf_put_u8(out, (uint8_t) identity->kind |
 			   (identity->login_index != 0 ? KIND_HAS_LOGIN : 0) |
-			   (identity->policy.len > 0 ? KIND_HAS_LIMITS : 0));
+			   (identity->policy.len > 0 ? KIND_HAS_POLICY : 0));
 	buf_put_bytes(out, identity->user);
 	buf_put_varint(out, identity->cred_rev);
 	if (identity->login_index != 0)
@@ -398,9 +398,9 @@ put_txn(Buf *out, const TxnOp *txn, unsigned depth)
 {
 	Assert(depth > 0);
 	/*
-	 * The command station refuses deeper transactions.  If one gets here all
-	 * the same, this process must end: the entry would be committed, and no
-	 * member could decode it.
+	 * The command layer refuses deeper transactions.  If one gets here all the
+	 * same, this process must end: the entry would be committed, and no member
+	 * could decode it.
 	 */
 	if (depth > LOGOP_MAX_TXN_DEPTH)
 		elog_fatal("transaction nested deeper than %d levels",
@@ -824,8 +824,8 @@ get_login(Decoder *d, LogOp *op)
 }
 
 /*
- * Read an identity.  Only a grant has roles; a bit in the kind says whether
- * limits follow.
+ * Read an identity.  Only a module identity has roles; a bit in the kind says
+ * whether a policy follows.
  */
 static bool
 get_identity(Decoder *d, Identity *identity)
@@ -846,7 +846,7 @@ get_identity(Decoder *d, Identity *identity)
 	if (identity->kind == IDENTITY_GRANT &&
 		(!get_bytes(d, &identity->roles) || !role_names_are_valid(identity->roles)))
 		return false;
-	return (kind & KIND_HAS_LIMITS) == 0 ||
+	return (kind & KIND_HAS_POLICY) == 0 ||
 		(get_bytes(d, &identity->policy) && identity->policy.len > 0 &&
 		 policy_is_valid(identity->policy));
 }

@@ -7,8 +7,8 @@
  * symbolic links to files that the server would then empty.
  *
  * An entry is trusted if it belongs to root or to the server's user, or if only
- * these may write into the directory.  A group's right to write counts as the
- * administrator's wish: it is how Kubernetes shares volumes (fsGroup).
+ * these may write into the directory.  Write permission for a group counts as
+ * the administrator's intent: it is how Kubernetes shares volumes (fsGroup).
  */
 #include "server.h"
 

@@ -2,7 +2,7 @@
  * kvop.h
  *	  Key-value operations: ranges, puts, deletes and transactions.
  *
- * The command station makes them from a protobuf request.  authorize() checks
+ * The command layer makes them from a protobuf request.  authorize() checks
  * them, the log contains them (common/logop.h), and apply executes them.  All
  * Bytes borrow from the request or log entry; arrays are allocated in the
  * memory context that was passed to the function that made them.

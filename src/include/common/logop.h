@@ -46,7 +46,9 @@ typedef enum PermType
 
 #define TOKEN_HASH_BYTES 32
 
-/* Add to LogOp.login_uses: a login, and its age when it was used last. */
+/*
+ * Add to LogOp.login_uses: a simple token, and its age when it was used last.
+ */
 #define LOGIN_USE_BYTES 16
 extern void login_uses_add(Buf *uses, uint64_t index, int64_t age_ms);
 
@@ -66,12 +68,15 @@ typedef struct MemberChangeOp
 	Bytes		peer_urls;		/* add, update: in normal form (state/membership/urls.h) */
 	bool		is_learner;		/* add */
 
-	/* the settings of the member that was asked */
+	/* the settings of the member that received the request */
 	bool		is_strict;
 	uint32_t	max_learners;
 
-	/* remove, update: the voters, as the member that was asked saw them */
-	Bytes		witnesses;		/* ids of the living ones, by buf_put_u64() */
+	/*
+	 * remove, update: the voters, as the member that received the request saw
+	 * them
+	 */
+	Bytes		witnesses;		/* ids of the active ones, by buf_put_u64() */
 	uint32_t	nsilent;		/* the number of the others that stay */
 } MemberChangeOp;
 
@@ -132,10 +137,11 @@ typedef struct LogOp
 			uint8_t		token_hash[TOKEN_HASH_BYTES];	/* of the random part; all that TOKEN_REVOKE has */
 			uint32_t	ttl_sec;
 
-			/* a module may have proved who the user is */
+			/* a module may have authenticated the user */
 			bool		is_stored;	/* else cred_rev is 0, and roles are those given */
 			Bytes		roles;	/* as in Identity */
-			int64_t		expires_s;	/* of the grant, since 1970; 0: never */
+			int64_t		expires_s;	/* of the module identity, since 1970; 0:
+									 * never */
 
 			/* clock and settings of the member that proposes it */
 			int64_t		issued_ms;	/* since 1970 */

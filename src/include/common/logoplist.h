@@ -2,7 +2,7 @@
  * logoplist.h
  *	  Kinds of log operations: LOGOP(symbol, number, name, submitter).
  *
- * The numbers stand in logs on disk and are never reused; 31 and 33 are taken.
+ * The numbers are in logs on disk and are never reused; 31 and 33 are taken.
  * The submitter is a LogOpSubmitter (logop.h), which raftworker/submission.c
  * enforces.  No include guard.
  */

@@ -1,11 +1,12 @@
 /*
  * valueref.h
- *	  An answer that points to keys and values in the store instead of copying them.
+ *	  A reply that refers to keys and values in the store instead of copying
+ *	  them.
  *
- *	body   | Loan | Loan | ... | the fields, without the bytes of the loans |
+ *	body | ValueRef | ValueRef | ... | fields, without the referenced bytes |
  *
- * The apply thread makes such a body (state/mvcc/valueref.c).  The backend that has asked
- * puts the answer together in its own memory (request/result.c).
+ * The apply thread makes such a body (state/mvcc/valueref.c).  The requesting
+ * backend assembles the response in its own memory (request/result.c).
  */
 #ifndef COMMON_VALUEREF_H
 #define COMMON_VALUEREF_H

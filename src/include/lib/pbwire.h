@@ -2,7 +2,7 @@
  * pbwire.h
  *	  Writes protobuf fields straight into a Buf.
  *
- * For answers that consist of stored keys and values: building a message tree
+ * For responses that consist of stored keys and values: building a message tree
  * first would copy every value once more.  Fields with their default value are
  * left out, as proto3 does; the _always function writes them.
  */

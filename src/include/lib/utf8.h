@@ -1,6 +1,6 @@
 /*
  * utf8.h
- *	  How long is the UTF-8 sequence at this place, if it is one?
+ *	  Recognises valid UTF-8 sequences.
  */
 #ifndef LIB_UTF8_H
 #define LIB_UTF8_H
@@ -69,7 +69,7 @@ utf8_is_text(Bytes text)
 }
 
 /*
- * The code of a character beyond ASCII that steers a terminal or turns the
+ * The code of a character beyond ASCII that controls a terminal or changes the
  * direction of text, or 0.  n is the result of utf8_sequence() for p.
  */
 static inline uint32_t

@@ -41,7 +41,7 @@ extern int	waitset_watch_signals(int set, const sigset_t *signals);
 
 /*
  * Sleep until a descriptor is ready, a signal handler has run, or the time is
- * over (-1: never).  Returns how many descriptors stand in ready.
+ * over (-1: never).  Returns how many descriptors are in ready.
  */
 extern int	waitset_wait(int set, int64_t timeout_ms, int ready[WAITSET_READY]);
 
@@ -49,9 +49,9 @@ extern int	waitset_wait(int set, int64_t timeout_ms, int ready[WAITSET_READY]);
 extern WaitTimer waitset_add_timer(int set);
 
 /*
- * Like waitset_wait(), but until clock_coarse_ms() reaches until_ms (-1: never).
- * The sleep may also end at the time that an earlier call has named.  The
- * timer's descriptor may stand in ready, and needs no handling.
+ * Like waitset_wait(), but until clock_coarse_ms() reaches until_ms (-1:
+ * never).  The sleep may also end at the time that an earlier call has named.
+ * The timer's descriptor may be in ready, and needs no handling.
  */
 extern int	waitset_wait_until(int set, WaitTimer *timer, int64_t until_ms,
 							   int ready[WAITSET_READY]);
