@@ -25,7 +25,7 @@ from claviger import wait_until
 
 TAP = claviger.Tap()
 FAILED = 'etcdserver: authentication failed, invalid user ID or password'
-NOT_AUDITED = 'claviger: the audit is not available, and no request is answered without it'
+NOT_AUDITED = 'claviger: the audit is not available, and no request is served without it'
 FLOOD = 30
 AUDIT = os.path.join(claviger._tmp, 'audit')
 EVENTS = os.path.join(AUDIT, 'events')

@@ -16,7 +16,7 @@ from faults import E, auth, get, put, token_of, wait_for
 from watching import Stream
 
 TAP = claviger.Tap()
-NOT_AUDITED = 'claviger: the audit is not available, and no request is answered without it'
+NOT_AUDITED = 'claviger: the audit is not available, and no request is served without it'
 DIRECTORY = os.path.join(claviger._tmp, 'audit')
 FILE = os.path.join(DIRECTORY, 'events')
 SECRETS = ('hunter2', 'the value', os.urandom(32).hex())

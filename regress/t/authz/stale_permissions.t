@@ -13,7 +13,7 @@ from clusterauth import BAD_LOGIN, BAD_TOKEN, DENIED, NO_LEADER, NO_USER, Member
 
 TAP = claviger.Tap()
 LEASE = 7
-REVOKED = 'the token is void, log in again'
+REVOKED = 'the token is no longer valid, log in again'
 
 
 def requests(member, token):

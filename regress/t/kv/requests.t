@@ -232,7 +232,7 @@ def check_large_answers(client):
         key=b'big', range_end=b'bih'))]))
     TAP.equal(len(answer.responses[1].response_range.kvs), 30, 'and one from a transaction that writes')
     too_large = (S.RESOURCE_EXHAUSTED,
-                 'claviger: the answer is larger than 255 MB; ask for it in parts, or with RangeStream')
+                 'claviger: the response is larger than 255 MB; request it in parts, or with RangeStream')
     all_big = op(request_range=E.RangeRequest(key=b'big', range_end=b'bih', sort_target=E.RangeRequest.VALUE))
     answer = client.call(*txn(success=[all_big] * 8))
     TAP.equal([len(r.response_range.kvs) for r in answer.responses], [30] * 8, 'an answer of 240 MB')

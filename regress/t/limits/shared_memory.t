@@ -20,7 +20,7 @@ NO_SPACE = (grpc.StatusCode.RESOURCE_EXHAUSTED, 'etcdserver: mvcc: database spac
 RECALLED = (grpc.StatusCode.RESOURCE_EXHAUSTED,
             'claviger: the request was ended because its snapshot holds memory that the server needs')
 DROPPED = (grpc.StatusCode.RESOURCE_EXHAUSTED,
-           'claviger: the request was carried out, but the server has no memory for its answer')
+           'claviger: the request was carried out, but the server has no memory for its response')
 RETIRED, ANSWERS, FULL = ('claviger_store_' + s for s in ('retired_bytes', 'answer_bytes', 'full'))
 POINTS = faults.Points([('apply-before-batch', 'hold'), ('store-large-piece', 'error:12'), ('store-pinned', 'stop'),
                         ('apply-awaits-memory', 'hold'), ('ring-completion-taken', 'stop')])

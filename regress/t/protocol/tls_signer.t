@@ -137,7 +137,7 @@ def death(server):
     trigger = at('trigger')
     open(trigger, 'w').close()
     TAP.equal(outcome(server, 'p256'), True, 'the signer dies over a question: the next one is asked')
-    TAP.ok(not os.path.exists(trigger) and 'signer-asked fires' in claviger.log_since(server, 0), 'which happened')
+    TAP.ok(not os.path.exists(trigger) and 'signer-request-taken fires' in claviger.log_since(server, 0), 'which happened')
 
 
 def standstill(server):
@@ -170,7 +170,7 @@ def refusal():
 def main():
     make_keys()
     use('rsa')
-    server = claviger.Server(tls=True, env={'CLAVIGER_INJECT': 'signer-asked?%s=kill' % at('trigger')}, args=[
+    server = claviger.Server(tls=True, env={'CLAVIGER_INJECT': 'signer-request-taken?%s=kill' % at('trigger')}, args=[
         '--cert-file', at('server.crt'), '--key-file', at('server.key'), '--worker-stall-timeout=1s',
         # over before a signer that stands still is replaced
         '--handshake-timeout=%d' % min(4000 * claviger.SLOW, 8000)]).start()

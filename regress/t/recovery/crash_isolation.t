@@ -32,7 +32,7 @@ VALUE = b'v' * 300
 AT_START = ['slot-before-attach', 'slot-after-attach', 'ring-attached']
 IN_PUT = ['ring-half-record', 'ring-before-head', 'ring-after-head', 'ring-before-wake', 'ring-completion-taken',
           'ring-completion-done', 'store-pinned', 'backend-loop']
-IN_LOGIN = ['mailbox-asked', 'mailbox-answered']
+IN_LOGIN = ['mailbox-sent', 'mailbox-replied']
 IN_TOKEN = ['login-applied']
 AT_END = ['backend-before-exit']
 LOAD_IS_SERVED = ('ring-before-wake', 'sleep:1')

@@ -66,7 +66,7 @@ def check_stop_of_backend(server, points):
     client = faults.Raw(server)
     stopped(server)
     server.process.send_signal(signal.SIGTERM)
-    TAP.ok(says(server, 'stop asked for', position), 'a stop while a backend begins')
+    TAP.ok(says(server, 'stop requested', position), 'a stop while a backend begins')
     TAP.equal(end_of(server), 0, 'the server stops in order')
     TAP.ok('ended by signal' not in log_since(server, position), 'and the backend by itself', log_since(server, position))
     client.close()
@@ -91,7 +91,7 @@ def check_stop_of_worker(server, points):
     launch(server)
     stopped(server)
     server.process.send_signal(signal.SIGTERM)
-    TAP.ok(says(server, 'stop asked for', position), 'a stop while the raft worker begins')
+    TAP.ok(says(server, 'stop requested', position), 'a stop while the raft worker begins')
     TAP.equal(end_of(server), 0, 'the server stops in order')
     TAP.ok('ended by signal' not in log_since(server, position), 'and the worker by itself', log_since(server, position))
 
