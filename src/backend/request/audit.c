@@ -2,21 +2,23 @@
  * audit.c
  *	  Tells modules with an audit sink what clients ask for, and what is decided.
  *
- * An event is sent when the decision falls, before anything is carried out, so
- * that it is not lost with a client that goes away.  The authenticator writes
- * the event of each login that it is asked about (authn/authenticator/login.c).
+ * An event is sent when the decision is made, before anything is carried out,
+ * so that it is not lost with a client that goes away.  The authenticator
+ * writes the event of each login that it receives
+ * (authn/authenticator/login.c).
  *
- * The backend writes what was asked and decided.  The authenticator adds the
- * user and the address, because it knows them better (authn/authenticator/auditqueue.c).
+ * The backend writes what was requested and decided.  The authenticator adds
+ * the user and the address, because it knows them better
+ * (authn/authenticator/auditqueue.c).
  *
  * A permitted request names all of its keys, in several events if necessary, so
  * that padding hides none.  A refused request names only what was refused, and
  * nothing of its contents if it has no user, so that it cannot fill the disk.
  *
- * Events that wait go together, and the answers come in their order.  If a sink
- * is slow, MAX_EVENTS wait in this process, plus the rest of one request's.  Then
- * further events are lost and counted, or, with audit_required, their requests
- * are refused.
+ * Waiting events are sent in batches, and the replies come in the same order.
+ * If a sink is slow, MAX_EVENTS wait in this process, plus the rest of one
+ * request's.  Then further events are lost and counted, or, with
+ * audit_required, their requests are refused.
  */
 #include "server.h"
 
@@ -44,7 +46,8 @@
 #define MAX_EVENTS 1000
 /*
  * Keys that do not fit go into further events; one key always fits.  With an
- * identity of the greatest size, an event must fit into an inquiry.
+ * identity of the greatest size, an event must fit into a request to the
+ * authenticator.
  */
 #define MAX_EVENT_BYTES (13 * 1024)
 #define MAX_KEY_BYTES 512
@@ -53,14 +56,15 @@ typedef struct AuditEvent
 {
 	STAILQ_ENTRY(AuditEvent) link;
 	Request    *req;			/* NULL: it has ended */
-	Buf			who;			/* identity_encode() */
+	Buf			identity;			/* identity_encode() */
 	Buf			text;
 } AuditEvent;
 
-/* those that the authenticator has not answered, in their order */
+/* events for which the authenticator has not replied yet, oldest first */
 static STAILQ_HEAD(, AuditEvent) events = STAILQ_HEAD_INITIALIZER(events);
 static uint32_t nevents;
-static uint32_t nsent;			/* of them, the first ones are with the authenticator */
+/* the first nsent events are with the authenticator */
+static uint32_t nsent;
 
 /* set by audit_init() */
 static AuditSettleFn settle;
@@ -123,8 +127,7 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 			put_needs(&text, report.failed, NULL, 1);
 	}
 	/*
-	 * rights are checked before a password is hashed, for example, and again
-	 * after that
+	 * permissions may be checked twice, as before and after hashing a password
 	 */
 	if (!request_is_stream(req) && bytes_equal(buf_bytes(&text), req->audit.last_event))
 		return error;
@@ -204,7 +207,7 @@ class_of(const Request *req, const AccessList *access, ErrCode error)
 		return "denied";
 	if (strcmp(req->rpc->service, "etcdserverpb.Auth") == 0)
 		return "auth";
-	/* the needs of these do not tell */
+	/* its required permissions do not show that LeaseGrant writes */
 	if (req->rpc->id == RPC_LEASE_LEASE_GRANT)
 		return "writes";
 	for (uint32_t i = 0; i < access->n; i++)
@@ -377,7 +380,7 @@ add_event(Request *req, Bytes text)
 		AuditEvent *event = xcalloc(1, sizeof(*event));
 
 		event->req = req;
-		identity_encode(&req->auth.identity, &event->who);
+		identity_encode(&req->auth.identity, &event->identity);
 		buf_append(&event->text, text.data + at, len);
 		req->audit.nevents++;
 		nevents++;
@@ -403,7 +406,7 @@ send_events(void)
 	{
 		if (nsent == AUDIT_MAX_BATCH ||
 			(nsent > 0 && lines.len + event->text.len > MAX_EVENT_BYTES) ||
-			!bytes_equal(buf_bytes(&event->who), buf_bytes(&first->who)))
+			!bytes_equal(buf_bytes(&event->identity), buf_bytes(&first->identity)))
 			break;
 		if (nsent > 0)
 			buf_put_u8(&lines, '\n');
@@ -413,13 +416,13 @@ send_events(void)
 	if (nsent > 0)
 		(void) servicecall_start(NULL, &(AuthRequest) {
 			.kind = AUTHREQ_AUDIT,
-			.user = buf_bytes(&first->who),
+			.user = buf_bytes(&first->identity),
 			.secret = buf_bytes(&lines),
 		}, on_kept);
 	buf_free(&lines);
 }
 
-/* The authenticator has answered the events that were sent. */
+/* The authenticator has replied for the events that were sent. */
 static void
 on_kept(Request *none, const AuthRequest *authreq, const AuthReply *reply)
 {
@@ -451,7 +454,7 @@ finish_first(bool is_kept)
 	Assert(nevents > 0 && settle != NULL);
 	STAILQ_REMOVE_HEAD(&events, link);
 	nevents--;
-	buf_free(&event->who);
+	buf_free(&event->identity);
 	buf_free(&event->text);
 	free(event);
 	if (!is_kept)

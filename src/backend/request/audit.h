@@ -2,11 +2,13 @@
  * audit.h
  *	  Tells modules with an audit sink what clients ask for, and what is decided.
  *
- *	request_authorize --> audit_decision --> line of this connection --> authenticator --> modules
- *	request_settle  ----> audit_is_awaited: with audit_required, no answer before its event is kept
+ *	request_authorize --> audit_decision --> authenticator --> modules
+ *	request_settle  ----> audit_is_awaited
  *
- * For the files of request/.  Without such a module, each call costs one look
- * at shared memory.
+ * With audit_required, no response is sent before its event is kept.
+ *
+ * For the files of request/.  Without such a module, each call costs one read
+ * of shared memory.
  */
 #ifndef REQUEST_AUDIT_H
 #define REQUEST_AUDIT_H
@@ -15,7 +17,7 @@
 #include "request/request.h"
 
 /*
- * request_settle(), which stands above this file.  The audit calls it for a
+ * request_settle(), which is in a higher layer.  The audit calls it for a
  * request that has waited for its events, and for a stream that has lost one.
  */
 typedef void (*AuditSettleFn) (Request *req, ReqResult result);
@@ -30,8 +32,9 @@ extern ErrCode audit_decision(Request *req, const StoreVersion *v,
 							  const AccessList *access, ErrCode error);
 
 /*
- * Must the answer of this request wait?  request_settle() is called again when
- * it need not any more; *error is then set if the event could not be kept.
+ * Must the response to this request wait for the audit?  request_settle() is
+ * called again when the wait is over; *error is then set if the event could not
+ * be kept.
  */
 extern bool audit_is_awaited(Request *req, ErrCode *error);
 

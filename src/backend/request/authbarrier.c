@@ -1,19 +1,20 @@
 /*
  * authbarrier.c
- *	  Keeps a member that lags from deciding by old users and rights.
+ *	  Keeps a member that lags from deciding by outdated users and permissions.
  *
- * Writes are judged again by apply, and linearizable reads after their barrier.
- * Other decisions need a barrier of their own, a confirmation:
+ * Apply checks a write again, and a linearizable read is checked after its read
+ * barrier.  Other decisions need a barrier of their own, the auth barrier:
  *
- *	request_run --> TENTATIVE --permitted--------------------------> SETTLED
+ *	request_run --> TENTATIVE --permitted---------------------------> SETTLED
  *	                    |                                              ^  ^
- *	                    v refused, or rights too old        barrier    |  |
+ *	                    v refused, or state is stale        barrier    |  |
  *	                 WANTED ---------------> WAITING ------------------'  |
- *	request_run_after_auth_barrier -------------------^  `--no leader--> CUT_OFF --'
+ *	request_run_after_auth_barrier -----------^  `--no leader--> CUT_OFF -'
  *
  * The handler runs in TENTATIVE, and again after WAITING.  So a handler must
- * change nothing before its rights are checked, and must fail if they are
- * refused.  A permitted write pays for no barrier, and a stranger causes one.
+ * change nothing before its permissions are checked, and must fail if the check
+ * fails.  A permitted write pays for no barrier, and an unauthenticated client
+ * causes one.
  *
  * A member that is cut off serves what its own state permits, but keys only
  * within auth_max_staleness.  It cannot know that a refusal is right, so it
@@ -34,10 +35,10 @@
 #include "request/request_internal.h"
 #include "storage/ipc/raftstatus.h"
 
-/* between two looks of a waiting request whether the member is cut off */
-#define LOOK_MS 100
+/* how often a waiting request checks whether the member is cut off */
+#define POLL_MS 100
 
-static ReqResult run_unconfirmed(Request *req);
+static ReqResult run_tentatively(Request *req);
 static ReqResult begin_wait(Request *req);
 static ReqResult on_barrier(Request *req, const Completion *done);
 static ReqResult run_cut_off(Request *req);
@@ -50,7 +51,7 @@ request_run(Request *req, ReqEventFn handler)
 		return request_identify(req, handler);
 	req->auth_barrier.handler = handler;
 	req->auth_barrier.state = AUTHBARRIER_TENTATIVE;
-	return request_identify(req, run_unconfirmed);
+	return request_identify(req, run_tentatively);
 }
 
 ReqResult
@@ -76,13 +77,13 @@ authbarrier_on_expiry(Request *req, int64_t now_ms)
 	if (now_ms >= req->auth_barrier.until_ms)
 		return request_fail(req, req->auth_barrier.until_ms == req->protocol.deadline_ms ?
 							ERR_DEADLINE_EXCEEDED : ERR_TIMEOUT);
-	pending_set_expiry(req, clock_earlier(now_ms + LOOK_MS, req->auth_barrier.until_ms));
+	pending_set_expiry(req, clock_earlier(now_ms + POLL_MS, req->auth_barrier.until_ms));
 	return REQ_PENDING;
 }
 
 /* Run the handler on the state that this member has. */
 static ReqResult
-run_unconfirmed(Request *req)
+run_tentatively(Request *req)
 {
 	ReqResult	result = req->auth_barrier.handler(req);
 
@@ -106,7 +107,7 @@ begin_wait(Request *req)
 	req->wait.on_completion = on_barrier;
 	pending_submit_ring(req, SUBMIT_READ, BYTES_EMPTY);
 	req->auth_barrier.until_ms = req->pending.expires_ms;
-	pending_set_expiry(req, clock_earlier(clock_coarse_ms() + LOOK_MS, req->pending.expires_ms));
+	pending_set_expiry(req, clock_earlier(clock_coarse_ms() + POLL_MS, req->pending.expires_ms));
 	return REQ_PENDING;
 }
 
@@ -125,7 +126,7 @@ run_cut_off(Request *req)
 	if (guc_auth_max_staleness == 0)
 		return request_fail(req, ERR_NO_LEADER);
 	req->auth_barrier.state = AUTHBARRIER_CUT_OFF;
-	return request_identify(req, run_unconfirmed);
+	return request_identify(req, run_tentatively);
 }
 
 /* Is the leader missing for longer than an election takes? */

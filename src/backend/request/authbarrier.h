@@ -19,7 +19,7 @@ extern bool authbarrier_may_lag(void);
  */
 extern ErrCode authbarrier_refusal(Request *req, ErrCode error);
 
-/* The same for the result of authorize(), which may be a permission. */
+/* The same for the result of authorize(), which may also be ERR_NONE. */
 extern ErrCode authbarrier_decision(Request *req, const StoreVersion *v,
 								const AccessList *access, ErrCode error);
 

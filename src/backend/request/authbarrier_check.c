@@ -2,8 +2,9 @@
  * authbarrier_check.c
  *	  Tells whether a member that may lag can decide about a request alone.
  *
- * request_authorize() and request_permit() ask here.  If the member cannot
- * decide, authbarrier.c passes the auth barrier and runs the handler again.
+ * request_authorize() and request_permit() call this file.  If the member
+ * cannot decide, authbarrier.c passes the auth barrier and runs the handler
+ * again.
  */
 #include "server.h"
 
@@ -69,7 +70,7 @@ authbarrier_proposer(Request *req)
 	return (Identity) {.kind = IDENTITY_CN,.user = credentials->common_name};
 }
 
-/* This member permits the request.  Must the leader be asked all the same? */
+/* This member permits the request.  Is an auth barrier needed all the same? */
 static bool
 is_doubtful(Request *req, const StoreVersion *v, const AccessList *access)
 {

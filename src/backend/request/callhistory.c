@@ -3,9 +3,10 @@
  *	  How often each RPC was called in each period of the last hours.
  *
  * The counters of rpcstats.c only grow.  Their differences are kept here, in a
- * ring that has one writer and no lock.  The writer fills the place of the
+ * ring that has one writer and no lock.  The writer fills the slot of the
  * oldest period before it counts the new one.  So a reader's copy is good if
- * the number of periods, read after copying, still leaves that place alone.
+ * the number of periods, read after copying, still shows that the writer has
+ * not reached that slot.
  */
 #include "server.h"
 
@@ -17,7 +18,7 @@
 
 typedef struct CallHistory
 {
-	/* the steward's; here, so that the next steward goes on when one dies */
+	/* the admin worker's state; shared, so that it survives a restart */
 	int64_t		begun_ms;		/* CLOCK_MONOTONIC; 0: no period has begun */
 	RpcSums		totals[RPC_COUNT];	/* at that time */
 
@@ -83,7 +84,7 @@ callhistory_first(void)
 {
 	uint64_t	current = callhistory_current();
 
-	/* the place of the oldest one may be written at any moment */
+	/* the slot of the oldest period may be overwritten at any moment */
 	return current < CALLHISTORY_PERIODS ? 0 : current - CALLHISTORY_PERIODS + 1;
 }
 

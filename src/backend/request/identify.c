@@ -39,10 +39,10 @@
 #include "servicecall.h"
 #include "storage/ipc/control.h"
 
-/* a token of this length, with the rest of the inquiry, fits into a mailbox */
+/* a request with a token of this length still fits into a mailbox */
 #define MAX_TOKEN_BYTES (32 * 1024)
 
-/* NULL: nobody wants to know; a process has only one connection */
+/* NULL: no callbacks are registered; a process has only one connection */
 static const IdentityOps *identity_ops;
 
 /* requests to the authenticator that hits have caused, without a reply yet */
@@ -131,7 +131,7 @@ identify_on_revocations(void)
 	for (uint32_t slot = 0; slots != 0; slot++, slots >>= 1)
 	{
 		if ((slots & 1) != 0)
-			sessiontoken_revoke(slot, stream_end_token);
+			sessiontoken_revoke(slot, request_stream_end_token);
 	}
 	/* a change of roles may change the HBA rule of a user */
 	requests_apply_rules();
@@ -140,7 +140,7 @@ identify_on_revocations(void)
 void
 requests_apply_rules(void)
 {
-	sessiontoken_review(identity_passes_rules, stream_end_token);
+	sessiontoken_review(identity_passes_rules, request_stream_end_token);
 }
 
 bool
@@ -231,35 +231,38 @@ note_usage(const Request *req, const AccessList *access)
 		UsageSet	set;
 	}			known[8] LARGE_VARIABLE;
 	Bytes		user = req->auth.identity.user;
-	size_t		place = 0;
+	size_t		slot = 0;
 
 	if (user.len == 0 || user.len >= USAGE_USER_BYTES)
 		return;
 	for (size_t i = 0; i < user.len; i++)
-		place = place * 31 + user.data[i];
-	place %= lengthof(known);
-	if (!bytes_equal_cstr(user, known[place].user))
+		slot = slot * 31 + user.data[i];
+	slot %= lengthof(known);
+	if (!bytes_equal_cstr(user, known[slot].user))
 	{
-		memset(&known[place], 0, offsetof(UsageSet, items) + USAGE_USER_BYTES);
-		memcpy(known[place].user, user.data, user.len);
+		memset(&known[slot], 0, offsetof(UsageSet, items) + USAGE_USER_BYTES);
+		memcpy(known[slot].user, user.data, user.len);
 	}
 	for (uint32_t i = 0; i < access->n; i++)
 	{
 		const AccessOp *op = &access->ops[i];
 		UsageItem	item;
-		Buf			who;
+		Buf			identity_text;
 		AuthRequest		authreq = {.kind = AUTHREQ_USAGE};
 
 		if (op->need != NEED_READ && op->need != NEED_WRITE)
 			continue;
 		item = keyusage_item(op->need == NEED_READ ? USAGE_READ : USAGE_WRITE, &op->range);
-		if (!keyusage_add(&known[place].set, &item))
+		if (!keyusage_add(&known[slot].set, &item))
 			continue;
-		buf_init(&who, NULL);
-		identity_encode(&req->auth.identity, &who);
-		authreq.user = buf_bytes(&who);
+		buf_init(&identity_text, NULL);
+		identity_encode(&req->auth.identity, &identity_text);
+		authreq.user = buf_bytes(&identity_text);
 		authreq.secret = bytes_make(&item, sizeof(item));
-		/* the authenticator believes it only with a session authorization */
+		/*
+		 * the authenticator accepts the report only with a session
+		 * authorization
+		 */
 		if (sessiontoken_is_provisional(&req->protocol.credentials))
 		{
 			nunreported++;
@@ -267,7 +270,7 @@ note_usage(const Request *req, const AccessList *access)
 		}
 		else
 			(void) servicecall_start(NULL, &authreq, ignore_reply);
-		buf_free(&who);
+		buf_free(&identity_text);
 	}
 }
 
@@ -283,7 +286,7 @@ make_check(const Credentials *credentials)
 	return (AuthRequest) {
 		.kind = credentials->has_token ? AUTHREQ_TOKEN : AUTHREQ_CONNECTION_USER,
 		.secret = credentials_text(credentials),
-		.token_slot = sessiontoken_assign(credentials, stream_end_token),
+		.token_slot = sessiontoken_assign(credentials, request_stream_end_token),
 	};
 }
 
@@ -361,7 +364,7 @@ look_up_shared(Request *req)
 	}
 	req->auth.identity_error = ERR_NONE;
 	keep_identity(req, mcx, &identity);
-	if (sessiontoken_begin_hit(credentials, &identity, stream_end_token))
+	if (sessiontoken_begin_hit(credentials, &identity, request_stream_end_token))
 	{
 		const AuthRequest authreq = make_check(credentials);
 
@@ -381,7 +384,7 @@ on_hit_checked(Request *none, const AuthRequest *authreq, const AuthReply *reply
 	nunreported--;
 	on_token(NULL, authreq, reply);
 	sessiontoken_end_hit(&credentials, authreq->token_slot,
-						 reply->error == ERR_NONE, stream_end_token);
+						 reply->error == ERR_NONE, request_stream_end_token);
 }
 
 static void
@@ -391,7 +394,7 @@ on_hit_usage(Request *none, const AuthRequest *authreq, const AuthReply *reply)
 }
 
 /*
- * Keep the authenticator's verdict on a token, and continue the request that
+ * Keep the authenticator's reply about a token, and continue the request that
  * waits for it, if there is one.
  */
 static void
@@ -400,13 +403,13 @@ on_token(Request *req, const AuthRequest *authreq, const AuthReply *reply)
 	const Credentials credentials =
 		credentials_make(authreq->kind != AUTHREQ_CONNECTION_USER,
 						 authreq->secret);
-	bool		is_over;
+	bool		is_invalid;
 
 	/*
 	 * ERR_NOT_CHECKED: the authenticator has died or this member lags; it says
 	 * nothing about the token
 	 */
-	is_over = reply->error != ERR_NOT_CHECKED &&
+	is_invalid = reply->error != ERR_NOT_CHECKED &&
 		sessiontoken_keep(&credentials, reply);
 	if (req != NULL)
 	{
@@ -419,9 +422,9 @@ on_token(Request *req, const AuthRequest *authreq, const AuthReply *reply)
 		}
 		request_settle(req, req->auth.on_identified(req));
 	}
-	/* last, because this may be one of them */
-	if (is_over)
-		stream_end_token(&credentials);
+	/* last, because req may be one of the streams that this call ends */
+	if (is_invalid)
+		request_stream_end_token(&credentials);
 }
 
 /*

@@ -1,10 +1,10 @@
 /*
  * lifecycle.c
- *	  The life of a request, from its creation until its door has it back.
+ *	  The life of a request, from its creation until it returns to its protocol.
  *
- *	create, cancel     the door makes the request, or gives it up
- *	on_completions     the raft worker or the authenticator has answered: call the
- *	                   continuation of the request
+ *	create, cancel     the protocol makes the request, or gives it up
+ *	on_completions     the raft worker or the authenticator has replied:
+ *	                   call the continuation of the request
  *	expire             a request has reached its timeout
  *	half_close,        an event continues a stream or a parked request
  *	writable, resume
@@ -37,8 +37,8 @@
 /* the backend reads no input while more than this waits for room in the ring */
 #define UNSENT_MAX_BYTES ((size_t) 1024 * 1024)
 
-/* after answers of this size, further completions wait for the next turn */
-#define TURN_RESPONSE_BYTES ((size_t) 1024 * 1024)
+/* after this many response bytes, completions wait for the next iteration */
+#define ITERATION_RESPONSE_BYTES ((size_t) 1024 * 1024)
 
 static void run_timers(int64_t now_ms);
 static ReqResult continue_from_ring(Request *req, const Completion *done);
@@ -46,7 +46,7 @@ static bool may_have_effect(ErrCode error);
 static ReqResult give_up(Request *req, ErrCode error);
 static void free_buffers(void *arg);
 
-/* ---- for the doors ---- */
+/* ---- for the protocols ---- */
 
 void
 requests_init(void)
@@ -58,7 +58,7 @@ requests_init(void)
 
 Request *
 request_create(MemContext *parent, const RpcInfo *rpc, const RequestOps *ops,
-			   void *door)
+			   void *protocol_state)
 {
 	MemContext *mcx = mcx_create(parent, "request");
 	Request    *req = mcx_alloc0(mcx, sizeof(*req));
@@ -68,7 +68,7 @@ request_create(MemContext *parent, const RpcInfo *rpc, const RequestOps *ops,
 	req->rpc = rpc;
 	req->state = REQ_RECEIVED;
 	req->protocol.ops = ops;
-	req->protocol.state = door;
+	req->protocol.state = protocol_state;
 	req->response.error_grpc_code = -1;
 	/*
 	 * On the heap, because a buffer that grows in a memory context leaves its
@@ -99,8 +99,8 @@ request_destroy(Request *req)
 {
 	pending_give_up(req);
 	timer_forget(req);
-	stream_unguard(req);
-	stream_forget(req);
+	request_stream_unguard(req);
+	request_stream_forget(req);
 	audit_forget(req);
 	request_set_awaited(req, false);
 	mcx_destroy(req->mcx);
@@ -144,7 +144,7 @@ request_resume(Request *req, ReqResult result)
 void
 requests_on_completions(void)
 {
-	uint64_t	limit = settle_response_bytes() + TURN_RESPONSE_BYTES;
+	uint64_t	limit = settle_response_bytes() + ITERATION_RESPONSE_BYTES;
 	Completion	done;
 
 	while (settle_response_bytes() < limit && ring_completion_next(&done))
@@ -170,7 +170,7 @@ requests_next_expiry_ms(void)
 {
 	return clock_earlier(clock_earlier(pending_next_expiry_ms(),
 									   timer_next_ms()),
-						 stream_next_check_ms());
+						 request_stream_next_check_ms());
 }
 
 /*
@@ -199,7 +199,7 @@ requests_expire(int64_t now_ms)
 									ERR_DEADLINE_EXCEEDED : ERR_TIMEOUT));
 	}
 	pending_send_unsent();
-	stream_check_leader(now_ms);
+	request_stream_check_leader(now_ms);
 }
 
 bool
@@ -214,7 +214,7 @@ requests_are_congested(void)
 	return pending_unsent_bytes() > UNSENT_MAX_BYTES;
 }
 
-/* ---- for dispatch and this station ---- */
+/* ---- for dispatch and this layer ---- */
 
 void
 request_begin(Request *req)
@@ -227,9 +227,9 @@ request_begin(Request *req)
 	counter_add(COUNTER_REQUESTS, 1);
 	activity_show_rpc(req->rpc->id);
 	if (request_is_stream(req))
-		stream_guard(req);
+		request_stream_guard(req);
 	if (request_is_stream(req) || (req->rpc->flags & RPC_FLAG_ENDLESS) != 0)
-		stream_keep(req);
+		request_stream_keep(req);
 }
 
 /* ---- the wait of a request is over ---- */
@@ -252,7 +252,7 @@ run_timers(int64_t now_ms)
 	}
 }
 
-/* The raft worker has answered: call the handler's continuation. */
+/* The raft worker has replied: call the handler's continuation. */
 static ReqResult
 continue_from_ring(Request *req, const Completion *done)
 {
@@ -266,7 +266,7 @@ continue_from_ring(Request *req, const Completion *done)
 		counter_add(COUNTER_READS_FAILED, 1);
 		return request_fail(req, done->error);
 	}
-	/* the login, or its end, may have arrived during the wait */
+	/* the login, or its revocation, may have been applied during the wait */
 	if (req->state == REQ_BARRIER)
 		return request_identify(req, req->wait.on_read);
 	return req->wait.on_read(req);

@@ -10,9 +10,9 @@
  * not read the list before that time.
  *
  * A record for which the ring has no room waits in a queue.  It is sent when
- * answers have come: the worker answers each record in a full ring, and frees
- * its room before that.  The request has its ring id from the beginning.  If
- * the request ends while its record is in the queue, the record is dropped.
+ * replies have come: the worker replies to each record in a full ring, and
+ * frees its room before that.  The request has its ring id from the beginning.
+ * If the request ends while its record is in the queue, the record is dropped.
  *
  * If a request is given up, its record is withdrawn: an operation that is not
  * yet in the log must not get there later, and undo what other clients have
@@ -52,15 +52,15 @@ typedef LIST_HEAD(RequestList, Request) RequestList;
 static RequestList buckets[NBUCKETS];
 static RequestList pending;
 static uint32_t npending;
-static uint32_t nconsultations; /* of them */
+static uint32_t nservice_calls; /* of them */
 static uint64_t last_ring_id;
 static int64_t earliest_ms;		/* valid while npending > 0 */
 static STAILQ_HEAD(, UnsentRecord) unsent = STAILQ_HEAD_INITIALIZER(unsent);
 static size_t unsent_bytes;
 
-static void line_up(SubmitKind kind, uint64_t id, Bytes payload);
+static void enqueue_unsent(SubmitKind kind, uint64_t id, Bytes payload);
 static bool send_record(const UnsentRecord *record);
-static void pass_record(const Request *req, Request *heir);
+static void pass_record(const Request *req, Request *cleanup);
 static void enter(Request *req, int64_t timeout_ms);
 static void show_wait(void);
 static RequestList *bucket_of(uint64_t ring_id);
@@ -76,7 +76,7 @@ pending_init(void)
 	LIST_INIT(&pending);
 }
 
-/* A record never overtakes those in the queue. */
+/* Records are sent in order: a new record waits behind those in the queue. */
 void
 pending_submit_ring(Request *req, SubmitKind kind, Bytes payload)
 {
@@ -87,7 +87,7 @@ pending_submit_ring(Request *req, SubmitKind kind, Bytes payload)
 		req->pending.ring_position = ring_last_position();
 	else
 	{
-		line_up(kind, id, payload);
+		enqueue_unsent(kind, id, payload);
 		req->pending.ring_position = PENDING_UNSENT;
 	}
 	req->pending.ring_id = id;
@@ -125,7 +125,7 @@ pending_add_service_call(PendingCaller *caller, int64_t timeout_ms)
 
 	Assert(!pending_has(req));
 	req->pending.service_call = caller;
-	nconsultations++;
+	nservice_calls++;
 	enter(req, timeout_ms);
 }
 
@@ -159,7 +159,7 @@ pending_forget(Request *req)
 		Assert(!req->pending.service_call->is_abandoned);
 		*req->pending.service_call = (PendingCaller) {.is_abandoned = true};
 		req->pending.service_call = NULL;
-		nconsultations--;
+		nservice_calls--;
 	}
 	LIST_REMOVE(req, pending.link);
 	npending--;
@@ -240,7 +240,7 @@ pending_has_cleanup(void)
 
 /* Copy a record to the end of the queue that waits for room in the ring. */
 static void
-line_up(SubmitKind kind, uint64_t id, Bytes payload)
+enqueue_unsent(SubmitKind kind, uint64_t id, Bytes payload)
 {
 	UnsentRecord *record = xmalloc(sizeof(*record) + payload.len);
 
@@ -271,17 +271,17 @@ send_record(const UnsentRecord *record)
 	return true;
 }
 
-/* Let `heir` wait for the answer to the record of req. */
+/* Let the cleanup request wait for the reply to the record of req. */
 static void
-pass_record(const Request *req, Request *heir)
+pass_record(const Request *req, Request *cleanup)
 {
-	Assert(!pending_has(heir) && heir->wait.on_completion != NULL);
-	heir->pending.ring_id = req->pending.ring_id;
-	heir->pending.ring_kind = req->pending.ring_kind;
-	heir->pending.ring_position = req->pending.ring_position;
-	heir->pending.nproposals = 1;
-	LIST_INSERT_HEAD(bucket_of(heir->pending.ring_id), heir, pending.bucket_link);
-	enter(heir, guc_request_timeout_ms());
+	Assert(!pending_has(cleanup) && cleanup->wait.on_completion != NULL);
+	cleanup->pending.ring_id = req->pending.ring_id;
+	cleanup->pending.ring_kind = req->pending.ring_kind;
+	cleanup->pending.ring_position = req->pending.ring_position;
+	cleanup->pending.nproposals = 1;
+	LIST_INSERT_HEAD(bucket_of(cleanup->pending.ring_id), cleanup, pending.bucket_link);
+	enter(cleanup, guc_request_timeout_ms());
 }
 
 /* Add the request to the list, with the time when it expires. */
@@ -306,7 +306,7 @@ static void
 show_wait(void)
 {
 	if (control_self() != NULL)
-		atomic_store_explicit(&control_self()->wait, nconsultations > 0 ?
+		atomic_store_explicit(&control_self()->wait, nservice_calls > 0 ?
 							  SLOT_WAITS_FOR_AUTHENTICATOR : npending > 0 ?
 							  SLOT_WAITS_FOR_WORKER : SLOT_WAITS_FOR_CLIENT,
 							  memory_order_relaxed);

@@ -2,15 +2,15 @@
  * quota.c
  *	  The quota on stored bytes.
  *
- * The backend checks the quota on the version on which it checks the rights.
- * Requests that are on their way at the same time do not see each other, so
- * together they can exceed the quota.  Shared memory has room for that
- * (guc_effective_shared_memory).  An operation that frees space is never
+ * The backend checks the quota on the version on which it checks the
+ * permissions.  Requests that are on their way at the same time do not see each
+ * other, so together they can exceed the quota.  Shared memory has room for
+ * that (guc_effective_shared_memory).  An operation that frees space is never
  * refused.
  *
- * Every user may grant leases, even one who may write no key.  So all leases
- * together get only a part of the quota.  When it is used up, there are no new
- * leases, but puts go on and no alarm is raised.
+ * Every user may grant leases, even without permission to write any key.  So
+ * all leases together get only a part of the quota.  When it is used up, there
+ * are no new leases, but puts go on and no alarm is raised.
  */
 #include "server.h"
 

@@ -1,10 +1,10 @@
 /*
  * request.c
  *	  The functions that a handler calls to propose, to wait for a linearizable
- *	  read, and to ask the authenticator.
+ *	  read, and to make a service call.
  *
  * Every change of data goes through request_propose(), which checks the
- * client's rights first.  So no handler can forget the check.
+ * client's permissions first.  So no handler can forget the check.
  *
  * A change of users or roles takes three steps, which make its base index
  * (raft/node_fence.c) older than any change that began after the client gave up:
@@ -64,8 +64,8 @@ static ReqResult on_auth_change(Request *req, const Completion *done);
 static ReqResult submit_entry(Request *req, const LogOp *op);
 static ReqResult begin_wait(Request *req);
 static ReqResult refuse_no_space(Request *req, const LogOp *refused);
-static ReqResult answer_no_space(Request *req, const Completion *done);
-static void go_on_with_verdict(Request *req, const AuthRequest *authreq,
+static ReqResult on_alarm_proposed(Request *req, const Completion *done);
+static void on_service_reply(Request *req, const AuthRequest *authreq,
 							   const AuthReply *reply);
 
 void
@@ -84,7 +84,7 @@ request_permit(Request *req, const LogOp *op)
 	required_init(&access, request_scratch(req));
 	required_add_logop(&access, op);
 	error = request_authorize(req, v, &access);
-	/* after the rights: only clients that may write learn about alarms and quota */
+	/* after the permissions: only writers learn about alarms and quota */
 	if (error == ERR_NONE)
 		error = alarm_check(v, op);
 	if (error == ERR_NONE)
@@ -118,11 +118,11 @@ request_read_barrier(Request *req, ReqReadFn on_read)
 	if (atomic_load(&raftstatus_get()->reads_are_local) &&
 		req->auth_barrier.state == AUTHBARRIER_SETTLED)
 		return on_read(req);
-	return request_ask_worker(req, on_read);
+	return request_worker_barrier(req, on_read);
 }
 
 ReqResult
-request_ask_worker(Request *req, ReqReadFn on_read)
+request_worker_barrier(Request *req, ReqReadFn on_read)
 {
 	Assert(on_read != NULL && req->state != REQ_RECEIVED);
 	req->wait.on_completion = NULL;
@@ -176,7 +176,7 @@ request_call_service(Request *req, const AuthRequest *authreq, ReqReplyFn on_rep
 	req->wait.on_completion = NULL;
 	req->wait.on_read = NULL;
 	req->wait.on_reply = on_reply;
-	error = servicecall_start(req, authreq, go_on_with_verdict);
+	error = servicecall_start(req, authreq, on_service_reply);
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	return begin_wait(req);
@@ -189,7 +189,7 @@ request_submit(Request *req, SubmitKind kind, Bytes rest,
 	Assert(on_completion != NULL && kind != SUBMIT_LOGOP);
 	if (!request_is_permitted(req))
 	{
-		elog_error("%s would have asked the worker without permission",
+		elog_error("%s would have called the raft worker without permission",
 				   req->rpc->method);
 		return request_fail(req, ERR_INTERNAL);
 	}
@@ -307,19 +307,19 @@ refuse_no_space(Request *req, const LogOp *refused)
 	elog_write(LOG_LEVEL_WARNING, NULL, "Compact and delete keys, then clear "
 			   "the alarm, or raise quota_backend_bytes.",
 			   "the quota on stored bytes is reached: raising alarm NOSPACE");
-	req->wait.on_completion = answer_no_space;
+	req->wait.on_completion = on_alarm_proposed;
 	return submit_entry(req, &op);
 }
 
 /* The request fails whether or not the alarm could be raised. */
 static ReqResult
-answer_no_space(Request *req, const Completion *done)
+on_alarm_proposed(Request *req, const Completion *done)
 {
 	return request_fail(req, ERR_NO_SPACE);
 }
 
 static void
-go_on_with_verdict(Request *req, const AuthRequest *authreq, const AuthReply *reply)
+on_service_reply(Request *req, const AuthRequest *authreq, const AuthReply *reply)
 {
 	if (req != NULL)
 		request_settle(req, req->wait.on_reply(req, reply));

@@ -56,7 +56,7 @@ request_fail_text(Request *req, ErrCode error, int grpc_code, const char *fmt,..
 /*
  * Put the header, field 1, in front of the body.  This moves the body within
  * its buffer instead of copying it, because a large body would need its memory
- * twice until the answer is sent.
+ * twice until the response is sent.
  */
 void
 request_make_response(Request *req)

@@ -1,11 +1,12 @@
 /*
  * result.c
- *	  Makes the answer of a request from the result of its log entry.
+ *	  Makes the response of a request from the result of its log entry.
  *
- * A large result points to keys and values in the store (common/valueref.h), and
- * this process copies them.  Apply can make such results much faster than a
- * client reads them.  So a result waits, with its loans, until the connection
- * has room.  It does not wait in the ring, where short answers are behind it.
+ * A large result points to keys and values in the store (common/valueref.h),
+ * and this process copies them.  Apply can make such results much faster than a
+ * client reads them.  So a result waits, with its value references, until the
+ * connection has room.  It does not wait in the ring, where it would block
+ * short results.
  *
  * While the result is in the ring, no compaction begins to remove its values.
  * From then on a hold has that effect.  Any version will do, because a removal
@@ -22,11 +23,11 @@
 
 /* as for reads: a connection could not send more */
 #define RESPONSE_MAX_BYTES ((size_t) 255 * 1024 * 1024)
-/* of all results that wait, without what they borrow */
+/* limit for all results that wait, without the values they refer to */
 #define WAITING_MAX_BYTES ((size_t) 64 * 1024 * 1024)
 /* for the header, which is put in front later */
 #define HEADER_ROOM_BYTES 64
-#define LOOK_MS 20
+#define POLL_MS 20
 
 typedef struct WaitingResult
 {
@@ -37,7 +38,7 @@ typedef struct WaitingResult
 static size_t waiting_bytes;
 
 static ReqResult begin_waiting(Request *req, const Completion *done);
-static ReqResult look_for_room(Request *req);
+static ReqResult poll_for_room(Request *req);
 static void end_waiting(void *arg);
 static ReqResult assemble(Request *req, const Completion *done);
 
@@ -73,12 +74,12 @@ begin_waiting(Request *req, const Completion *done)
 	waiting_bytes += done->body_len;
 	mcx_on_reset(req->mcx, end_waiting, result);
 	req->handler.state = result;
-	return look_for_room(req);
+	return poll_for_room(req);
 }
 
-/* The hold ends here, because the answer may still wait for the audit. */
+/* The hold ends here, because the response may still wait for the audit. */
 static ReqResult
-look_for_room(Request *req)
+poll_for_room(Request *req)
 {
 	WaitingResult *result = req->handler.state;
 	ReqResult	outcome;
@@ -88,8 +89,8 @@ look_for_room(Request *req)
 	else if (store_hold_is_too_old(&result->hold))
 		outcome = request_fail(req, ERR_RESPONSE_DROPPED);
 	else
-		return request_wait_until(req, clock_monotonic_ms() + LOOK_MS,
-								  look_for_room);
+		return request_wait_until(req, clock_monotonic_ms() + POLL_MS,
+								  poll_for_room);
 	store_release(&result->hold);
 	return outcome;
 }
@@ -104,7 +105,7 @@ end_waiting(void *arg)
 	store_release(&result->hold);
 }
 
-/* Copy the fields and the loans between them into the request's body. */
+/* Copy the fields, and the referenced values between them, into the body. */
 static ReqResult
 assemble(Request *req, const Completion *done)
 {

@@ -1,6 +1,6 @@
 /*
  * result.h
- *	  Makes the answer of a request from the result of its log entry.
+ *	  Makes the response of a request from the result of its log entry.
  */
 #ifndef REQUEST_RESULT_H
 #define REQUEST_RESULT_H

@@ -51,7 +51,7 @@ static const char *const code_names[RPCSTATS_CODES] = {
 	"Unavailable", "DataLoss", "Unauthenticated"
 };
 
-/* the table of RPCs stands above this station; only the kinds are needed here */
+/* the RPC table is in a higher layer; only the kinds are needed here */
 static const uint8_t rpc_kinds[RPC_COUNT] = {
 #define RPC(symbol, service, method, kind, flags, request, response, handler) \
 	[symbol] = kind,

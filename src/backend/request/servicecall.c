@@ -1,7 +1,7 @@
 /*
  * servicecall.c
- *	  Inquiries of this connection to the authenticator and the steward, one
- *	  after the other.
+ *	  Service calls: the requests of this connection to the authenticator and
+ *	  the admin worker.  Each channel carries one call at a time.
  */
 #include "server.h"
 
@@ -26,43 +26,43 @@
 #define PASSWORD_TIMEOUT_MS 60000
 #define TOKEN_TIMEOUT_MS 5000
 
-/* on the heap: the inquiry may outlive its request */
+/* on the heap: the call may outlive its request */
 typedef struct ServiceCall
 {
 	STAILQ_ENTRY(ServiceCall) link;
 	PendingCaller caller;
 	ServiceCallDoneFn done;
-	Buf			text;			/* the inquiry */
+	Buf			text;			/* the encoded AuthRequest */
 } ServiceCall;
 
-typedef struct Line
+typedef struct CallQueue
 {
 	STAILQ_HEAD(, ServiceCall) waiting;
 	int64_t		length;
-} Line;
+} CallQueue;
 
-/* by MailboxChannel; the authenticator has the first inquiry of each line */
-static Line lines[] = {
-	[MAILBOX_PASSWORDS] = {.waiting = STAILQ_HEAD_INITIALIZER(lines[MAILBOX_PASSWORDS].waiting)},
-	[MAILBOX_TOKENS] = {.waiting = STAILQ_HEAD_INITIALIZER(lines[MAILBOX_TOKENS].waiting)},
-	/* the backend asks the signer in another way, and has this lane free */
-	[MAILBOX_SIGNATURES] = {.waiting = STAILQ_HEAD_INITIALIZER(lines[MAILBOX_SIGNATURES].waiting)},
-	[MAILBOX_AUDIT] = {.waiting = STAILQ_HEAD_INITIALIZER(lines[MAILBOX_AUDIT].waiting)},
-	[MAILBOX_ADMIN] = {.waiting = STAILQ_HEAD_INITIALIZER(lines[MAILBOX_ADMIN].waiting)},
+/* by MailboxChannel; only the first call of each queue has been sent */
+static CallQueue queues[] = {
+	[MAILBOX_PASSWORDS] = {.waiting = STAILQ_HEAD_INITIALIZER(queues[MAILBOX_PASSWORDS].waiting)},
+	[MAILBOX_TOKENS] = {.waiting = STAILQ_HEAD_INITIALIZER(queues[MAILBOX_TOKENS].waiting)},
+	/* stays empty: the backend calls the signer in another way */
+	[MAILBOX_SIGNATURES] = {.waiting = STAILQ_HEAD_INITIALIZER(queues[MAILBOX_SIGNATURES].waiting)},
+	[MAILBOX_AUDIT] = {.waiting = STAILQ_HEAD_INITIALIZER(queues[MAILBOX_AUDIT].waiting)},
+	[MAILBOX_ADMIN] = {.waiting = STAILQ_HEAD_INITIALIZER(queues[MAILBOX_ADMIN].waiting)},
 };
 
 static ErrCode enqueue(MailboxChannel channel, Request *req, const AuthRequest *authreq,
 					   ServiceCallDoneFn done);
-static MailboxChannel lane_of(AuthRequestKind kind);
+static MailboxChannel channel_of(AuthRequestKind kind);
 static void send_first(MailboxChannel channel);
-static ServiceCall *remove_first(Line *line);
-static void destroy(ServiceCall *consultation);
-static void hand_over(ServiceCall *first, MailboxState state, Bytes answer);
+static ServiceCall *remove_first(CallQueue *queue);
+static void destroy(ServiceCall *call);
+static void deliver_reply(ServiceCall *first, MailboxState state, Bytes reply_bytes);
 
 ErrCode
 servicecall_start(Request *req, const AuthRequest *authreq, ServiceCallDoneFn done)
 {
-	return enqueue(lane_of(authreq->kind), req, authreq, done);
+	return enqueue(channel_of(authreq->kind), req, authreq, done);
 }
 
 void
@@ -75,63 +75,63 @@ servicecall_start_after_tokens(const AuthRequest *authreq, ServiceCallDoneFn don
 void
 servicecall_on_replies(void)
 {
-	for (MailboxChannel channel = 0; channel < lengthof(lines); channel++)
+	for (MailboxChannel channel = 0; channel < lengthof(queues); channel++)
 	{
-		Line	   *line = &lines[channel];
+		CallQueue	   *queue = &queues[channel];
 		MailboxState state;
-		Bytes		answer;
+		Bytes		reply_bytes;
 
-		while (!STAILQ_EMPTY(&line->waiting) &&
-			   (state = mailbox_poll(channel, &answer)) != MAILBOX_WAITING)
+		while (!STAILQ_EMPTY(&queue->waiting) &&
+			   (state = mailbox_poll(channel, &reply_bytes)) != MAILBOX_WAITING)
 		{
-			ServiceCall *first = remove_first(line);
+			ServiceCall *first = remove_first(queue);
 			Buf			copy;
 
 			/*
-			 * Send the next inquiry before the request continues, so that the
+			 * Send the next call before the request continues, so that the
 			 * authenticator need not wait.  This reuses the mailbox, so copy
-			 * the answer first.
+			 * the reply first.
 			 */
 			buf_init(&copy, NULL);
-			buf_append(&copy, answer.data, answer.len);
+			buf_append(&copy, reply_bytes.data, reply_bytes.len);
 			mailbox_wipe(channel);
 			send_first(channel);
-			hand_over(first, state, buf_bytes(&copy));
+			deliver_reply(first, state, buf_bytes(&copy));
 			secret_wipe(copy.data, copy.len);
 			buf_free(&copy);
 		}
 	}
 }
 
-/* A mailbox holds one question, so only the first inquiry of a line is sent. */
+/* A mailbox holds one request, so only the first call of a queue is sent. */
 static ErrCode
 enqueue(MailboxChannel channel, Request *req, const AuthRequest *authreq,
 		ServiceCallDoneFn done)
 {
-	Line	   *line = &lines[channel];
+	CallQueue	   *queue = &queues[channel];
 	ServiceCall *last;
 
 	Assert(done != NULL);
-	if (channel == MAILBOX_PASSWORDS && line->length > guc_auth_hash_queue / 2)
+	if (channel == MAILBOX_PASSWORDS && queue->length > guc_auth_hash_queue / 2)
 		return ERR_TOO_MANY_LOGINS;
 	last = xcalloc(1, sizeof(*last));
 	last->caller.req = req;
 	last->done = done;
 	buf_init(&last->text, NULL);
 	authmsg_encode_request(authreq, &last->text);
-	STAILQ_INSERT_TAIL(&line->waiting, last, link);
-	line->length++;
+	STAILQ_INSERT_TAIL(&queue->waiting, last, link);
+	queue->length++;
 	if (req != NULL)
 		pending_add_service_call(&last->caller, channel == MAILBOX_TOKENS ?
 							 TOKEN_TIMEOUT_MS : PASSWORD_TIMEOUT_MS);
-	if (STAILQ_FIRST(&line->waiting) == last)
+	if (STAILQ_FIRST(&queue->waiting) == last)
 		send_first(channel);
 	return ERR_NONE;
 }
 
-/* The mailbox that carries inquiries of this kind. */
+/* The channel that carries requests of this kind. */
 static MailboxChannel
-lane_of(AuthRequestKind kind)
+channel_of(AuthRequestKind kind)
 {
 	switch (kind)
 	{
@@ -151,16 +151,16 @@ lane_of(AuthRequestKind kind)
 	}
 }
 
-/* Send the first inquiry of the line, without those whose request has ended. */
+/* Send the first call of the queue.  Skip calls whose request has ended. */
 static void
 send_first(MailboxChannel channel)
 {
-	Line	   *line = &lines[channel];
+	CallQueue	   *queue = &queues[channel];
 	ServiceCall *first;
 
-	while ((first = STAILQ_FIRST(&line->waiting)) != NULL &&
+	while ((first = STAILQ_FIRST(&queue->waiting)) != NULL &&
 		   first->caller.is_abandoned)
-		destroy(remove_first(line));
+		destroy(remove_first(queue));
 	if (first == NULL)
 		return;
 	if (first->caller.req != NULL)
@@ -169,19 +169,19 @@ send_first(MailboxChannel channel)
 }
 
 static ServiceCall *
-remove_first(Line *line)
+remove_first(CallQueue *queue)
 {
-	ServiceCall *first = STAILQ_FIRST(&line->waiting);
+	ServiceCall *first = STAILQ_FIRST(&queue->waiting);
 
-	Assert(first != NULL && line->length > 0);
-	STAILQ_REMOVE_HEAD(&line->waiting, link);
-	line->length--;
+	Assert(first != NULL && queue->length > 0);
+	STAILQ_REMOVE_HEAD(&queue->waiting, link);
+	queue->length--;
 	return first;
 }
 
-/* Give the verdict to the function that the inquiry was made with. */
+/* Decode the reply, and pass it to the callback of the call. */
 static void
-hand_over(ServiceCall *first, MailboxState state, Bytes answer)
+deliver_reply(ServiceCall *first, MailboxState state, Bytes reply_bytes)
 {
 	Request    *req = first->caller.req;
 	AuthRequest		authreq;
@@ -189,14 +189,14 @@ hand_over(ServiceCall *first, MailboxState state, Bytes answer)
 
 	if (state == MAILBOX_LOST)
 		reply.error = ERR_NOT_CHECKED;
-	else if (!authmsg_decode_reply(answer, &reply))
+	else if (!authmsg_decode_reply(reply_bytes, &reply))
 	{
-		elog_error("the authenticator's answer makes no sense");
+		elog_error("the authenticator's reply is malformed");
 		reply = (AuthReply) {.error = ERR_INTERNAL};
 	}
 	/* this process has encoded the text */
 	if (!authmsg_decode_request(buf_bytes(&first->text), &authreq))
-		elog_fatal("an inquiry has changed in memory");
+		elog_fatal("a service request has changed in memory");
 	if (req != NULL)
 		pending_forget(req);
 	first->done(req, &authreq, &reply);
@@ -204,9 +204,9 @@ hand_over(ServiceCall *first, MailboxState state, Bytes answer)
 }
 
 static void
-destroy(ServiceCall *consultation)
+destroy(ServiceCall *call)
 {
-	secret_wipe(consultation->text.data, consultation->text.len);
-	buf_free(&consultation->text);
-	free(consultation);
+	secret_wipe(call->text.data, call->text.len);
+	buf_free(&call->text);
+	free(call);
 }

@@ -35,7 +35,9 @@ static void finish(Request *req);
 static bool has_missed_leader(const Request *req);
 static void count_failure(ErrCode error);
 
-/* The answer may be held back until the audit has kept the request's events. */
+/*
+ * The response may be held back until the audit has kept the request's events.
+ */
 void
 request_settle(Request *req, ReqResult result)
 {
@@ -87,8 +89,8 @@ settle_report_end(const Request *req, int code, int64_t end_us)
 
 /*
  * Will the request continue, although its handler has returned PENDING?  If the
- * door has kept back a message of a stream that was busy, tell the door when
- * the stream is ready for it.
+ * protocol has kept back a message of a stream that was busy, tell the protocol
+ * when the stream is ready for it.
  */
 static bool
 goes_on(Request *req)
@@ -102,8 +104,8 @@ goes_on(Request *req)
 }
 
 /*
- * Complete the answer, count the request, and return it to its protocol, which
- * may destroy it.  A success that was never authorized becomes an error.
+ * Complete the response, count the request, and return it to its protocol,
+ * which may destroy it.  A success that was never authorized becomes an error.
  */
 static void
 finish(Request *req)
@@ -123,7 +125,7 @@ finish(Request *req)
 	request_move(req, REQ_FINISHED);
 	if (req->response.error != ERR_NONE)
 	{
-		/* an error must not be sent with a part of the answer */
+		/* an error must not be sent with a part of the response */
 		buf_free(&req->response.body);
 		count_failure(req->response.error);
 	}

@@ -8,8 +8,9 @@
  * always on, so it gives at most one warning a second for each connection.  A
  * request that reaches both limits gets one line.
  *
- * The name of a proved user is the only text in a line that a client may have
- * chosen.  Keys, SQL and the texts of errors are left out: they can hold secrets.
+ * The name of an authenticated user is the only text in a line that a client
+ * may have chosen.  Keys, SQL and the texts of errors are left out: they can
+ * hold secrets.
  */
 #include "server.h"
 

@@ -2,15 +2,15 @@
  * stream.c
  *	  Requests with many messages: bidirectional and server streams.
  *
- *	request_takes_messages   may the door pass the next message to dispatch?
- *	request_send             pass one message of the answer to the door
+ *	request_takes_messages   may the protocol pass the next message to dispatch?
+ *	request_send             pass one message of the response to the protocol
  *
  * Memory.  A stream keeps its current message (step_mcx, reset for the next
  * one), the identity of its client (identity_mcx), and the state of its
- * handler.  The door keeps the answers that the client has not received yet.
- * When these reach REQUEST_BACKLOG_BYTES, the handler stops sending and gets no
- * further message.  So a client that sends requests without reading the answers
- * cannot fill the memory.
+ * handler.  The protocol keeps the responses that the client has not received
+ * yet.  When these reach REQUEST_BACKLOG_BYTES, the handler stops sending and
+ * gets no further message.  So a client that sends requests without reading the
+ * responses cannot fill the memory.
  */
 #include "server.h"
 
@@ -27,7 +27,7 @@
 /* a larger message buffer is freed after use, a smaller one is kept */
 #define MESSAGE_KEEP_BYTES (256 * 1024)
 
-/* ---- for the doors ---- */
+/* ---- for the protocols ---- */
 
 bool
 request_takes_messages(Request *req)

@@ -26,7 +26,7 @@
 
 /* requests that may go on for any time */
 static LIST_HEAD(, Request) lasting;
-static uint64_t nrevocations;	/* calls of stream_end_token() */
+static uint64_t nrevocations;	/* calls of request_stream_end_token() */
 
 /* streams whose client requires a leader */
 static LIST_HEAD(, Request) guarded;
@@ -35,7 +35,7 @@ static int64_t leaderless_ms;	/* when the leader was missed first; 0: there is
 								 * a leader */
 
 void
-stream_guard(Request *req)
+request_stream_guard(Request *req)
 {
 	Assert(request_is_stream(req));
 	if (!req->protocol.require_leader || req->stream.is_guarded)
@@ -50,7 +50,7 @@ stream_guard(Request *req)
 }
 
 void
-stream_unguard(Request *req)
+request_stream_unguard(Request *req)
 {
 	Assert(!req->stream.is_guarded || !LIST_EMPTY(&guarded));
 	if (!req->stream.is_guarded)
@@ -60,7 +60,7 @@ stream_unguard(Request *req)
 }
 
 void
-stream_keep(Request *req)
+request_stream_keep(Request *req)
 {
 	Assert(!req->stream.is_lasting);
 	req->stream.is_lasting = true;
@@ -68,7 +68,7 @@ stream_keep(Request *req)
 }
 
 void
-stream_forget(Request *req)
+request_stream_forget(Request *req)
 {
 	if (req->stream.is_lasting)
 		LIST_REMOVE(req, stream.lasting_link);
@@ -83,7 +83,7 @@ requests_count_revocations(void)
 
 /* Fail all lasting requests with these credentials, which were revoked. */
 void
-stream_end_token(const Credentials *credentials)
+request_stream_end_token(const Credentials *credentials)
 {
 	Request    *req = LIST_FIRST(&lasting);
 
@@ -95,9 +95,11 @@ stream_end_token(const Credentials *credentials)
 			req = LIST_NEXT(req, stream.lasting_link);
 			continue;
 		}
-		stream_forget(req);
+		request_stream_forget(req);
 		pending_give_up(req);
-		/* a client that may still come logs in again, and its watches go on */
+		/*
+		 * a client that is still allowed logs in again and resumes its watches
+		 */
 		request_settle(req, request_fail(req, ERR_TOKEN_REVOKED));
 		/* start at the front: request_settle() may destroy other requests too */
 		req = LIST_FIRST(&lasting);
@@ -105,7 +107,7 @@ stream_end_token(const Credentials *credentials)
 }
 
 int64_t
-stream_next_check_ms(void)
+request_stream_next_check_ms(void)
 {
 	return LIST_EMPTY(&guarded) ? -1 : next_check_ms;
 }
@@ -115,7 +117,7 @@ stream_next_check_ms(void)
  * timeouts without one.
  */
 void
-stream_check_leader(int64_t now_ms)
+request_stream_check_leader(int64_t now_ms)
 {
 	Request    *req;
 
@@ -137,7 +139,7 @@ stream_check_leader(int64_t now_ms)
 	 */
 	while ((req = LIST_FIRST(&guarded)) != NULL)
 	{
-		stream_unguard(req);
+		request_stream_unguard(req);
 		pending_give_up(req);
 		request_settle(req, request_fail(req, ERR_NO_LEADER));
 	}

@@ -1,14 +1,14 @@
 /*
  * timer.c
- *	  Requests that continue at a given time, or in the next turn of the event loop.
+ *	  Requests that continue at a given time, or in the next iteration of the
+ *	  event loop.
  *
- * A request that takes long does a slice of its work in each turn, so that it
- * does not delay the other requests of the connection.  A request that waits
- * for an event which nothing reports looks again after some time.  There are
- * few such requests, so a list is enough.  Timers that are due run in the order in
- * which they were set.
+ * A request that takes long does a slice of its work in each iteration, so that
+ * it does not delay the other requests of the connection.  A request that waits
+ * for an event which nothing reports polls.  There are few such requests, so a
+ * list is enough.  Timers that are due run in the order in which they were set.
  *
- * A timer that is set during a turn runs in the next turn at the earliest.
+ * A timer that is set during an iteration runs in the next one at the earliest.
  * Otherwise a request that always continues at once would never let the loop go
  * on.
  */
@@ -27,7 +27,7 @@
 
 static TAILQ_HEAD(, Request) timers = TAILQ_HEAD_INITIALIZER(timers);
 static uint32_t ntimers;
-static uint64_t turn;
+static uint64_t iteration;
 
 static void timer_set(Request *req, int64_t at_ms, ReqTimerFn on_timer);
 
@@ -86,7 +86,7 @@ timer_next_ms(void)
 void
 timer_begin_iteration(void)
 {
-	turn++;
+	iteration++;
 }
 
 /*
@@ -100,7 +100,7 @@ timer_find_due(int64_t now_ms)
 
 	TAILQ_FOREACH(req, &timers, timer.link)
 	{
-		if (req->timer.at_ms <= now_ms && req->timer.turn < turn)
+		if (req->timer.at_ms <= now_ms && req->timer.iteration < iteration)
 			return req;
 	}
 	return NULL;
@@ -118,7 +118,7 @@ timer_set(Request *req, int64_t at_ms, ReqTimerFn on_timer)
 	if (req->protocol.deadline_ms > 0 && req->protocol.deadline_ms < at_ms)
 		at_ms = req->protocol.deadline_ms;
 	timer->at_ms = at_ms;
-	timer->turn = turn;
+	timer->iteration = iteration;
 	timer->on_timer = on_timer;
 	TAILQ_INSERT_TAIL(&timers, req, timer.link);
 	ntimers++;

@@ -2,8 +2,8 @@
  * callhistory.h
  *	  How often each RPC was called in each period of the last hours.
  *
- * For the console's table `call_history`.  The steward writes; every process
- * may read.
+ * For the console's table `call_history`.  The admin worker writes; every
+ * process may read.
  */
 #ifndef REQUEST_CALLHISTORY_H
 #define REQUEST_CALLHISTORY_H
@@ -32,7 +32,7 @@ extern void callhistory_shmem_init(void *memory, const ControlSizes *sizes);
 /*
  * Milliseconds until the current period ends; 0: it is time for
  * callhistory_end_period(), which gets the sums since the server was started.
- * The steward only.  monotonic_ms: CLOCK_MONOTONIC; realtime_ms:
+ * The admin worker only.  monotonic_ms: CLOCK_MONOTONIC; realtime_ms:
  * CLOCK_REALTIME.
  */
 extern int64_t callhistory_time_left(int64_t monotonic_ms);
@@ -42,7 +42,7 @@ extern void callhistory_end_period(const RpcSums totals[RPC_COUNT], int64_t mono
 /* The number of the oldest period that is kept, and of the one that runs now. */
 extern uint64_t callhistory_first(void);
 extern uint64_t callhistory_current(void);
-/* False if a newer period has taken its place. */
+/* Returns false if a newer period has overwritten this one. */
 extern bool callhistory_get(uint64_t number, CallPeriod *period);
 
 #endif							/* REQUEST_CALLHISTORY_H */

@@ -1,7 +1,7 @@
 /*
  * handler.h
- *	  The functions that a handler calls for its request: fail, check rights,
- *	  propose, read, wait, send.
+ *	  The functions that a handler calls for its request: fail, check
+ *	  permissions, propose, read, wait, send.
  *
  * Backends only; thread: the event loop.  A function that returns a ReqResult
  * has dealt with the request, and the handler returns this result.
@@ -29,17 +29,16 @@ extern ErrCode request_authorize(Request *req, const StoreVersion *v,
 								 const AccessList *access);
 
 /*
- * Remember that the client of this connection has proved its identity by a
- * login (see IdentityOps).  request_authorize() does this for tokens
- * and certificates.
+ * Remember that the client of this connection has authenticated by a login (see
+ * IdentityOps).  request_authorize() does this for tokens and certificates.
  */
 extern void request_note_identity(void);
 
 /*
- * May the client have this log operation executed?  Checks its rights on the
- * current version, then alarms and quota.  request_propose() does this too.  A
- * handler calls it first only if a check must come before the operation is
- * complete: no password is hashed for a client without the right to set it.
+ * May the client have this log operation executed?  Checks its permissions on
+ * the current version, then alarms and quota.  request_propose() does this too.
+ * A handler calls it first only if a check must come before the operation is
+ * complete: no password is hashed for a client that may not set it.
  */
 extern ErrCode request_permit(Request *req, const LogOp *op);
 
@@ -48,7 +47,7 @@ extern ErrCode request_permit(Request *req, const LogOp *op);
  * So a refused operation costs no log entry.  op->identity is filled in here.
  * If the quota is reached, this raises the alarm NOSPACE.  on_completion gets
  * the result, also an error; NULL: error, revision and body of the result
- * become the answer.
+ * become the response.
  */
 extern ReqResult request_propose(Request *req, LogOp *op,
 								 ReqCompletionFn on_completion);
@@ -59,14 +58,17 @@ extern ReqResult request_propose(Request *req, LogOp *op,
  * error, the request fails and on_read is not called.
  */
 extern ReqResult request_read_barrier(Request *req, ReqReadFn on_read);
-/* The same, but always asks the raft worker, to find out whether it answers. */
-extern ReqResult request_ask_worker(Request *req, ReqReadFn on_read);
+/*
+ * The same, but always goes through the raft worker, to test that it replies.
+ */
+extern ReqResult request_worker_barrier(Request *req, ReqReadFn on_read);
 
 /*
  * Renew a lease, without a log entry.  The client needs WRITE on all keys of
  * the lease.  on_completion gets the granted seconds in count
- * (state/lease/renewal.h).  It gets ERR_AUTH_OLD_REVISION if rights or keys have
- * changed since they were checked here; then the handler calls this again.
+ * (state/lease/renewal.h).  It gets ERR_AUTH_OLD_REVISION if permissions or
+ * keys have changed since they were checked here; then the handler calls this
+ * again.
  */
 extern ReqResult request_renew_lease(Request *req, int64_t id,
 									 ReqCompletionFn on_completion);
@@ -80,9 +82,10 @@ extern ReqResult request_renew_lease(Request *req, int64_t id,
 extern void request_permit_stream(Request *req);
 
 /*
- * Send one message of the answer: a header with req->response.header_revision, and the
- * fields.  Never blocks.  The fields are copied; afterwards the Buf is empty
- * and may be used again.  The request must be PERMITTED.
+ * Send one message of the response: a header with
+ * req->response.header_revision, and the fields.  Never blocks.  The fields are
+ * copied; afterwards the Buf is empty and may be used again.  The request must
+ * be PERMITTED.
  */
 extern void request_send(Request *req, Buf *fields);
 
@@ -138,15 +141,16 @@ extern ReqResult request_park(Request *req);
 extern void request_resume(Request *req, ReqResult result);
 
 /*
- * Ask the authenticator to check or to hash a password.  The request must be
- * PERMITTED, because a hash costs much processor time.  The inquiry is copied.
- * With more than AUTHREQ_MAX_BYTES the request fails with ERR_REQUEST_TOO_LARGE.
+ * Make a service call: the authenticator checks or hashes a password.  The
+ * request must be PERMITTED, because a hash costs much processor time.  authreq
+ * is copied.  With more than AUTHREQ_MAX_BYTES the request fails with
+ * ERR_REQUEST_TOO_LARGE.
  */
 extern ReqResult request_call_service(Request *req, const AuthRequest *authreq,
 								 ReqReplyFn on_reply);
 
 /*
- * Ask the raft worker for something that is no log operation (SubmitKind in
+ * Send the raft worker a record that is not a log operation (SubmitKind in
  * storage/ipc/ring.h).  The payload is the client's identity, then `rest`.  The
  * request must be PERMITTED.
  */
@@ -154,9 +158,9 @@ extern ReqResult request_submit(Request *req, SubmitKind kind, Bytes rest,
 								ReqCompletionFn on_completion);
 
 /*
- * Call on_timer at at_ms (CLOCK_MONOTONIC), or in the next turn of the event
- * loop if that time has passed.  For long work, which is done in slices, and
- * for events that nothing reports.  Replaces an earlier call for the same
+ * Call on_timer at at_ms (CLOCK_MONOTONIC), or in the next iteration of the
+ * event loop if that time has passed.  For long work, which is done in slices,
+ * and for events that nothing reports.  Replaces an earlier call for the same
  * request.  The request must be PERMITTED.  If the client's deadline comes
  * first, the request fails.
  */

@@ -26,20 +26,20 @@ extern ReqResult request_identify(Request *req, ReqEventFn then);
 extern ReqResult request_run(Request *req, ReqEventFn handler);
 
 /*
- * For a request that neither the log nor a barrier of its own will judge: pass
- * a barrier first, unless this member is cut off.
+ * For a request that neither apply nor a read barrier will check again: pass an
+ * auth barrier first, unless this member is cut off.
  */
 extern ReqResult request_run_after_auth_barrier(Request *req, ReqEventFn handler);
 
 /*
- * Use the token without a request, so that it lives on.  Does nothing for a
- * client without a token.
+ * Use the token without a request, so that it does not expire.  Does nothing
+ * for a client without a token.
  */
 extern void request_renew_credentials(const Credentials *credentials);
 
 /*
- * How often a token of this connection was revoked or got other rights.  An
- * identity that was found before this number changed may be out of date.
+ * How often a token of this connection was revoked or got other permissions.
+ * An identity that was found before this number changed may be out of date.
  */
 extern uint64_t requests_count_revocations(void);
 

@@ -1,7 +1,7 @@
 /*
  * lifecycle.h
- *	  The life of a request, from its creation to its end.  For the doors (rpc,
- *	  gateway) and for the event loop of a backend.
+ *	  The life of a request, from its creation to its end.  For the protocols
+ *	  and for the event loop of a backend.
  *
  * Functions that begin with requests_ concern all requests of the connection.
  */
@@ -10,17 +10,17 @@
 
 #include "request/request.h"
 
-/* ---- for the doors ---- */
+/* ---- for the protocols ---- */
 
 /*
  * Make a request of a client.  It has a memory context of its own, a child of
- * parent.  `door` is the stream of the door; the request only keeps the
+ * parent.  protocol_state is the protocol's stream; the request only keeps the
  * pointer.
  */
 extern Request *request_create(MemContext *parent, const RpcInfo *rpc,
-							   const RequestOps *ops, void *door);
+							   const RequestOps *ops, void *protocol_state);
 /*
- * Make a request that no client has sent.  It acts with the rights of
+ * Make a request that no client has sent.  It acts with the permissions of
  * `identity`, whose name is copied, and lives until ops->finished() destroys
  * it.  The caller starts it, for example with
  *
@@ -35,22 +35,22 @@ extern void request_destroy(Request *req);
 
 /*
  * Destroy a request whose client has gone or has reset the stream;
- * ops->finished() is not called.  An answer of the raft worker or the
+ * ops->finished() is not called.  A reply of the raft worker or the
  * authenticator that comes later is thrown away.  A proposal that the worker
  * has taken may still be applied.
  */
 extern void request_cancel(Request *req);
 
 /*
- * May the door pass the next message of a bidi stream to dispatch_message()?
- * Not while the stream waits for the log, or has too much unsent.  Then the
- * door keeps the message and closes the client's window.  It asks again after
- * ops->ready, and after it has called request_writable().
+ * May the protocol pass the next message of a bidi stream to
+ * dispatch_message()?  Not while the stream waits for the log, or has too much
+ * unsent.  Then the protocol keeps the message and closes the client's window.
+ * It asks again after ops->ready, and after it has called request_writable().
  */
 extern bool request_takes_messages(Request *req);
 
 /*
- * The door reports an event of a stream.  Both functions may answer, and so
+ * The protocol reports an event of a stream.  Both functions may answer, and so
  * destroy, the request before they return.
  *
  * request_half_close(): the client has sent its last message, and dispatch has
@@ -66,9 +66,9 @@ extern void request_writable(Request *req);
 extern void requests_init(void);
 
 /*
- * Continue the requests that the raft worker or the authenticator has answered.
- * To be called when the eventfd of the backend's slot (wakeup.h) has been
- * written.
+ * Continue the requests for which the raft worker or the authenticator has
+ * replied.  To be called when the eventfd of the backend's slot (wakeup.h) has
+ * been written.
  */
 extern void requests_on_completions(void);
 
@@ -106,7 +106,7 @@ extern bool requests_are_congested(void);
 
 /*
  * Does the client wait for a lock, an election or the events of a watch, with
- * the right to do so?  Such a wait has no limit, so it does not count against
+ * permission to do so?  Such a wait has no limit, so it does not count against
  * the client.
  */
 extern bool requests_are_awaited(void);
@@ -115,8 +115,9 @@ extern bool requests_are_awaited(void);
 typedef struct IdentityOps
 {
 	/*
-	 * A request that is not open to everybody has sound credentials, or none.
-	 * v is pinned.  Returns the decision of authorize(), or a refusal instead.
+	 * Called for each request without RPC_FLAG_OPEN that has valid credentials,
+	 * or none.  v is pinned.  Returns the decision of authorize(), or a refusal
+	 * instead.
 	 */
 	ErrCode		(*decided) (const StoreVersion *v, const Identity *identity,
 							ErrCode decision);

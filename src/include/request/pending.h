@@ -3,8 +3,8 @@
  *	  The requests that wait for the raft worker or the authenticator.
  *
  * For the files of request/.  A request is in the table exactly while it has a
- * ring id or a consultation.  A function that removes a request from the table
- * then continues or destroys the request.  An answer for a request that is no
+ * ring id or a service call.  A function that removes a request from the table
+ * then continues or destroys the request.  A reply for a request that is no
  * longer in the table, because it has timed out or was cancelled, is thrown
  * away.
  */
@@ -33,13 +33,13 @@ extern void pending_submit_ring(Request *req, SubmitKind kind, Bytes payload);
 
 /*
  * Send the records of the queue, as far as the ring has room.  To be called
- * after answers have come or requests have expired.
+ * after replies have come or requests have expired.
  */
 extern void pending_send_unsent(void);
 /* payload bytes in the queue */
 extern size_t pending_unsent_bytes(void);
 
-/* Add a request that waits for a verdict of the authenticator (servicecall.h). */
+/* Add a request that waits for a reply of the authenticator (servicecall.h). */
 extern void pending_add_service_call(PendingCaller *caller, int64_t timeout_ms);
 
 /* Change the time when a request in the table expires. */
@@ -50,7 +50,7 @@ extern bool pending_has(const Request *req);
 /* Remove the request from the table.  Has no effect if it is not in the table. */
 extern void pending_forget(Request *req);
 /*
- * The same for a request that ends without its answer.  Withdraws its record
+ * The same for a request that ends without its reply.  Withdraws its record
  * from the ring, and counts a proposal as failed, as etcd does.
  */
 extern void pending_give_up(Request *req);

@@ -4,13 +4,13 @@
  *
  * A Request's state only moves forward:
  *
- *	RECEIVED --> IDENTIFYING --> BARRIER --> PERMITTED --> WAITING --> ANSWERED
+ *	RECEIVED --> IDENTIFYING --> BARRIER --> PERMITTED --> WAITING --> FINISHED
  *
- *	IDENTIFYING	the server finds out who sends the request, if necessary by asking
- *				the authenticator (identify.h), and then runs the handler
- *	BARRIER		a read waits until the published version is recent enough for a
- *				linearizable answer.  The rights are checked after that, on the
- *				version that the data comes from
+ *	IDENTIFYING	the server finds out who sends the request, if necessary
+ *				from the authenticator (identify.h), and runs the handler
+ *	BARRIER		a linearizable read waits until the published version is
+ *				recent enough.  The permissions are checked after that, on
+ *				the version that the data comes from
  *	PERMITTED	authorize() has permitted the request
  *	WAITING		the request waits for the log or the authenticator, once or more
  *
@@ -18,17 +18,18 @@
  * PERMITTED at once.  Before PERMITTED a request can be answered only with an
  * error: finish() checks this, logs a violation and answers ERR_INTERNAL.
  *
- * A handler never waits.  It returns DONE (the answer is complete), PENDING (a
- * continuation will be called) or FAILED (it has called request_fail()).  In a cluster, a
- * handler whose rights were refused runs a second time (request/authbarrier.c).
+ * A handler never waits.  It returns DONE (the response is complete), PENDING
+ * (a continuation will be called) or FAILED (it has called request_fail()).  In
+ * a cluster, a handler whose permission check failed runs a second time
+ * (request/authbarrier.c).
  *
  * Streams.  A request of kind RPC_BIDI or RPC_SERVER_STREAM sends any number of
  * messages with request_send(), and ends with DONE or FAILED like any other.
  * The handler of a bidi stream runs when the stream is opened, before the first
  * message.  It permits the stream (request_permit_stream()), because every
  * client may open one, sets on_message, and returns PENDING, which means that
- * the stream stays open.  The rights are checked for each message.  A stream
- * has no request timeout, only the client's deadline.
+ * the stream stays open.  The permissions are checked for each message.  A
+ * stream has no request timeout, only the client's deadline.
  */
 #ifndef REQUEST_REQUEST_H
 #define REQUEST_REQUEST_H
@@ -127,38 +128,38 @@ typedef struct RpcInfo
 	ReqHandler	handler;		/* NULL: Unimplemented */
 } RpcInfo;
 
-/* The functions of a door, that is of rpc/ or gateway/. */
+/* The callbacks of a protocol: gRPC, HTTP or the console. */
 typedef struct RequestOps
 {
 	/*
-	 * Called exactly once for each request, when it is ANSWERED.  The door
-	 * copies or sends the answer, and then calls request_destroy().
+	 * Called exactly once for each request, when it is FINISHED.  The protocol
+	 * copies or sends the response, and then calls request_destroy().
 	 */
 	void		(*finished) (Request *req);
 
-	/* Has the connection room for a large answer?  NULL: always. */
+	/* Has the connection room for a large response?  NULL: always. */
 	bool		(*has_room) (const Request *req);
 
 	/*
-	 * The others are for streams.  They are NULL in a door without streams.
+	 * The others are for streams.  They are NULL in a protocol without streams.
 	 *
-	 * message: send one message to the client.  The door copies the bytes or
-	 * takes over the memory, and leaves the Buf empty.  It must not call
+	 * message: send one message to the client.  The protocol copies the bytes
+	 * or takes over the memory, and leaves the Buf empty.  It must not call
 	 * functions of request/.
 	 */
 	void		(*message) (Request *req, Buf *message);
 
 	/*
 	 * How many bytes given to message() has the client not received yet?  If
-	 * the whole connection holds too much, the door returns a larger number,
-	 * so that the stream stops sending.
+	 * the whole connection holds too much, the protocol returns a larger
+	 * number, so that the stream stops sending.
 	 */
 	size_t		(*backlog) (const Request *req);
 
 	/*
 	 * The stream takes messages again, after request_takes_messages() has
-	 * returned false.  The door must not call functions of request/ here; it
-	 * passes the next message on later, from the event loop.
+	 * returned false.  The protocol must not call functions of request/ here;
+	 * it passes the next message on later, from the event loop.
 	 */
 	void		(*ready) (Request *req);
 } RequestOps;
@@ -171,7 +172,7 @@ typedef struct RequestOps
  * files only read it, unless the comment of a field says otherwise.
  */
 
-/* Owner: the protocol by which the request came (rpc, gateway, console). */
+/* Owner: the protocol by which the request came (gRPC, HTTP, console). */
 typedef struct ReqProtocol
 {
 	const RequestOps *ops;
@@ -213,7 +214,7 @@ typedef struct ReqHandlerData
 	/*
 	 * Called if the request is given up while the raft worker has its record.
 	 * Returns a request of the server's own, whose wait.on_completion gets the
-	 * worker's response.  NULL: the response is dropped.
+	 * worker's reply.  NULL: the reply is dropped.
 	 */
 	Request    *(*make_cleanup_request) (Request *req);
 
@@ -231,7 +232,7 @@ typedef struct ReqHandlerData
  */
 typedef struct ReqWait
 {
-	/* the raft worker has responded; a stream also gets ERR_TIMEOUT here */
+	/* the raft worker has replied; a stream also gets ERR_TIMEOUT here */
 	ReqCompletionFn on_completion;
 	ReqReadFn	on_read;		/* the published version is recent enough */
 	ReqReplyFn on_reply;		/* a service call has its reply */
@@ -288,7 +289,7 @@ typedef struct ReqTimer
 {
 	ReqTimerFn	on_timer;		/* NULL: not set */
 	int64_t		at_ms;			/* CLOCK_MONOTONIC */
-	uint64_t	turn;			/* turn of the event loop that set it */
+	uint64_t	iteration;			/* loop iteration that set it */
 	TAILQ_ENTRY(Request) link;
 } ReqTimer;
 

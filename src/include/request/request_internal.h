@@ -1,6 +1,6 @@
 /*
  * request_internal.h
- *	  How a request moves from state to state: for request/ and dispatch/.
+ *	  How a request moves from state to state: for request/ and its dispatch/.
  */
 #ifndef REQUEST_REQUEST_INTERNAL_H
 #define REQUEST_REQUEST_INTERNAL_H
@@ -42,22 +42,23 @@ extern void request_act_as(Request *req, const Identity *identity);
 
 /*
  * Streams whose client requires a leader (stream_abort.c).
- * stream_check_leader() ends them when there has been no leader for some time;
- * it is due at stream_next_check_ms() (-1: there are no such streams).
+ * request_stream_check_leader() ends them when there has been no leader for
+ * some time; it is due at request_stream_next_check_ms() (-1: there are no such
+ * streams).
  */
-extern void stream_guard(Request *req);
-extern void stream_unguard(Request *req);
-extern int64_t stream_next_check_ms(void);
-extern void stream_check_leader(int64_t now_ms);
+extern void request_stream_guard(Request *req);
+extern void request_stream_unguard(Request *req);
+extern int64_t request_stream_next_check_ms(void);
+extern void request_stream_check_leader(int64_t now_ms);
 
 /*
  * Requests that may go on for any time: streams, and RPCs with RPC_FLAG_ENDLESS
- * (stream_abort.c).  stream_end_token() ends those that were begun with this
- * token.
+ * (stream_abort.c).  request_stream_end_token() ends those that were begun with
+ * this token.
  */
-extern void stream_keep(Request *req);
-extern void stream_forget(Request *req);
-extern void stream_end_token(const Credentials *credentials);
+extern void request_stream_keep(Request *req);
+extern void request_stream_forget(Request *req);
+extern void request_stream_end_token(const Credentials *credentials);
 
 /*
  * Has request_authorize() permitted the request, and has it not been answered

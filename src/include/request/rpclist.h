@@ -5,7 +5,7 @@
  *	RPC(symbol, service, method, kind, flags, request, response, handler)
  *
  * An RPC that is not listed, or whose handler is NULL, is answered with
- * Unimplemented.  The handler passes the rights that the RPC needs
+ * Unimplemented.  The handler passes the permissions that the RPC needs
  * (doc/reference/etcd-auth.md 9) to request_authorize(); request/ answers no
  * request for which this was not called.
  *

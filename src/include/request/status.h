@@ -10,7 +10,7 @@
 #include "utils/errcodes.h"
 #include "utils/mmgr.h"
 
-/* codes of gRPC, for answers that have no line in errlist.h */
+/* codes of gRPC, for responses that have no line in errlist.h */
 #define GRPC_OK 0
 #define GRPC_CANCELED 1
 #define GRPC_UNKNOWN 2

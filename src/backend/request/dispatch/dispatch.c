@@ -7,8 +7,8 @@
  *	dispatch_open       the same for a bidi stream, which has no message yet
  *	dispatch_message    decode the next message of a stream, call on_message
  *
- * request/ has the functions that a handler calls, and passes the answer to the
- * door.
+ * request/ has the functions that a handler calls, and passes the response to
+ * the protocol.
  */
 #include "server.h"
 
@@ -37,7 +37,7 @@ static ReqResult give_message(Request *req);
 static ReqResult run(Request *req, ReqEventFn handler);
 static bool only_reads(const Request *req);
 static bool are_all_ranges(Etcdserverpb__RequestOp *const *ops, size_t n);
-static bool needs_confirmation(const Request *req);
+static bool needs_auth_barrier(const Request *req);
 static ErrCode check_preconditions(const Request *req);
 static bool serves_on_learner(const Request *req);
 static ReqResult fail_unknown_method(Request *req);
@@ -112,7 +112,9 @@ run_handler(Request *req, ErrCode decoded)
 		refused = decoded;
 	if (refused != ERR_NONE)
 		return request_fail(req, refused);
-	/* anybody may open a bidi stream; its messages are identified one by one */
+	/*
+	 * any client may open a bidi stream; its messages are identified one by one
+	 */
 	if (req->rpc->kind == RPC_BIDI)
 		return req->rpc->handler(req);
 	return run(req, req->rpc->handler);
@@ -156,13 +158,14 @@ static ReqResult
 run(Request *req, ReqEventFn handler)
 {
 	req->auth.only_reads = only_reads(req);
-	return needs_confirmation(req) ? request_run_after_auth_barrier(req, handler) :
+	return needs_auth_barrier(req) ? request_run_after_auth_barrier(req, handler) :
 		request_run(req, handler);
 }
 
 /*
- * These requests ask no other process in the name of their user.  So they may
- * run on a token from shared memory, before the authenticator has seen it.
+ * These requests send nothing to another process on behalf of their user.  So
+ * they may run on a token from shared memory, before the authenticator has seen
+ * it.
  */
 static bool
 only_reads(const Request *req)
@@ -197,12 +200,12 @@ are_all_ranges(Etcdserverpb__RequestOp *const *ops, size_t n)
 }
 
 /*
- * These requests use a right without a log entry or a linearizable read.
- * Status and MemberList are not among them, because they must show a member
+ * These requests use a permission without a log entry or a linearizable read.
+ * Status and MemberList are not among them, because they must work on a member
  * that lags.
  */
 static bool
-needs_confirmation(const Request *req)
+needs_auth_barrier(const Request *req)
 {
 	const Etcdserverpb__WatchRequest *watch = req->message;
 	const Etcdserverpb__AlarmRequest *alarm = req->message;

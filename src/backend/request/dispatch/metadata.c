@@ -2,7 +2,7 @@
  * metadata.c
  *	  Reads the headers of a request: credentials, deadline, content type, path.
  *
- * All doors use these functions, so that gRPC and JSON treat a token alike
+ * All protocols use these functions, so that gRPC and JSON treat a token alike
  * (doc/reference/etcd-api.md 1 and 2).  Other fields count towards the limits,
  * but are not stored.
  */

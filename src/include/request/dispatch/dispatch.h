@@ -2,8 +2,8 @@
  * dispatch.h
  *	  Passes requests and messages to the handlers of their RPCs.
  *
- * For the doors.  Used in backends only, which have one thread.  The functions
- * that take a Request may answer and destroy it before they return.
+ * For the protocols.  Used in backends only, which have one thread.  The
+ * functions that take a Request may answer and destroy it before they return.
  */
 #ifndef REQUEST_DISPATCH_DISPATCH_H
 #define REQUEST_DISPATCH_DISPATCH_H
