@@ -13,7 +13,7 @@ from claviger import metric, wait_until
 from cluster import call
 
 TAP = claviger.Tap()
-POINTS = faults.Points([('apply-before-batch', 'hold'), ('contend-before-withdraw', 'stop')])
+POINTS = faults.Points([('apply-before-batch', 'hold'), ('mutex-before-withdraw', 'stop')])
 SERVER = claviger.Server(env=POINTS.env()).start()
 CLIENT = claviger.Client(SERVER)
 HOLDER, KEY = b'l/holder', b'l/7'
@@ -36,7 +36,7 @@ class Attempt:
 
     @contextlib.contextmanager
     def cancelled_late(self):
-        POINTS.arm('contend-before-withdraw', 'stop', self.pid)
+        POINTS.arm('mutex-before-withdraw', 'stop', self.pid)
         self.client.close()
         assert wait_until(lambda: open('/proc/%d/stat' % self.pid).read().rsplit(') ')[1][0] == 'T')
         yield

@@ -3,10 +3,10 @@
  *	  The RPCs for users, roles and permissions, and AuthEnable and AuthDisable.
  *
  * authenticate.c has Authenticate.  A change becomes a log operation.  Apply
- * checks the rules that depend on existing users and roles (authstore/authstore.h);
- * this file checks only what the log operation does not contain.  The client's
- * rights are checked first, so that a client without them learns nothing and
- * costs no time for hashing a password.
+ * checks the rules that depend on existing users and roles
+ * (authstore/authstore.h); this file checks only what the log operation does
+ * not contain.  The client's permissions are checked first, so that a client
+ * without them learns nothing and costs no time for hashing a password.
  */
 #include "server.h"
 
@@ -51,15 +51,15 @@ static ReqResult on_hashed(Request *req, const AuthReply *reply);
 static Bytes with_grace(Request *req, Bytes phc);
 static ErrCode check_permission(const Etcdserverpb__AuthRoleGrantPermissionRequest *m);
 
-static ReqResult auth_status_at_point(Request *req);
+static ReqResult serve_auth_status(Request *req);
 static ErrCode auth_status_response(Request *req, const StoreVersion *v);
-static ReqResult user_get_at_point(Request *req);
+static ReqResult serve_user_get(Request *req);
 static ErrCode user_get_response(Request *req, const StoreVersion *v);
-static ReqResult user_list_at_point(Request *req);
+static ReqResult serve_user_list(Request *req);
 static ErrCode user_list_response(Request *req, const StoreVersion *v);
-static ReqResult role_get_at_point(Request *req);
+static ReqResult serve_role_get(Request *req);
 static ErrCode role_get_response(Request *req, const StoreVersion *v);
-static ReqResult role_list_at_point(Request *req);
+static ReqResult serve_role_list(Request *req);
 static ErrCode role_list_response(Request *req, const StoreVersion *v);
 static void put_names(Buf *out, unsigned field, const CowTree *tree);
 static void put_permission(Buf *out, MemContext *mcx, uint32_t perm_type,
@@ -79,11 +79,11 @@ command_auth_disable(Request *req)
 	return propose_kind(req, LOGOP_AUTH_DISABLE);
 }
 
-/* Needs no right, but a bad token is an error, as in all RPCs. */
+/* Needs no permission, but a bad token is an error, as in all RPCs. */
 ReqResult
 command_auth_status(Request *req)
 {
-	return request_read_barrier(req, auth_status_at_point);
+	return request_read_barrier(req, serve_auth_status);
 }
 
 /* ---- users ---- */
@@ -186,18 +186,18 @@ command_user_revoke_role(Request *req)
 ReqResult
 command_user_get(Request *req)
 {
-	return request_read_barrier(req, user_get_at_point);
+	return request_read_barrier(req, serve_user_get);
 }
 
 ReqResult
 command_user_list(Request *req)
 {
-	return request_read_barrier(req, user_list_at_point);
+	return request_read_barrier(req, serve_user_list);
 }
 
 /* ---- roles ---- */
 
-/* RoleAdd.  The client's rights are checked before the name. */
+/* RoleAdd.  The client's permissions are checked before the name. */
 ReqResult
 command_role_add(Request *req)
 {
@@ -230,7 +230,8 @@ command_role_delete(Request *req)
 }
 
 /*
- * RoleGrantPermission.  The client's rights are checked before the permission.
+ * RoleGrantPermission.  The client is authorized before the permission to be
+ * granted is validated.
  */
 ReqResult
 command_role_grant_permission(Request *req)
@@ -274,13 +275,13 @@ command_role_revoke_permission(Request *req)
 ReqResult
 command_role_get(Request *req)
 {
-	return request_read_barrier(req, role_get_at_point);
+	return request_read_barrier(req, serve_role_get);
 }
 
 ReqResult
 command_role_list(Request *req)
 {
-	return request_read_barrier(req, role_list_at_point);
+	return request_read_barrier(req, serve_role_list);
 }
 
 /* ---- changing ---- */
@@ -353,13 +354,16 @@ on_hashed(Request *req, const AuthReply *reply)
 								 (int) reply->text.len, reply->text.data);
 	if (reply->error != ERR_NONE)
 		return request_fail(req, reply->error);
-	/* the verdict ends with this call, but the entry is encoded in it */
+	/* the reply is valid only during this call, which encodes the entry */
 	op->user.phc = op->kind == LOGOP_USER_CHANGE_PASSWORD ?
 		with_grace(req, reply->text) : reply->text;
 	return request_propose(req, op, NULL);
 }
 
-/* Let the earlier password go on for password_grace; see authstore/passwordpair.h. */
+/*
+ * Keep the earlier password valid for password_grace; see
+ * authstore/passwordpair.h.
+ */
 static Bytes
 with_grace(Request *req, Bytes phc)
 {
@@ -382,10 +386,10 @@ check_permission(const Etcdserverpb__AuthRoleGrantPermissionRequest *m)
 	return ERR_NONE;
 }
 
-/* ---- looking ---- */
+/* ---- reading ---- */
 
 static ReqResult
-auth_status_at_point(Request *req)
+serve_auth_status(Request *req)
 {
 	return readpinned_run_need(req, NEED_NOBODY, BYTES_EMPTY,
 							  auth_status_response);
@@ -400,7 +404,7 @@ auth_status_response(Request *req, const StoreVersion *v)
 }
 
 static ReqResult
-user_get_at_point(Request *req)
+serve_user_get(Request *req)
 {
 	const Etcdserverpb__AuthUserGetRequest *message = req->message;
 
@@ -425,7 +429,7 @@ user_get_response(Request *req, const StoreVersion *v)
 }
 
 static ReqResult
-user_list_at_point(Request *req)
+serve_user_list(Request *req)
 {
 	return readpinned_run_need(req, NEED_ADMIN, BYTES_EMPTY, user_list_response);
 }
@@ -438,7 +442,7 @@ user_list_response(Request *req, const StoreVersion *v)
 }
 
 static ReqResult
-role_get_at_point(Request *req)
+serve_role_get(Request *req)
 {
 	const Etcdserverpb__AuthRoleGetRequest *message = req->message;
 
@@ -446,7 +450,7 @@ role_get_at_point(Request *req)
 							  bytes_from_cstr(message->role), role_get_response);
 }
 
-/* Write the permissions of the role to the answer of RoleGet. */
+/* Write the permissions of the role to the response of RoleGet. */
 static ErrCode
 role_get_response(Request *req, const StoreVersion *v)
 {
@@ -473,7 +477,7 @@ role_get_response(Request *req, const StoreVersion *v)
 }
 
 static ReqResult
-role_list_at_point(Request *req)
+serve_role_list(Request *req)
 {
 	return readpinned_run_need(req, NEED_ADMIN, BYTES_EMPTY, role_list_response);
 }

@@ -2,13 +2,14 @@
  * authenticate.c
  *	  Authenticate: checks a name and a password, and returns a token.
  *
- *	command_authenticate    ignores the client's token and certificate
+ *	command_authenticate  ignores the client's token and certificate
  *	  |  read barrier: another member may have changed the password
- *	ask                     is authentication on?
+ *	send_login            checks that authentication is on
  *	  |  the authenticator hashes the password, and makes the token known to all
  *	  |  members (authn/authenticator/authenticator.c)
- *	on_reply              answers with the token, or with one error for an unknown
- *	                        user, a user without a password and a wrong password
+ *	on_reply              responds with the token, or with one error for an
+ *	                      unknown user, a user without a password and a wrong
+ *	                      password
  */
 #include "server.h"
 
@@ -36,7 +37,7 @@ typedef struct Login
 	Bytes		loggable_name;
 } Login;
 
-static ReqResult ask(Request *req);
+static ReqResult send_login(Request *req);
 static ErrCode check_login(Request *req, const StoreVersion *v);
 static ReqResult on_reply(Request *req, const AuthReply *reply);
 
@@ -54,12 +55,12 @@ command_authenticate(Request *req)
 	store_unpin();
 	req->audit.login_name = mcx_strndup(req->mcx, login->loggable_name.data, login->loggable_name.len);
 	req->handler.state = login;
-	return request_read_barrier(req, ask);
+	return request_read_barrier(req, send_login);
 }
 
 /* Send name and password to the authenticator, and wipe the password here. */
 static ReqResult
-ask(Request *req)
+send_login(Request *req)
 {
 	Login	   *login = req->handler.state;
 	ErrCode		error = check_login(req, store_pin());
@@ -77,8 +78,8 @@ ask(Request *req)
 
 /*
  * The checks of a login that need no authenticator: is authentication on, and
- * do name and password fit into an inquiry?  A name that is too long becomes
- * empty, so that the login fails like that of any unknown user.
+ * do name and password fit into a service call?  A name that is too long
+ * becomes empty, so that the login fails like that of any unknown user.
  */
 static ErrCode
 check_login(Request *req, const StoreVersion *v)
@@ -106,8 +107,8 @@ check_login(Request *req, const StoreVersion *v)
 }
 
 /*
- * Answer with the token or the error.  The authenticator has told the audit and
- * the log.
+ * Respond with the token or the error.  The authenticator has written the audit
+ * event and the log line.
  */
 static ReqResult
 on_reply(Request *req, const AuthReply *reply)

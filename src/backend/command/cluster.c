@@ -2,19 +2,20 @@
  * cluster.c
  *	  MemberAdd, MemberRemove, MemberUpdate and MemberPromote.
  *
- * Each is a log operation on the member table, and apply has the last word on
- * it (state/membership/change.c).  This file adds what only a running member knows: which
- * of the others are alive, and how far they have come.
+ * Each is a log operation on the member table, and apply makes the final
+ * decision (state/membership/change.c).  This file adds what only a running
+ * member knows: which of the others are live, and how far they have replicated
+ * the log.
  *
- *	barrier -> rights -> judge -> propose -> wait for raft -> answer
+ *	barrier -> permit -> check -> propose -> wait for raft -> respond
  *	                       ^         |
- *	                       '---------'  once, if apply asks for witnesses
+ *	                       '---------'  once, if apply needs the active voters
  *
- * Witnesses.  The connection to a machine that has just lost its power looks
- * sound for seconds, so it does not prove that a voter can be spared.  Instead
- * the change is first proposed without witnesses, and apply refuses it.  A
- * voter that stores this refused entry was alive after the request began.  The
- * second proposal names these voters.
+ * Active voters.  The connection to a machine that has just lost its power
+ * looks healthy for seconds, so it does not prove that a voter can be spared.
+ * Instead the change is first proposed without a list of active voters, and
+ * apply refuses it.  A voter that stores this refused entry was live after the
+ * request began.  The second proposal names these voters.
  */
 #include "server.h"
 
@@ -40,9 +41,10 @@
 typedef struct Change
 {
 	LogOp		op;
-	int64_t		until_ms;		/* the end of the present wait */
-	uint64_t	probe_index;	/* a witness has stored it; 0: none needed yet */
-	Buf			witnesses;
+	int64_t		until_ms;		/* when the current wait ends */
+	/* an active voter has stored this index; 0: none needed yet */
+	uint64_t	probe_index;
+	Buf			active_voters;
 } Change;
 
 enum
@@ -53,17 +55,17 @@ enum
 	CHANGE_MEMBERS = 2			/* of the other three responses */
 };
 
-/* between two looks at RaftStatus, whose changes nothing reports */
+/* interval for polling RaftStatus, whose changes nothing reports */
 #define POLL_MS 10
 
 static MemberChangeOp *change_create(Request *req, LogOpKind kind, uint64_t id);
 static ReqResult change_begin(Request *req);
 static ReqResult propose_when_fit(Request *req);
 static ReqResult on_applied(Request *req, const Completion *done);
-static ReqResult answer_when_followed(Request *req);
-static ErrCode judge(Change *change, const StoreVersion *v);
+static ReqResult respond_when_followed(Request *req);
+static ErrCode check_change(Change *change, const StoreVersion *v);
 static bool may_pass_soon(const LogOp *op, ErrCode error);
-static void gather_witnesses(Change *change);
+static void collect_active_voters(Change *change);
 static bool is_fit_to_grow(const StoreVersion *v);
 static bool is_caught_up(uint64_t id);
 static bool raft_has_followed(const LogOp *op);
@@ -84,7 +86,7 @@ command_member_add(Request *req)
 								 message->n_peerurls);
 	if (add->peer_urls.len == 0)
 		return request_fail(req, ERR_MEMBER_BAD_URLS);
-	/* The answer is then "unhealthy cluster", not the timeout of a barrier. */
+	/* Then the error is "unhealthy cluster", not a barrier timeout. */
 	if (atomic_load(&raftstatus_get()->leader_id) == 0)
 		return change_begin(req);
 	return request_read_barrier(req, change_begin);
@@ -130,7 +132,7 @@ change_create(Request *req, LogOpKind kind, uint64_t id)
 	change->op.kind = kind;
 	change->op.change.id = id;
 	change->op.change.is_strict = guc_strict_reconfig_check;
-	buf_init(&change->witnesses, req->mcx);
+	buf_init(&change->active_voters, req->mcx);
 	req->handler.state = change;
 	return &change->op.change;
 }
@@ -152,7 +154,7 @@ propose_when_fit(Request *req)
 {
 	Change	   *change = req->handler.state;
 	int64_t		now_ms = clock_monotonic_ms();
-	ErrCode		error = judge(change, store_pin());
+	ErrCode		error = check_change(change, store_pin());
 
 	store_unpin();
 	if (error == ERR_NONE)
@@ -178,7 +180,7 @@ on_applied(Request *req, const Completion *done)
 		return request_fail(req, done->error);
 	put_response(&req->response.body, &change->op);
 	change->until_ms = clock_monotonic_ms() + guc_request_timeout_ms();
-	return answer_when_followed(req);
+	return respond_when_followed(req);
 }
 
 /*
@@ -187,7 +189,7 @@ on_applied(Request *req, const Completion *done)
  * in the table and the leader goes on with it.
  */
 static ReqResult
-answer_when_followed(Request *req)
+respond_when_followed(Request *req)
 {
 	const Change *change = req->handler.state;
 	int64_t		now_ms = clock_monotonic_ms();
@@ -196,20 +198,20 @@ answer_when_followed(Request *req)
 		return REQ_DONE;
 	if (now_ms >= change->until_ms)
 		return request_fail(req, ERR_TIMEOUT);
-	return request_wait_until(req, now_ms + POLL_MS, answer_when_followed);
+	return request_wait_until(req, now_ms + POLL_MS, respond_when_followed);
 }
 
 /* ---- the state of the other members ---- */
 
 /* ERR_NONE: the change is to be proposed now. */
 static ErrCode
-judge(Change *change, const StoreVersion *v)
+check_change(Change *change, const StoreVersion *v)
 {
 	const LogOp *op = &change->op;
 	ErrCode		error;
 
 	if (change->probe_index != 0)
-		gather_witnesses(change);
+		collect_active_voters(change);
 	error = member_check_change(v, op);
 	if (error == ERR_UNHEALTHY && change->probe_index == 0)
 		return ERR_NONE;
@@ -222,7 +224,7 @@ judge(Change *change, const StoreVersion *v)
 	return error;
 }
 
-/* News of a member that has just started or caught up may be on its way. */
+/* The status of a member that has just started or caught up may lag. */
 static bool
 may_pass_soon(const LogOp *op, ErrCode error)
 {
@@ -231,15 +233,15 @@ may_pass_soon(const LogOp *op, ErrCode error)
 		 op->kind == LOGOP_MEMBER_ADD);
 }
 
-/* Sort the voters of the raft configuration into witnesses and silent ones. */
+/* Sort the voters of the raft configuration into active and silent ones. */
 static void
-gather_witnesses(Change *change)
+collect_active_voters(Change *change)
 {
 	const RaftStatus *status = raftstatus_get();
 	MemberChangeOp *op = &change->op.change;
 
 	Assert(change->probe_index != 0);
-	change->witnesses.len = 0;
+	change->active_voters.len = 0;
 	op->nsilent = 0;
 	for (size_t i = 0; i < lengthof(status->members); i++)
 	{
@@ -253,11 +255,11 @@ gather_witnesses(Change *change)
 			op->nsilent += change->op.kind == LOGOP_MEMBER_UPDATE;
 		else if (id == atomic_load(&status->member_id) ||
 				 atomic_load(&member->match_index) >= change->probe_index)
-			buf_put_u64(&change->witnesses, id);
+			buf_put_u64(&change->active_voters, id);
 		else
 			op->nsilent++;
 	}
-	op->witnesses = buf_bytes(&change->witnesses);
+	op->witnesses = buf_bytes(&change->active_voters);
 }
 
 /*
@@ -331,7 +333,7 @@ put_response(Buf *out, const LogOp *op)
 	store_unpin();
 }
 
-/* A member of which there is no news for an election timeout counts as down. */
+/* A member that is silent for an election timeout counts as down. */
 static void
 begin_wait(Change *change)
 {

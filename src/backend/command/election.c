@@ -49,9 +49,9 @@ static ReqResult change_own(Request *req, const V3electionpb__LeaderKey *leader,
 							const KvOp *op, ReqCompletionFn on_completion);
 static ReqResult on_proclaimed(Request *req, const Completion *done);
 static ReqResult on_resigned(Request *req, const Completion *done);
-static ReqResult leader_at_point(Request *req);
+static ReqResult serve_leader(Request *req);
 static ErrCode leader_response(Request *req, const StoreVersion *v);
-static ReqResult observe_at_point(Request *req);
+static ReqResult serve_observe(Request *req);
 static ReqResult observe_on_writable(Request *req);
 static void observe_event(Observer *o, const StoreVersion *v,
 						  const KvVersion *kv);
@@ -71,14 +71,14 @@ static const WatchOps observe_ops = {
 	.ended = observe_ended,
 };
 
-/* ---- becoming leader, and being it ---- */
+/* ---- Campaign, Proclaim, Resign ---- */
 
 /* Campaign: wait until the client is the leader of an election. */
 ReqResult
 command_campaign(Request *req)
 {
 	const V3electionpb__CampaignRequest *message = req->message;
-	MutexRequest	ask = {
+	MutexRequest	params = {
 		.name = pb_bytes(message->name),
 		.lease = message->lease,
 		.value = pb_bytes(message->value),
@@ -86,10 +86,10 @@ command_campaign(Request *req)
 		.held = elected,
 	};
 
-	return mutex_acquire(req, &ask);
+	return mutex_acquire(req, &params);
 }
 
-/* Write the LeaderKey to the answer of Campaign. */
+/* Write the LeaderKey to the response of Campaign. */
 static void
 elected(Request *req, const StoreVersion *v, const KvVersion *own)
 {
@@ -183,17 +183,17 @@ on_resigned(Request *req, const Completion *done)
 	return REQ_DONE;
 }
 
-/* ---- asking who leads ---- */
+/* ---- Leader ---- */
 
 ReqResult
 command_leader(Request *req)
 {
-	return request_read_barrier(req, leader_at_point);
+	return request_read_barrier(req, serve_leader);
 }
 
 /* Leader, after the read barrier. */
 static ReqResult
-leader_at_point(Request *req)
+serve_leader(Request *req)
 {
 	const V3electionpb__LeaderRequest *message = req->message;
 	KeyRange   *range = mcx_alloc(req->mcx, sizeof(*range));
@@ -218,12 +218,12 @@ leader_response(Request *req, const StoreVersion *v)
 	return ERR_NONE;
 }
 
-/* ---- being told who leads ---- */
+/* ---- Observe ---- */
 
 ReqResult
 command_observe(Request *req)
 {
-	return request_read_barrier(req, observe_at_point);
+	return request_read_barrier(req, serve_observe);
 }
 
 /*
@@ -231,7 +231,7 @@ command_observe(Request *req)
  * the next revision on.
  */
 static ReqResult
-observe_at_point(Request *req)
+serve_observe(Request *req)
 {
 	const V3electionpb__LeaderRequest *message = req->message;
 	Observer   *o = mcx_alloc0(req->mcx, sizeof(*o));

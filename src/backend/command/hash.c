@@ -3,9 +3,9 @@
  *	  Hash and HashKV: a hash over the state, to compare members.
  *
  * A hash covers all versions of all keys, which may take seconds.  So the
- * request holds one version of the store and hashes a slice of it in each turn
- * of the event loop.  Between the slices other requests of the connection are
- * served.
+ * request holds one version of the store and hashes a slice of it in each
+ * iteration of the event loop.  Between the slices other requests of the
+ * connection are served.
  *
  * HashKV(revision) covers the keys as they were at that revision.  The hash
  * does not change when history is compacted, even up to that revision, and is
@@ -47,7 +47,7 @@ typedef struct HashState
 	SnapshotWalk walk;
 	uint32_t	hash;
 	bool		keys_only;
-	int64_t		compacted;		/* compacted revision in the answer */
+	int64_t		compacted;		/* compacted revision in the response */
 } HashState;
 
 static ReqResult hash_begin(Request *req, int64_t revision, bool keys_only);

@@ -2,10 +2,10 @@
  * health.c
  *	  The standard gRPC health service: Check, Watch and List.
  *
- * Anybody may call it, because a load balancer has no user.  Only one service
- * is registered: the whole server, whose name is the empty string.  The answer
- * is always SERVING: while the store is not loaded, dispatch refuses the
- * request before it reaches this file.
+ * Any client may call it, because a load balancer has no user.  Only one
+ * service is registered: the whole server, whose name is the empty string.  The
+ * response is always SERVING: while the store is not loaded, dispatch refuses
+ * the request before it reaches this file.
  */
 #include "server.h"
 
@@ -34,7 +34,7 @@ enum
 	MAP_VALUE = 2
 };
 
-static ReqResult read_at_point(Request *req);
+static ReqResult serve_read(Request *req);
 static ErrCode read_response(Request *req, const StoreVersion *v);
 static ErrCode check_response(Request *req, const StoreVersion *v);
 static ErrCode list_response(Request *req, const StoreVersion *v);
@@ -51,11 +51,11 @@ command_health_list(Request *req)
 	return readpinned_run_need(req, NEED_NOBODY, BYTES_EMPTY, list_response);
 }
 
-/* For the page /readyz: does the raft worker answer a linearizable read? */
+/* For the page /readyz: does the raft worker complete a linearizable read? */
 ReqResult
 command_health_read(Request *req)
 {
-	return request_ask_worker(req, read_at_point);
+	return request_worker_barrier(req, serve_read);
 }
 
 /*
@@ -85,13 +85,13 @@ command_health_watch(Request *req)
 }
 
 static ReqResult
-read_at_point(Request *req)
+serve_read(Request *req)
 {
 	return readpinned_run_need(req, NEED_NOBODY, BYTES_EMPTY, read_response);
 }
 
 /*
- * The answer has no fields: a pinned version after the barrier is proof enough.
+ * The response has no fields: pinning a version after the barrier is the test.
  */
 static ErrCode
 read_response(Request *req, const StoreVersion *v)

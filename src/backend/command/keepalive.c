@@ -2,9 +2,9 @@
  * keepalive.c
  *	  LeaseKeepAlive: a stream on which each message renews a lease.
  *
- * Messages are answered one after the other.  While one is in work, flow
+ * Messages are answered one after the other.  While one is in progress, flow
  * control keeps the next ones at the client, so that many keepalives take no
- * memory here.  If the lease is unknown or has expired, the answer has a time
+ * memory here.  If the lease is unknown or has expired, the response has a time
  * of 0 and the stream goes on.  Any other error ends the stream.
  *
  * In a cluster each keepalive is a log entry.  A single member makes none
@@ -12,7 +12,7 @@
  * remaining time, the renewal goes through the log once.  Otherwise a restart
  * would return to the shorter time.
  *
- * Each message needs a valid token and the rights for its lease.
+ * Each message needs a valid token and the permissions for its lease.
  */
 #include "server.h"
 
@@ -28,7 +28,10 @@
 #include "request/handler.h"
 #include "state/lease/lease.h"
 
-/* tries of a renewal, if rights or keys of the lease change at the same time */
+/*
+ * tries of a renewal, if permissions or keys of the lease change at the same
+ * time
+ */
 #define MAX_TRIES 16
 
 enum
@@ -39,7 +42,7 @@ enum
 
 typedef struct KeepAlive
 {
-	int64_t		id;				/* lease of the message in work */
+	int64_t		id;				/* lease of the current message */
 	uint32_t	tries;
 	bool		is_busy;
 	bool		is_half_closed;
@@ -51,7 +54,7 @@ static ReqResult renew(Request *req);
 static ReqResult renew_by_log(Request *req);
 static ReqResult on_renewed(Request *req, const Completion *done);
 static ReqResult on_logged(Request *req, const Completion *done);
-static ReqResult answer(Request *req, int64_t revision, int64_t ttl_sec);
+static ReqResult respond(Request *req, int64_t revision, int64_t ttl_sec);
 
 ReqResult
 command_lease_keep_alive(Request *req)
@@ -66,17 +69,17 @@ command_lease_keep_alive(Request *req)
 static ReqResult
 on_message(Request *req, const void *message)
 {
-	const Etcdserverpb__LeaseKeepAliveRequest *ask = message;
+	const Etcdserverpb__LeaseKeepAliveRequest *renewal = message;
 	KeepAlive  *state = req->handler.state;
 
-	state->id = ask->id;
+	state->id = renewal->id;
 	state->tries = 0;
 	state->is_busy = true;
 	return renew(req);
 }
 
 /*
- * The client sends no more messages.  Answer the one in work, then end the
+ * The client sends no more messages.  Answer the current one, then end the
  * stream.
  */
 static ReqResult
@@ -127,22 +130,22 @@ on_renewed(Request *req, const Completion *done)
 		return request_fail(req, done->error);
 	if (done->count == LEASE_NEEDS_LOG)
 		return renew_by_log(req);
-	return answer(req, done->revision, done->count);
+	return respond(req, done->revision, done->count);
 }
 
 static ReqResult
 on_logged(Request *req, const Completion *done)
 {
 	if (done->error == ERR_LEASE_NOT_FOUND)
-		return answer(req, done->revision, 0);
+		return respond(req, done->revision, 0);
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
-	return answer(req, done->revision, done->count);
+	return respond(req, done->revision, done->count);
 }
 
-/* Answer the message in work.  Returns what the continuation returns. */
+/* Answer the current message.  Returns what the continuation returns. */
 static ReqResult
-answer(Request *req, int64_t revision, int64_t ttl_sec)
+respond(Request *req, int64_t revision, int64_t ttl_sec)
 {
 	KeepAlive  *state = req->handler.state;
 

@@ -3,9 +3,9 @@
  *	  Range, Put, DeleteRange, Txn, Compact.
  *
  * Each handler checks the fields of the request first.  A read then waits for a
- * linearizable point, unless the client has asked for a serializable read, and
- * is answered from a pinned version.  A write becomes a log operation;
- * request_propose() checks rights, quota and size.
+ * read barrier, unless the client has asked for a serializable read, and is
+ * answered from a pinned version.  A write becomes a log operation;
+ * request_propose() checks permissions, quota and size.
  */
 #include "server.h"
 
@@ -29,12 +29,12 @@
 #define REMOVAL_POLL_MS 5
 
 static ReqResult compact_applied(Request *req, const Completion *done);
-static ReqResult compact_look(Request *req);
-static ReqResult range_at_point(Request *req);
+static ReqResult compact_poll(Request *req);
+static ReqResult serve_range(Request *req);
 static ErrCode range_response(Request *req, const StoreVersion *v);
-static ReqResult txn_at_point(Request *req);
+static ReqResult serve_txn(Request *req);
 static ErrCode txn_response(Request *req, const StoreVersion *v);
-static ReqResult read_kvop(Request *req, ReadPinnedFn answer);
+static ReqResult read_kvop(Request *req, ReadPinnedFn respond);
 static ReqResult txn_propose(Request *req, const TxnOp *txn);
 
 ReqResult
@@ -48,8 +48,8 @@ command_range(Request *req)
 	op->kind = KVOP_RANGE;
 	req->handler.state = op;
 	if (op->range.serializable)
-		return range_at_point(req);
-	return request_read_barrier(req, range_at_point);
+		return serve_range(req);
+	return request_read_barrier(req, serve_range);
 }
 
 ReqResult
@@ -94,14 +94,14 @@ command_txn(Request *req)
 	op->kind = KVOP_TXN;
 	req->handler.state = op;
 	if (mvcc_txn_is_serializable(&op->txn))
-		return txn_at_point(req);
-	return request_read_barrier(req, txn_at_point);
+		return serve_txn(req);
+	return request_read_barrier(req, serve_txn);
 }
 
 /*
  * When the operation is applied, old versions can no longer be read, but they
- * still take memory and rows.  With `physical` the answer waits until these are
- * removed.
+ * still take memory and rows.  With `physical` the response waits until these
+ * are removed.
  */
 ReqResult
 command_compact(Request *req)
@@ -121,7 +121,7 @@ compact_applied(Request *req, const Completion *done)
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
 	req->response.header_revision = done->revision;
-	return compact_look(req);
+	return compact_poll(req);
 }
 
 /*
@@ -129,7 +129,7 @@ compact_applied(Request *req, const Completion *done)
  * removal, so check every few milliseconds.
  */
 static ReqResult
-compact_look(Request *req)
+compact_poll(Request *req)
 {
 	const Etcdserverpb__CompactionRequest *message = req->message;
 	int64_t		revision = message->revision > 0 ? message->revision : 1;
@@ -137,11 +137,11 @@ compact_look(Request *req)
 	if (atomic_load(&raftstatus_get()->removed_revision) >= revision)
 		return REQ_DONE;
 	return request_wait_until(req, clock_monotonic_ms() + REMOVAL_POLL_MS,
-							  compact_look);
+							  compact_poll);
 }
 
 static ReqResult
-range_at_point(Request *req)
+serve_range(Request *req)
 {
 	return read_kvop(req, range_response);
 }
@@ -158,7 +158,7 @@ range_response(Request *req, const StoreVersion *v)
 }
 
 static ReqResult
-txn_at_point(Request *req)
+serve_txn(Request *req)
 {
 	return read_kvop(req, txn_response);
 }
@@ -178,17 +178,18 @@ txn_response(Request *req, const StoreVersion *v)
 }
 
 /*
- * Check the rights that the operation in handler_state needs, and execute it.
+ * Check the permissions that the operation in handler.state needs, and execute
+ * it.
  */
 static ReqResult
-read_kvop(Request *req, ReadPinnedFn answer)
+read_kvop(Request *req, ReadPinnedFn respond)
 {
 	AccessList	access;
 
 	Assert(req->handler.state != NULL);
 	required_init(&access, req->mcx);
 	required_add_kvop(&access, req->handler.state);
-	return readpinned_run(req, &access, answer);
+	return readpinned_run(req, &access, respond);
 }
 
 static ReqResult

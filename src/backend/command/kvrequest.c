@@ -4,7 +4,7 @@
  *
  * A (key, range_end) pair becomes a KeyRange here; the rest of the server sees
  * only the KeyRange.  The checks have etcd's order, so that a request with two
- * errors gets the same answer as from etcd.
+ * errors gets the same error as from etcd.
  */
 #include "server.h"
 

@@ -57,20 +57,20 @@ typedef struct Listed
 
 static ReqResult grant_propose(Request *req);
 static ReqResult on_granted(Request *req, const Completion *done);
-static ReqResult time_to_live_at_point(Request *req);
+static ReqResult serve_time_to_live(Request *req);
 static ErrCode time_to_live_response(Request *req, const StoreVersion *v);
-static ReqResult leases_at_point(Request *req);
+static ReqResult serve_leases(Request *req);
 static bool is_hidden(const StoreVersion *v, const Identity *identity, const LeaseEntry *lease);
 static ErrCode leases_response(Request *req, const StoreVersion *v);
 static int	compare_listed(const void *a, const void *b);
 
 int64_t
-lease_effective_ttl(int64_t asked_sec)
+lease_effective_ttl(int64_t requested_sec)
 {
 	/* as in etcd, 1.5 election timeouts, rounded up to seconds */
 	int64_t		min_sec = (guc_election_timeout * 3 / 2 + 999) / 1000;
 
-	return asked_sec < min_sec ? min_sec : asked_sec;
+	return requested_sec < min_sec ? min_sec : requested_sec;
 }
 
 int64_t
@@ -121,7 +121,7 @@ command_lease_revoke(Request *req)
 ReqResult
 command_lease_time_to_live(Request *req)
 {
-	return request_read_barrier(req, time_to_live_at_point);
+	return request_read_barrier(req, serve_time_to_live);
 }
 
 /* As in etcd, a member without a leader lists the leases that it knows. */
@@ -129,8 +129,8 @@ ReqResult
 command_lease_leases(Request *req)
 {
 	if (atomic_load(&raftstatus_get()->leader_id) == 0)
-		return leases_at_point(req);
-	return request_read_barrier(req, leases_at_point);
+		return serve_leases(req);
+	return request_read_barrier(req, serve_leases);
 }
 
 /* ---- grant ---- */
@@ -172,7 +172,7 @@ on_granted(Request *req, const Completion *done)
 /* ---- time to live ---- */
 
 static ReqResult
-time_to_live_at_point(Request *req)
+serve_time_to_live(Request *req)
 {
 	const Etcdserverpb__LeaseTimeToLiveRequest *message = req->message;
 	AccessList	access;
@@ -212,7 +212,7 @@ time_to_live_response(Request *req, const StoreVersion *v)
 /* ---- list ---- */
 
 static ReqResult
-leases_at_point(Request *req)
+serve_leases(Request *req)
 {
 	AccessList	access;
 

@@ -13,7 +13,7 @@
  * The seconds to grant: what the client has asked for, but not less than the
  * minimum.
  */
-extern int64_t lease_effective_ttl(int64_t asked_sec);
+extern int64_t lease_effective_ttl(int64_t requested_sec);
 
 /* Returns a random positive id that no lease of this version has. */
 extern int64_t lease_choose_id(const StoreVersion *v);

@@ -26,7 +26,7 @@ ReqResult
 command_lock(Request *req)
 {
 	const V3lockpb__LockRequest *message = req->message;
-	MutexRequest	ask = {
+	MutexRequest	params = {
 		.name = pb_bytes(message->name),
 		.lease = message->lease,
 		.keeps_value = true,
@@ -34,7 +34,7 @@ command_lock(Request *req)
 		.held = locked,
 	};
 
-	return mutex_acquire(req, &ask);
+	return mutex_acquire(req, &params);
 }
 
 /* Unlocking a key that does not exist succeeds, as in etcd. */

@@ -44,17 +44,17 @@ enum
 #define TRANSFER_POLL_MS 5
 
 static ReqResult defragment_begun(Request *req, const Completion *done);
-static ReqResult defragment_look(Request *req);
+static ReqResult defragment_poll(Request *req);
 static ErrCode status_response(Request *req, const StoreVersion *v);
 static void put_alarm_errors(Buf *out, const StoreVersion *v);
 static void put_peer_errors(Buf *out, const RaftStatus *status);
 static ErrCode alarm_list(Request *req, const StoreVersion *v);
 static ReqResult transfer_begun(Request *req, const Completion *done);
-static ReqResult transfer_look(Request *req);
+static ReqResult transfer_poll(Request *req);
 static ErrCode downgrade(Request *req, const StoreVersion *v);
 static bool version_is_valid(const char *version);
 
-/* Reports the state of this member, so it needs no linearizable point. */
+/* Reports the state of this member, so it needs no read barrier. */
 ReqResult
 command_status(Request *req)
 {
@@ -110,7 +110,7 @@ command_alarm(Request *req)
 /*
  * The raft worker returns free memory of the store to the system at once, and
  * compacts the tables in small steps between batches of writes.  Other requests
- * do not wait for that; the answer does.
+ * do not wait for that; only this response does.
  */
 ReqResult
 command_defragment(Request *req)
@@ -124,29 +124,32 @@ command_defragment(Request *req)
 						  defragment_begun);
 }
 
-/* The raft worker has begun, and returns a ticket to recognise the end by. */
+/*
+ * The raft worker has begun.  Its reply has the sequence number that
+ * RaftStatus.defragmented reaches at the end.
+ */
 static ReqResult
 defragment_begun(Request *req, const Completion *done)
 {
-	uint64_t   *ticket;
+	uint64_t   *sequence;
 
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
-	ticket = mcx_alloc(req->mcx, sizeof(*ticket));
-	*ticket = (uint64_t) done->count;
-	req->handler.state = ticket;
-	return defragment_look(req);
+	sequence = mcx_alloc(req->mcx, sizeof(*sequence));
+	*sequence = (uint64_t) done->count;
+	req->handler.state = sequence;
+	return defragment_poll(req);
 }
 
 static ReqResult
-defragment_look(Request *req)
+defragment_poll(Request *req)
 {
-	const uint64_t *ticket = req->handler.state;
+	const uint64_t *sequence = req->handler.state;
 
-	if (atomic_load(&raftstatus_get()->defragmented) >= *ticket)
+	if (atomic_load(&raftstatus_get()->defragmented) >= *sequence)
 		return REQ_DONE;
 	return request_wait_until(req, clock_monotonic_ms() + DEFRAGMENT_POLL_MS,
-							  defragment_look);
+							  defragment_poll);
 }
 
 /* As in etcd, only the leader takes this request. */
@@ -178,11 +181,11 @@ transfer_begun(Request *req, const Completion *done)
 {
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
-	return transfer_look(req);
+	return transfer_poll(req);
 }
 
 static ReqResult
-transfer_look(Request *req)
+transfer_poll(Request *req)
 {
 	const Etcdserverpb__MoveLeaderRequest *message = req->message;
 	int64_t		now_ms = clock_monotonic_ms();
@@ -191,7 +194,7 @@ transfer_look(Request *req)
 		return REQ_DONE;
 	if (now_ms >= req->started_ms + guc_request_timeout_ms())
 		return request_fail(req, ERR_TIMEOUT_LEADER_TRANSFER);
-	return request_wait_until(req, now_ms + TRANSFER_POLL_MS, transfer_look);
+	return request_wait_until(req, now_ms + TRANSFER_POLL_MS, transfer_poll);
 }
 
 /*

@@ -28,7 +28,7 @@ enum
 	MEMBER_IS_LEARNER = 5
 };
 
-static ReqResult list_at_point(Request *req);
+static ReqResult serve_list(Request *req);
 static ErrCode list_response(Request *req, const StoreVersion *v);
 static void put_urls(Buf *out, unsigned field, Bytes urls);
 
@@ -42,8 +42,8 @@ command_member_list(Request *req)
 	const Etcdserverpb__MemberListRequest *message = req->message;
 
 	if (!message->linearizable)
-		return list_at_point(req);
-	return request_read_barrier(req, list_at_point);
+		return serve_list(req);
+	return request_read_barrier(req, serve_list);
 }
 
 void
@@ -77,7 +77,7 @@ memberlist_put_all(Buf *out, unsigned field, const StoreVersion *v)
 }
 
 static ReqResult
-list_at_point(Request *req)
+serve_list(Request *req)
 {
 	return readpinned_run_need(req, NEED_IDENTITY, BYTES_EMPTY, list_response);
 }

@@ -3,17 +3,17 @@
  *	  Lock and Campaign: create a key, and wait until all earlier keys are
  *	  deleted.
  *
- *	granting ---> putting ---> looking ---> held: the answer
+ *	granting ---> putting ---> checking --> held: respond
  *	(lease 0)       |           |    ^
  *	                |           v    |  the key before it, or the own key, is deleted
  *	                |          waiting
- *	                '--> if the key exists already, put it again and look again
+ *	                '--> if the key exists already, put it again and check again
  *
- * look() finds, on one pinned version, the newest of the keys that were created
- * before the client's key.  The request waits for the deletion of this key
- * only, so a release wakes one waiter and not all.  Then it looks again,
- * because earlier keys may still exist.  The request watches the client's own
- * key too, which is deleted when its lease expires.
+ * check_queue() finds, on one pinned version, the newest of the keys that were
+ * created before the client's key.  The request waits for the deletion of this
+ * key only, so a release wakes one waiter and not all.  Then the request checks
+ * again, because earlier keys may still exist.  The request watches the
+ * client's own key too, which is deleted when its lease expires.
  *
  * If the request ends early (cancelled, deadline, connection lost), its key
  * must not block other clients until the lease expires.  So on_request_gone()
@@ -50,13 +50,13 @@
 /* a sign, 16 digits, and the end of the string */
 #define HEX_BYTES 18
 
-typedef struct Contender
+typedef struct Waiter
 {
 	Request    *req;
-	MutexRequest	ask;
+	MutexRequest	params;
 	Bytes		key;			/* the client's key */
 	KeyRange	range;			/* all keys of the name */
-	AccessList	access;			/* rights that look() needs */
+	AccessList	access;			/* permissions that check_queue() needs */
 
 	int64_t		put_revision;	/* of the request's last put; 0: none yet */
 	bool		must_withdraw;	/* delete the key at the end (rule 2) */
@@ -66,30 +66,30 @@ typedef struct Contender
 	Watch		own;
 	Watch		blocker;
 	Buf			blocker_key;
-} Contender;
+} Waiter;
 
 static ReqResult on_granted(Request *req, const Completion *done);
 static ReqResult grant(Request *req);
 static ReqResult put_key(Request *req, int64_t create_revision);
 static ReqResult on_put(Request *req, const Completion *done);
-static void note_put(Contender *c, const Completion *done);
-static ReqResult look(Request *req);
-static ReqResult look_at(Request *req, const StoreVersion *v);
-static bool must_put_again(const Contender *c, const KvVersion *own,
+static void note_put(Waiter *w, const Completion *done);
+static ReqResult check_queue(Request *req);
+static ReqResult check_queue_at(Request *req, const StoreVersion *v);
+static bool must_put_again(const Waiter *w, const KvVersion *own,
 						   bool is_first);
 static ReqResult wait_for(Request *req, const StoreVersion *v,
 						  const KvVersion *blocker);
-static void go_on(Contender *c);
-static void stop_watches(Contender *c);
+static void go_on(Waiter *w);
+static void stop_watches(Waiter *w);
 static const KvVersion *newest_before(const StoreVersion *v,
-									  const Contender *c, int64_t revision);
-static void make_key(Contender *c);
-static TxnOp *put_txn(Contender *c, int64_t revision);
+									  const Waiter *w, int64_t revision);
+static void make_key(Waiter *w);
+static TxnOp *put_txn(Waiter *w, int64_t revision);
 static void on_request_gone(void *arg);
 static Request *create_cleanup(const Request *req);
-static Request *make_heir(Request *req);
-static ReqResult on_inherited_put(Request *heir, const Completion *done);
-static ReqResult withdraw(Request *cleanup, const Contender *c);
+static Request *make_put_cleanup(Request *req);
+static ReqResult on_abandoned_put(Request *cleanup, const Completion *done);
+static ReqResult withdraw(Request *cleanup, const Waiter *w);
 static void on_withdrawn(Request *req);
 
 static ErrCode watch_authorize(Watch *watch, const StoreVersion *v);
@@ -106,7 +106,7 @@ static const WatchOps watch_ops = {
 /* not in the table of RPCs, so that no client can call it */
 static const RpcInfo withdraw_rpc = {
 	.id = RPC_NONE,
-	.service = "claviger.Contend",
+	.service = "claviger.Mutex",
 	.method = "Withdraw",
 	.kind = RPC_UNARY,
 	.flags = RPC_FLAG_NO_HEADER,
@@ -116,30 +116,30 @@ static const RequestOps withdraw_ops = {
 	.finished = on_withdrawn,
 };
 
-/* Check the rights first, so that no lease is granted in vain. */
+/* Check the permissions first, so that no lease is granted in vain. */
 ReqResult
-mutex_acquire(Request *req, const MutexRequest *ask)
+mutex_acquire(Request *req, const MutexRequest *params)
 {
-	Contender  *c = mcx_alloc0(req->mcx, sizeof(*c));
+	Waiter  *w = mcx_alloc0(req->mcx, sizeof(*w));
 	LogOp		op = {.kind = LOGOP_TXN};
 	ErrCode		error;
 
-	c->req = req;
-	c->ask = *ask;
-	buf_init(&c->blocker_key, req->mcx);
-	c->own.ops = c->blocker.ops = &watch_ops;
-	c->own.owner = c->blocker.owner = c;
-	c->range = mutex_range(req->mcx, ask->name);
-	required_init(&c->access, req->mcx);
-	required_add_range(&c->access, NEED_READ, &c->range);
-	req->handler.state = c;
-	make_key(c);
-	op.txn = *put_txn(c, 0);
+	w->req = req;
+	w->params = *params;
+	buf_init(&w->blocker_key, req->mcx);
+	w->own.ops = w->blocker.ops = &watch_ops;
+	w->own.owner = w->blocker.owner = w;
+	w->range = mutex_range(req->mcx, params->name);
+	required_init(&w->access, req->mcx);
+	required_add_range(&w->access, NEED_READ, &w->range);
+	req->handler.state = w;
+	make_key(w);
+	op.txn = *put_txn(w, 0);
 	error = request_permit(req, &op);
 	if (error != ERR_NONE)
 		return request_fail(req, error);
-	mcx_on_reset(req->mcx, on_request_gone, c);
-	return ask->lease == 0 ? grant(req) : put_key(req, 0);
+	mcx_on_reset(req->mcx, on_request_gone, w);
+	return params->lease == 0 ? grant(req) : put_key(req, 0);
 }
 
 KeyRange
@@ -186,19 +186,19 @@ mutex_first_waiter(const StoreVersion *v, const KeyRange *range, int64_t revisio
 static ReqResult
 grant(Request *req)
 {
-	Contender  *c = req->handler.state;
+	Waiter  *w = req->handler.state;
 	LogOp		op = {
 		.kind = LOGOP_LEASE_GRANT,
 		.lease.ttl_sec = lease_effective_ttl(DEFAULT_TTL_SEC),
 	};
 
-	Assert(c->put_revision == 0);
-	op.lease.id = c->ask.lease = lease_choose_id(store_pin());
+	Assert(w->put_revision == 0);
+	op.lease.id = w->params.lease = lease_choose_id(store_pin());
 	store_unpin();
 	return request_propose(req, &op, on_granted);
 }
 
-/* The lease for a contender without one was granted, or refused. */
+/* The lease for a client without one was granted, or refused. */
 static ReqResult
 on_granted(Request *req, const Completion *done)
 {
@@ -215,12 +215,12 @@ on_granted(Request *req, const Completion *done)
 static ReqResult
 put_key(Request *req, int64_t create_revision)
 {
-	Contender  *c = req->handler.state;
+	Waiter  *w = req->handler.state;
 	LogOp		op = {.kind = LOGOP_TXN};
 
-	Assert(c->ask.lease != 0);
-	op.txn = *put_txn(c, create_revision);
-	req->handler.make_cleanup_request = make_heir;
+	Assert(w->params.lease != 0);
+	op.txn = *put_txn(w, create_revision);
+	req->handler.make_cleanup_request = make_put_cleanup;
 	return request_propose(req, &op, on_put);
 }
 
@@ -232,12 +232,12 @@ on_put(Request *req, const Completion *done)
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
 	note_put(req->handler.state, done);
-	return look(req);
+	return check_queue(req);
 }
 
 /* If the transaction has put the key, note the revision and apply rule 2. */
 static void
-note_put(Contender *c, const Completion *done)
+note_put(Waiter *w, const Completion *done)
 {
 	const StoreVersion *v;
 	const KvVersion *own;
@@ -245,132 +245,132 @@ note_put(Contender *c, const Completion *done)
 	if (done->error != ERR_NONE || done->count == 0)
 		return;
 	v = store_pin();
-	own = mvcc_get(v, c->key, 0);
-	c->put_revision = done->revision;
-	c->must_withdraw = own != NULL && own->mod_revision == done->revision &&
+	own = mvcc_get(v, w->key, 0);
+	w->put_revision = done->revision;
+	w->must_withdraw = own != NULL && own->mod_revision == done->revision &&
 		(own->create_revision == done->revision ||
-		 newest_before(v, c, own->create_revision) != NULL);
+		 newest_before(v, w, own->create_revision) != NULL);
 	store_unpin();
 }
 
-/* ---- looking and waiting ---- */
+/* ---- checking the queue and waiting ---- */
 
 /*
  * Answer if the client's key is the first, otherwise wait.  Returns what a
  * continuation returns.
  */
 static ReqResult
-look(Request *req)
+check_queue(Request *req)
 {
-	ReqResult	result = look_at(req, store_pin());
+	ReqResult	result = check_queue_at(req, store_pin());
 
 	store_unpin();
 	return result;
 }
 
 /*
- * Decide on version v whether the contender holds the lock, has lost its key,
- * or must wait for the key before its own.
+ * Decide on version v whether the waiter holds the lock, has lost its key, or
+ * must wait for the key before its own.
  */
 static ReqResult
-look_at(Request *req, const StoreVersion *v)
+check_queue_at(Request *req, const StoreVersion *v)
 {
-	Contender  *c = req->handler.state;
-	ErrCode		error = request_authorize(req, v, &c->access);
+	Waiter  *w = req->handler.state;
+	ErrCode		error = request_authorize(req, v, &w->access);
 	const KvVersion *own;
 	const KvVersion *blocker;
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
-	own = mvcc_get(v, c->key, 0);
+	own = mvcc_get(v, w->key, 0);
 	/* the key of an earlier request was deleted before this one could put it */
-	if (own == NULL && c->put_revision == 0)
+	if (own == NULL && w->put_revision == 0)
 		return put_key(req, 0);
 	if (own == NULL)
-		return request_fail(req, c->ask.expired);
-	blocker = newest_before(v, c, own->create_revision);
-	if (must_put_again(c, own, blocker == NULL))
+		return request_fail(req, w->params.expired);
+	blocker = newest_before(v, w, own->create_revision);
+	if (must_put_again(w, own, blocker == NULL))
 	{
 		if (blocker == NULL)
-			c->put_as_first = own->create_revision;
+			w->put_as_first = own->create_revision;
 		return put_key(req, own->create_revision);
 	}
 	if (blocker != NULL)
 		return wait_for(req, v, blocker);
-	c->must_withdraw = false;
+	w->must_withdraw = false;
 	req->response.header_revision = v->kv_revision;
-	c->ask.held(req, v, own);
+	w->params.held(req, v, own);
 	return REQ_DONE;
 }
 
 /* Does rule 1, a Campaign's value or rule 3 demand a put of the existing key? */
 static bool
-must_put_again(const Contender *c, const KvVersion *own, bool is_first)
+must_put_again(const Waiter *w, const KvVersion *own, bool is_first)
 {
-	if (c->put_revision == 0)
+	if (w->put_revision == 0)
 		return true;
-	if (!c->ask.keeps_value && !bytes_equal(kvversion_value(own), c->ask.value))
+	if (!w->params.keeps_value && !bytes_equal(kvversion_value(own), w->params.value))
 		return true;
-	return is_first && own->mod_revision != c->put_revision &&
-		own->create_revision != c->put_as_first;
+	return is_first && own->mod_revision != w->put_revision &&
+		own->create_revision != w->put_as_first;
 }
 
 /* Park the request until `blocker` or the client's own key is deleted. */
 static ReqResult
 wait_for(Request *req, const StoreVersion *v, const KvVersion *blocker)
 {
-	Contender  *c = req->handler.state;
+	Waiter  *w = req->handler.state;
 	Bytes		key = kvversion_key(blocker);
 
-	Assert(!watch_is_started(&c->own) && !watch_is_started(&c->blocker));
+	Assert(!watch_is_started(&w->own) && !watch_is_started(&w->blocker));
 	/* the watch of the last blocker has ended, so its buffer is free */
-	c->blocker_key.len = 0;
-	buf_append(&c->blocker_key, key.data, key.len);
-	c->own.range = keyrange_make(c->key, BYTES_EMPTY);
-	c->blocker.range = keyrange_make(buf_bytes(&c->blocker_key), BYTES_EMPTY);
-	c->own.start_revision = c->blocker.start_revision = v->kv_revision + 1;
-	watch_start(&c->own, v);
-	watch_start(&c->blocker, v);
+	w->blocker_key.len = 0;
+	buf_append(&w->blocker_key, key.data, key.len);
+	w->own.range = keyrange_make(w->key, BYTES_EMPTY);
+	w->blocker.range = keyrange_make(buf_bytes(&w->blocker_key), BYTES_EMPTY);
+	w->own.start_revision = w->blocker.start_revision = v->kv_revision + 1;
+	watch_start(&w->own, v);
+	watch_start(&w->blocker, v);
 	/* The client may repeat a call that ends now: rules 1 to 3 cover that. */
 	req->pending.nproposals = 0;
 	/* after go_on(), the request is still parked */
 	return req->stream.is_parked ? REQ_PENDING : request_park(req);
 }
 
-/* One of the two watched keys was deleted: look again. */
+/* One of the two watched keys was deleted: check the queue again. */
 static void
-go_on(Contender *c)
+go_on(Waiter *w)
 {
-	Request    *req = c->req;
+	Request    *req = w->req;
 	ReqResult	result;
 
-	Assert(c->req->stream.is_parked);
-	stop_watches(c);
-	result = look(req);
-	/* look() has started new watches: the request stays parked */
-	if (result == REQ_PENDING && watch_is_started(&c->own))
+	Assert(w->req->stream.is_parked);
+	stop_watches(w);
+	result = check_queue(req);
+	/* check_queue() has started new watches: the request stays parked */
+	if (result == REQ_PENDING && watch_is_started(&w->own))
 		return;
 	request_resume(req, result);
 }
 
 static void
-stop_watches(Contender *c)
+stop_watches(Waiter *w)
 {
-	watch_stop(&c->own);
-	watch_stop(&c->blocker);
+	watch_stop(&w->own);
+	watch_stop(&w->blocker);
 }
 
 /* The newest key of the name that was created before `revision`; NULL: none. */
 static const KvVersion *
-newest_before(const StoreVersion *v, const Contender *c, int64_t revision)
+newest_before(const StoreVersion *v, const Waiter *w, int64_t revision)
 {
 	const KvVersion *newest = NULL;
 	CowCursor	cursor;
 	const CowItem *item;
 
 	Assert(revision > 0);
-	for (item = cowtree_seek(&v->keys, &cursor, c->range.begin);
-		 item != NULL && !keyrange_is_past(&c->range, cowitem_key(item));
+	for (item = cowtree_seek(&v->keys, &cursor, w->range.begin);
+		 item != NULL && !keyrange_is_past(&w->range, cowitem_key(item));
 		 item = cowtree_next(&cursor))
 	{
 		const KvVersion *kv = mvcc_get(v, cowitem_key(item), 0);
@@ -382,7 +382,7 @@ newest_before(const StoreVersion *v, const Contender *c, int64_t revision)
 	return newest;
 }
 
-/* ---- what the watches tell ---- */
+/* ---- callbacks of the watches ---- */
 
 /*
  * Checks the identity from the start of the request: an expired token ends no
@@ -391,12 +391,12 @@ newest_before(const StoreVersion *v, const Contender *c, int64_t revision)
 static ErrCode
 watch_authorize(Watch *watch, const StoreVersion *v)
 {
-	const Contender *c = watch->owner;
+	const Waiter *w = watch->owner;
 
-	return authorize(v, &c->req->auth.identity, &c->access);
+	return authorize(v, &w->req->auth.identity, &w->access);
 }
 
-/* Look at the lock again if a watched key was deleted. */
+/* Check the queue again if a watched key was deleted. */
 static void
 watch_events(Watch *watch, const StoreVersion *v, const KvVersion *const *kvs,
 			 size_t n)
@@ -412,55 +412,56 @@ watch_events(Watch *watch, const StoreVersion *v, const KvVersion *const *kvs,
 static void
 watch_ended(Watch *watch, const StoreVersion *v, ErrCode error)
 {
-	Contender  *c = watch->owner;
+	Waiter  *w = watch->owner;
 
 	/* the events are compacted, but the current state is enough */
 	if (error == ERR_COMPACTED)
 	{
-		go_on(c);
+		go_on(w);
 		return;
 	}
-	stop_watches(c);
-	request_resume(c->req, request_fail(c->req, error));
+	stop_watches(w);
+	request_resume(w->req, request_fail(w->req, error));
 }
 
 /* ---- making operations ---- */
 
 /*
- * Set c->key.  The lease id is in hex without leading zeros; a negative id has
+ * Set w->key.  The lease id is in hex without leading zeros; a negative id has
  * a minus, as in etcd.
  */
 static void
-make_key(Contender *c)
+make_key(Waiter *w)
 {
-	Bytes		prefix = c->range.begin;
-	uint64_t	lease = (uint64_t) c->ask.lease;
-	bool		is_negative = c->ask.lease < 0;
-	char	   *key = mcx_alloc(c->req->mcx, prefix.len + HEX_BYTES);
+	Bytes		prefix = w->range.begin;
+	uint64_t	lease = (uint64_t) w->params.lease;
+	bool		is_negative = w->params.lease < 0;
+	char	   *key = mcx_alloc(w->req->mcx, prefix.len + HEX_BYTES);
 	int			n;
 
-	Assert(c->range.begin.len > 0);
+	Assert(w->range.begin.len > 0);
 	memcpy(key, prefix.data, prefix.len);
 	n = snprintf(key + prefix.len, HEX_BYTES, "%s%" PRIx64,
 				 is_negative ? "-" : "", is_negative ? -lease : lease);
-	c->key = bytes_make(key, prefix.len + (size_t) n);
+	w->key = bytes_make(key, prefix.len + (size_t) n);
 }
 
 /*
  * A transaction that puts the key if it has this create revision (0: does not
  * exist).  The result of the range in the other branch is not used.  The range
- * is there so that apply checks the right to read the other keys of the name.
+ * is there so that apply checks the permission to read the other keys of the
+ * name.
  */
 static TxnOp *
-put_txn(Contender *c, int64_t revision)
+put_txn(Waiter *w, int64_t revision)
 {
-	MemContext *mcx = c->req->mcx;
+	MemContext *mcx = w->req->mcx;
 	TxnOp	   *txn = mcx_alloc0(mcx, sizeof(*txn));
 
 	txn->ncompares = txn->nsuccess = txn->nfailure = 1;
 	txn->compares = mcx_alloc0(mcx, sizeof(*txn->compares));
 	txn->compares[0] = (CompareOp) {
-		.range = keyrange_make(c->key, BYTES_EMPTY),
+		.range = keyrange_make(w->key, BYTES_EMPTY),
 		.result = COMPARE_EQUAL,
 		.target = COMPARE_CREATE,
 		.number = revision,
@@ -468,15 +469,15 @@ put_txn(Contender *c, int64_t revision)
 	txn->success = mcx_alloc0(mcx, sizeof(*txn->success));
 	txn->success[0].kind = KVOP_PUT;
 	txn->success[0].put = (PutOp) {
-		.key = c->key,
-		.value = c->ask.value,
-		.lease = c->ask.lease,
-		.ignore_value = revision != 0 && c->ask.keeps_value,
+		.key = w->key,
+		.value = w->params.value,
+		.lease = w->params.lease,
+		.ignore_value = revision != 0 && w->params.keeps_value,
 	};
 	txn->failure = mcx_alloc0(mcx, sizeof(*txn->failure));
 	txn->failure[0].kind = KVOP_RANGE;
 	txn->failure[0].range = (RangeOp) {
-		.range = c->range,
+		.range = w->range,
 		.count_only = true,
 	};
 	return txn;
@@ -488,18 +489,18 @@ put_txn(Contender *c, int64_t revision)
 static void
 on_request_gone(void *arg)
 {
-	Contender  *c = arg;
+	Waiter  *w = arg;
 
-	stop_watches(c);
-	if (c->must_withdraw)
+	stop_watches(w);
+	if (w->must_withdraw)
 	{
-		Request    *cleanup = create_cleanup(c->req);
+		Request    *cleanup = create_cleanup(w->req);
 
-		request_resume(cleanup, withdraw(cleanup, c));
+		request_resume(cleanup, withdraw(cleanup, w));
 	}
 }
 
-/* A request that outlives req, with the rights of the same caller. */
+/* A request that outlives req, with the permissions of the same caller. */
 static Request *
 create_cleanup(const Request *req)
 {
@@ -511,49 +512,50 @@ create_cleanup(const Request *req)
 }
 
 /*
- * Request.handler.make_cleanup_request: the request ends while its put is on the way.  The
- * deletion needs the revision of that put, so the heir waits for the answer.
+ * Request.handler.make_cleanup_request: the request ends while its put is on
+ * the way.  The deletion needs the revision of that put, so a cleanup request
+ * waits for the reply.
  */
 static Request *
-make_heir(Request *req)
+make_put_cleanup(Request *req)
 {
-	const Contender *c = req->handler.state;
-	Request    *heir = create_cleanup(req);
-	Contender  *copy = mcx_alloc0(heir->mcx, sizeof(*copy));
+	const Waiter *w = req->handler.state;
+	Request    *cleanup = create_cleanup(req);
+	Waiter  *copy = mcx_alloc0(cleanup->mcx, sizeof(*copy));
 
-	copy->req = heir;
-	copy->ask.lease = c->ask.lease;
-	copy->range = mutex_range(heir->mcx, c->ask.name);
+	copy->req = cleanup;
+	copy->params.lease = w->params.lease;
+	copy->range = mutex_range(cleanup->mcx, w->params.name);
 	make_key(copy);
-	heir->handler.state = copy;
-	heir->wait.on_completion = on_inherited_put;
-	return heir;
+	cleanup->handler.state = copy;
+	cleanup->wait.on_completion = on_abandoned_put;
+	return cleanup;
 }
 
 static ReqResult
-on_inherited_put(Request *heir, const Completion *done)
+on_abandoned_put(Request *cleanup, const Completion *done)
 {
-	Contender  *c = heir->handler.state;
+	Waiter  *w = cleanup->handler.state;
 
-	note_put(c, done);
-	if (!c->must_withdraw)
-		return request_fail(heir, done->error != ERR_NONE ? done->error :
+	note_put(w, done);
+	if (!w->must_withdraw)
+		return request_fail(cleanup, done->error != ERR_NONE ? done->error :
 							ERR_KEY_NOT_FOUND);
-	return withdraw(heir, c);
+	return withdraw(cleanup, w);
 }
 
 /*
- * Delete the key, unless it was put again after the contender's put.
+ * Delete the key, unless it was put again after the waiter's put.
  * cleanup_may_pass() in the raft worker knows the form of this transaction.
  */
 static ReqResult
-withdraw(Request *cleanup, const Contender *c)
+withdraw(Request *cleanup, const Waiter *w)
 {
 	CompareOp	compare = {
-		.range = keyrange_make(c->key, BYTES_EMPTY),
+		.range = keyrange_make(w->key, BYTES_EMPTY),
 		.result = COMPARE_EQUAL,
 		.target = COMPARE_MOD,
-		.number = c->put_revision,
+		.number = w->put_revision,
 	};
 	KvOp		delete = {.kind = KVOP_DELETE,.delete.range = compare.range};
 	LogOp		op = {
@@ -566,8 +568,8 @@ withdraw(Request *cleanup, const Contender *c)
 		},
 	};
 
-	Assert(c->must_withdraw && c->put_revision > 0);
-	(void) INJECTION_POINT("contend-before-withdraw");
+	Assert(w->must_withdraw && w->put_revision > 0);
+	(void) INJECTION_POINT("mutex-before-withdraw");
 	return request_propose(cleanup, &op, NULL);
 }
 

@@ -4,7 +4,7 @@
  *
  * Each client that wants a name creates a key "name/<lease id in hex>".  The
  * client whose key was created first holds the name.  All operations are
- * ordinary log operations and reads with the client's rights.
+ * ordinary log operations and reads with the client's permissions.
  */
 #ifndef COMMAND_MUTEX_H
 #define COMMAND_MUTEX_H
@@ -34,7 +34,7 @@ typedef struct MutexRequest
  * Create the client's key, and wait until it is the first.  If the request ends
  * before that, for whatever reason, the key is deleted again.
  */
-extern ReqResult mutex_acquire(Request *req, const MutexRequest *ask);
+extern ReqResult mutex_acquire(Request *req, const MutexRequest *params);
 
 /*
  * The range of all keys that begin with "name/".  Its bytes are allocated in

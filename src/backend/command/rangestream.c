@@ -3,7 +3,7 @@
  *	  KV.RangeStream: a range that is answered in several messages.
  *
  *	SEND    send chunks of keys while the client reads them
- *	COUNT   count the keys beyond the limit, some in each turn of the event loop
+ *	COUNT   count the keys beyond the limit, some in each loop iteration
  *	then send the last chunk, with header, more and count
  *
  * The last keys and the header are in the same message, because kube-apiserver
@@ -14,7 +14,8 @@
  * Each following one has twice or half as many, so that the size of messages
  * approaches max_request_bytes, as in etcd 3.7.  A held version keeps old data
  * in memory, so the stream ends if the client reads too slowly
- * (readpinned_is_too_slow()), or if the raft worker recalls the version.
+ * (readpinned_is_too_slow()), or if the raft worker reclaims the version
+ * ("snapshot too old").
  *
  * A sort target without an order sorts in ascending order, as it does in Range.
  * etcd sorts each chunk by itself, and may then leave out keys or send them
@@ -40,11 +41,11 @@
 
 #define FIRST_KEYS 10
 #define MAX_KEYS 10000
-/* limits of one turn of the event loop */
+/* limits of one iteration of the event loop */
 #define SLICE_BYTES ((size_t) 512 * 1024)
 #define SLICE_COUNT 10000
 /* between two checks whether the client reads fast enough */
-#define LOOK_MS 500
+#define POLL_MS 500
 
 enum
 {
@@ -104,7 +105,9 @@ command_range_stream(Request *req)
 	return request_read_barrier(req, range_begin);
 }
 
-/* Check rights and revision on the version from which all chunks are read. */
+/*
+ * Check permissions and revision on the version from which all chunks are read.
+ */
 static ReqResult
 range_begin(Request *req)
 {
@@ -139,8 +142,8 @@ range_begin(Request *req)
 }
 
 /*
- * Send and count until this turn of the event loop is over or the client has
- * enough.
+ * Send and count until this iteration of the event loop is over or the client
+ * has enough.
  */
 static ReqResult
 range_slice(Request *req)
@@ -257,7 +260,7 @@ send_last(Request *req)
 static ReqResult
 wait_for_room(Request *req)
 {
-	return request_wait_until(req, clock_monotonic_ms() + LOOK_MS, range_slice);
+	return request_wait_until(req, clock_monotonic_ms() + POLL_MS, range_slice);
 }
 
 static void

@@ -12,29 +12,29 @@
 #include "readpinned.h"
 #include "request/handler.h"
 
-/* most answers fit, and then their buffer never moves */
+/* most responses fit, and then their buffer never moves */
 #define USUAL_RESPONSE_BYTES 1024
 
 ReqResult
-readpinned_run(Request *req, const AccessList *access, ReadPinnedFn answer)
+readpinned_run(Request *req, const AccessList *access, ReadPinnedFn respond)
 {
 	const StoreVersion *v = store_pin();
 	ErrCode		error = request_authorize(req, v, access);
 
-	Assert(access->n > 0 && answer != NULL);
+	Assert(access->n > 0 && respond != NULL);
 	Assert(req->response.body.len == 0);
 	if (error == ERR_NONE)
 	{
 		req->response.header_revision = v->kv_revision;
 		(void) buf_reserve(&req->response.body, USUAL_RESPONSE_BYTES);
-		error = answer(req, v);
+		error = respond(req, v);
 	}
 	store_unpin();
 	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);
 }
 
 ReqResult
-readpinned_run_need(Request *req, AccessNeed need, Bytes name, ReadPinnedFn answer)
+readpinned_run_need(Request *req, AccessNeed need, Bytes name, ReadPinnedFn respond)
 {
 	AccessList	access;
 
@@ -43,7 +43,7 @@ readpinned_run_need(Request *req, AccessNeed need, Bytes name, ReadPinnedFn answ
 		required_add_name(&access, need, name);
 	else
 		required_add(&access, need);
-	return readpinned_run(req, &access, answer);
+	return readpinned_run(req, &access, respond);
 }
 
 ErrCode

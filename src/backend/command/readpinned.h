@@ -12,22 +12,22 @@
 typedef ErrCode (*ReadPinnedFn) (Request *req, const StoreVersion *v);
 
 /*
- * Check the client's rights and call `answer`, both on the same pinned version.
- * The header of the response gets the revision of that version.
+ * Check the client's permissions and call `respond`, both on the same pinned
+ * version.  The header of the response gets the revision of that version.
  */
 extern ReqResult readpinned_run(Request *req, const AccessList *access,
-							   ReadPinnedFn answer);
+							   ReadPinnedFn respond);
 
 /*
  * The same for a single need.  `name` is the user or role for
  * NEED_SELF_OR_ADMIN and NEED_ROLE_OR_ADMIN, otherwise it is not used.
  */
 extern ReqResult readpinned_run_need(Request *req, AccessNeed need, Bytes name,
-									ReadPinnedFn answer);
+									ReadPinnedFn respond);
 
 /*
- * Check one right on the current version, for handlers that do not answer from
- * the store.  name: see readpinned_run_need().
+ * Check one permission on the current version, for handlers that do not answer
+ * from the store.  name: see readpinned_run_need().
  */
 extern ErrCode readpinned_check_need(Request *req, AccessNeed need, Bytes name);
 

@@ -2,8 +2,8 @@
  * secret.c
  *	  Wipes passwords in decoded messages after use.
  *
- * The door wipes the message as it was received.  request/servicecall.c wipes the
- * copy for the authenticator, and the authenticator wipes its own.
+ * The protocol wipes the message as it was received.  request/servicecall.c
+ * wipes the copy for the authenticator, and the authenticator wipes its own.
  */
 #include "server.h"
 

@@ -11,12 +11,13 @@
  *
  * Both times the file is made from the same held version, so it has the same
  * bytes.  Only one block of it is in memory, and the unsent messages of the
- * door.  When these reach a limit, sending stops until the client has read some
- * of them.
+ * protocol.  When these reach a limit, sending stops until the client has read
+ * some of them.
  *
  * A held version keeps old data in memory, so the stream ends if the client
- * reads too slowly (readpinned_is_too_slow()).  A large snapshot gets the time that
- * it needs, unless the raft worker recalls the version.
+ * reads too slowly (readpinned_is_too_slow()).  A large snapshot gets the time
+ * that it needs, unless the raft worker reclaims the version ("snapshot too
+ * old").
  */
 #include "server.h"
 
@@ -40,10 +41,10 @@
 
 /* the size of etcd's chunks */
 #define CHUNK_BYTES ((size_t) 32 * 1024)
-/* limits of one turn of the event loop */
+/* limits of one iteration of the event loop */
 #define SLICE_BYTES ((size_t) 512 * 1024)
 #define SLICE_RECORDS 1000
-/* of an inquiry for hashes: it and its answer must fit into a mailbox */
+/* size of a request for hashes: it and its reply must fit into a mailbox */
 #define HASHES_BYTES ((size_t) 16 * 1024)
 /* between two checks whether the client reads fast enough */
 #define WATCH_MS 500
@@ -73,7 +74,7 @@ typedef struct SendState
 	EVP_MD_CTX *sha;
 } SendState;
 
-static ReqResult ask_hashes(Request *req);
+static ReqResult fetch_hashes(Request *req);
 static ReqResult on_hashes(Request *req, const AuthReply *reply);
 static ReqResult measure_slice(Request *req);
 static ReqResult send_begin(Request *req);
@@ -88,8 +89,7 @@ static bool is_too_slow(const Request *req);
 static void snapshot_end(void *arg);
 
 /*
- * Needs no linearizable point, so that a member without a leader can be backed
- * up.
+ * Needs no read barrier, so that a member without a leader can be backed up.
  */
 ReqResult
 command_snapshot(Request *req)
@@ -129,12 +129,12 @@ command_snapshot(Request *req)
 	};
 	elog_info("snapshot at revision %" PRId64 " begins", v->kv_revision);
 	state->user = cowtree_seek(&v->users, &state->users, BYTES_EMPTY);
-	return ask_hashes(req);
+	return fetch_hashes(req);
 }
 
-/* Ask for the hashes of the next users, or go on if there are none. */
+/* Request the hashes of the next users, or go on if there are none. */
 static ReqResult
-ask_hashes(Request *req)
+fetch_hashes(Request *req)
 {
 	SendState  *state = req->handler.state;
 	AuthRequest		authreq = {.kind = AUTHREQ_STORED_HASHES};
@@ -163,7 +163,7 @@ ask_hashes(Request *req)
 }
 
 /*
- * Keep the password hashes that the authenticator has decrypted, and ask for
+ * Keep the password hashes that the authenticator has decrypted, and request
  * more.
  */
 static ReqResult
@@ -174,10 +174,10 @@ on_hashes(Request *req, const AuthReply *reply)
 	if (reply->error != ERR_NONE)
 		return request_fail(req, reply->error);
 	buf_append(&state->hashes, reply->text.data, reply->text.len);
-	return ask_hashes(req);
+	return fetch_hashes(req);
 }
 
-/* Add up the size of the file, a part in each turn of the event loop. */
+/* Add up the size of the file, a part in each iteration of the event loop. */
 static ReqResult
 measure_slice(Request *req)
 {
@@ -212,8 +212,8 @@ send_begin(Request *req)
 }
 
 /*
- * Make and send parts of the file, until this turn of the event loop is over or
- * too much is unsent.
+ * Make and send parts of the file, until this iteration of the event loop is
+ * over or too much is unsent.
  */
 static ReqResult
 send_slice(Request *req)

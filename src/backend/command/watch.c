@@ -2,20 +2,21 @@
  * watch.c
  *	  The Watch stream, which carries many watches.
  *
- *	client                          here                         state/watch/watchergroup.c
- *	create  -> right? shape? ->     created                      watch_start
- *	cancel  ->                      canceled                     watch_stop
- *	progress ->                     progress (at a turn's end) <- turn_end
- *	                                events                     <- events
- *	                                canceled, and why          <- ended
+ *	client        here                         state/watch/watchergroup.c
+ *	create   ->   checks, then created     ->  watch_start
+ *	cancel   ->   canceled                 ->  watch_stop
+ *	progress ->   progress                 <-  iteration_end
+ *	              events                   <-  events
+ *	              canceled, and why        <-  ended
  *
  * Messages and texts are etcd's (doc/reference/etcd-api.md 7).  A refused watch
  * does not end the stream.
  *
- * The client's rights are checked when a watch is created, and again whenever
- * users, roles or passwords have changed.  The token must be valid when the
- * watch is created.  A running watch does not end when the token expires: Go
- * clients log in for each stream, so no other request keeps that token alive.
+ * The client's permissions are checked when a watch is created, and again
+ * whenever users, roles or passwords have changed.  The token must be valid
+ * when the watch is created.  A running watch does not end when the token
+ * expires: Go clients log in for each stream, so no other request keeps that
+ * token alive.
  *
  * Often thousands of watches of a stream get the same events.  So the encoded
  * events of the last watch are kept until the version changes.
@@ -79,9 +80,9 @@ typedef struct StreamWatch
 	bool		notify;			/* gets periodic progress messages */
 	bool		no_put;
 	bool		no_delete;
-	bool		was_told;		/* got events since the last periodic progress */
+	bool		had_events;		/* got events since the last periodic progress */
 	size_t		bytes;			/* counted in total_bytes */
-	int			board_place;	/* see storage/ipc/procstat_watch.h */
+	int			procstat_slot;	/* see storage/ipc/procstat_watch.h */
 	LIST_ENTRY(StreamWatch) bucket_link;
 	LIST_ENTRY(StreamWatch) link;	/* watches of the stream */
 	uint8_t		key[];			/* begin and end of the range */
@@ -105,7 +106,7 @@ typedef struct WatchStream
 	LIST_ENTRY(WatchStream) waiting_link;
 } WatchStream;
 
-/* streams that send progress at the end of the hub's next turn */
+/* streams that send progress after the watcher group's next iteration */
 static LIST_HEAD(, WatchStream) waiting;
 static size_t total_bytes;
 
@@ -115,15 +116,15 @@ static ReqResult on_writable(Request *req);
 static ReqResult on_timer(Request *req);
 static void stream_free(void *arg);
 static void create(WatchStream *stream,
-				   const Etcdserverpb__WatchCreateRequest *ask);
-static const char *judge(WatchStream *stream, const StoreVersion *v,
-						 const Etcdserverpb__WatchCreateRequest *ask,
+				   const Etcdserverpb__WatchCreateRequest *params);
+static const char *check_create(WatchStream *stream, const StoreVersion *v,
+						 const Etcdserverpb__WatchCreateRequest *params,
 						 const KeyRange *range);
 static void refuse_watch(WatchStream *stream, int64_t revision,
 						 const char *reason);
 static void cancel(WatchStream *stream, int64_t id);
 static StreamWatch *watch_make(WatchStream *stream, const KeyRange *range,
-							   const Etcdserverpb__WatchCreateRequest *ask);
+							   const Etcdserverpb__WatchCreateRequest *params);
 static void watch_take_out(StreamWatch *sw);
 static StreamWatch *watch_find(const WatchStream *stream, int64_t id);
 static int64_t free_id(WatchStream *stream, int64_t wanted);
@@ -144,10 +145,10 @@ static Bytes same_events(const StreamWatch *sw, const StoreVersion *v,
 static void put_event(Buf *out, const StreamWatch *sw, const StoreVersion *v,
 					  const KvVersion *kv);
 static void send_progress(WatchStream *stream, int64_t id, int64_t revision);
-static void wait_for_turn(WatchStream *stream);
+static void wait_for_iteration(WatchStream *stream);
 static void stop_waiting(WatchStream *stream);
-static void turn_end(const StoreVersion *v);
-static void tell_notify(WatchStream *stream, const StoreVersion *v);
+static void iteration_end(const StoreVersion *v);
+static void send_periodic_progress(WatchStream *stream, const StoreVersion *v);
 static bool all_synced(const WatchStream *stream);
 static void set_timer(WatchStream *stream);
 static const char *reason_of(ErrCode error);
@@ -171,7 +172,7 @@ command_watch(Request *req)
 	req->handler.on_half_close = on_half_close;
 	req->handler.on_writable = on_writable;
 	request_permit_stream(req);
-	watch_set_turn_end(turn_end);
+	watch_set_turn_end(iteration_end);
 	return REQ_PENDING;
 }
 
@@ -181,20 +182,20 @@ command_watch(Request *req)
 static ReqResult
 on_message(Request *req, const void *message)
 {
-	const Etcdserverpb__WatchRequest *ask = message;
+	const Etcdserverpb__WatchRequest *params = message;
 	WatchStream *stream = req->handler.state;
 
-	switch (ask->request_union_case)
+	switch (params->request_union_case)
 	{
 		case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST:
-			create(stream, ask->create_request);
+			create(stream, params->create_request);
 			break;
 		case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CANCEL_REQUEST:
-			cancel(stream, ask->cancel_request->watch_id);
+			cancel(stream, params->cancel_request->watch_id);
 			break;
 		case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST:
 			stream->wants_progress = true;
-			wait_for_turn(stream);
+			wait_for_iteration(stream);
 			break;
 		default:
 			/* a message type of a newer client, which etcd ignores too */
@@ -236,11 +237,11 @@ stream_free(void *arg)
 
 /* Create a watch, or tell the client why not. */
 static void
-create(WatchStream *stream, const Etcdserverpb__WatchCreateRequest *ask)
+create(WatchStream *stream, const Etcdserverpb__WatchCreateRequest *params)
 {
 	static const uint8_t zero[1] = {0};
 	Request    *req = stream->req;
-	Bytes		key = pb_bytes(ask->key);
+	Bytes		key = pb_bytes(params->key);
 	KeyRange	range;
 	const StoreVersion *v = store_pin();
 	const char *reason;
@@ -249,8 +250,8 @@ create(WatchStream *stream, const Etcdserverpb__WatchCreateRequest *ask)
 
 	if (key.len == 0)
 		key = bytes_make(zero, sizeof(zero));
-	range = keyrange_make(key, pb_bytes(ask->range_end));
-	reason = judge(stream, v, ask, &range);
+	range = keyrange_make(key, pb_bytes(params->range_end));
+	reason = check_create(stream, v, params, &range);
 	if (reason != NULL)
 	{
 		if (req->response.error == ERR_NONE)
@@ -258,9 +259,9 @@ create(WatchStream *stream, const Etcdserverpb__WatchCreateRequest *ask)
 		store_unpin();
 		return;
 	}
-	sw = watch_make(stream, &range, ask);
-	sw->watch.start_revision = ask->start_revision != 0 ?
-		ask->start_revision : v->kv_revision + 1;
+	sw = watch_make(stream, &range, params);
+	sw->watch.start_revision = params->start_revision != 0 ?
+		params->start_revision : v->kv_revision + 1;
 	buf_init(&fields, request_scratch(req));
 	pbwire_put_int(&fields, WATCH_ID, sw->id);
 	pbwire_put_int(&fields, WATCH_CREATED, 1);
@@ -276,8 +277,8 @@ create(WatchStream *stream, const Etcdserverpb__WatchCreateRequest *ask)
  * allowed.
  */
 static const char *
-judge(WatchStream *stream, const StoreVersion *v,
-	  const Etcdserverpb__WatchCreateRequest *ask, const KeyRange *range)
+check_create(WatchStream *stream, const StoreVersion *v,
+	  const Etcdserverpb__WatchCreateRequest *params, const KeyRange *range)
 {
 	Request    *req = stream->req;
 	AccessList	access;
@@ -291,11 +292,11 @@ judge(WatchStream *stream, const StoreVersion *v,
 		(void) request_fail(req, error);
 	if (error != ERR_NONE)
 		return reason_of(error);
-	if (ask->start_revision < 0)
+	if (params->start_revision < 0)
 		return err_info(ERR_COMPACTED)->text;
 	if (keyrange_is_empty(range))
 		return "mvcc: watcher range is empty";
-	if (ask->watch_id != 0 && watch_find(stream, ask->watch_id) != NULL)
+	if (params->watch_id != 0 && watch_find(stream, params->watch_id) != NULL)
 		return "mvcc: duplicate watch ID provided on the WatchStream";
 	if (total_bytes > WATCHES_MAX_BYTES)
 		return reason_of(ERR_TOO_MANY_REQUESTS);
@@ -317,7 +318,7 @@ refuse_watch(WatchStream *stream, int64_t revision, const char *reason)
 	request_send(stream->req, &fields);
 }
 
-/* Stop a watch.  An unknown id gets no answer, as in etcd. */
+/* Stop a watch.  An unknown id gets no response, as in etcd. */
 static void
 cancel(WatchStream *stream, int64_t id)
 {
@@ -341,23 +342,23 @@ cancel(WatchStream *stream, int64_t id)
  */
 static StreamWatch *
 watch_make(WatchStream *stream, const KeyRange *range,
-		   const Etcdserverpb__WatchCreateRequest *ask)
+		   const Etcdserverpb__WatchCreateRequest *params)
 {
 	size_t		bytes = sizeof(StreamWatch) + range->begin.len + range->end.len;
 	StreamWatch *sw = xcalloc(1, bytes);
 
-	Assert(ask->watch_id == 0 || watch_find(stream, ask->watch_id) == NULL);
+	Assert(params->watch_id == 0 || watch_find(stream, params->watch_id) == NULL);
 	sw->bytes = bytes + watchtree_range_bytes(range);
 	sw->stream = stream;
-	sw->id = free_id(stream, ask->watch_id);
-	sw->prev_kv = ask->prev_kv;
-	sw->fragment = ask->fragment;
-	sw->notify = ask->progress_notify;
-	for (size_t i = 0; i < ask->n_filters; i++)
+	sw->id = free_id(stream, params->watch_id);
+	sw->prev_kv = params->prev_kv;
+	sw->fragment = params->fragment;
+	sw->notify = params->progress_notify;
+	for (size_t i = 0; i < params->n_filters; i++)
 	{
-		sw->no_put |= ask->filters[i] ==
+		sw->no_put |= params->filters[i] ==
 			ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
-		sw->no_delete |= ask->filters[i] ==
+		sw->no_delete |= params->filters[i] ==
 			ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE;
 	}
 	sw->watch.ops = &stream_ops;
@@ -378,7 +379,7 @@ watch_make(WatchStream *stream, const KeyRange *range,
 	LIST_INSERT_HEAD(&stream->all, sw, link);
 	stream->n++;
 	control_note_watches(1);
-	sw->board_place = procstat_watch_add(range, stream->req->auth.identity.user);
+	sw->procstat_slot = procstat_watch_add(range, stream->req->auth.identity.user);
 	if (sw->notify && stream->nnotify++ == 0)
 		stream->notify_ms = 0;
 	return sw;
@@ -396,7 +397,7 @@ watch_take_out(StreamWatch *sw)
 	LIST_REMOVE(sw, link);
 	stream->n--;
 	control_note_watches(-1);
-	procstat_watch_remove(sw->board_place);
+	procstat_watch_remove(sw->procstat_slot);
 	stream->nnotify -= sw->notify;
 	total_bytes -= sw->bytes;
 	free(sw);
@@ -452,7 +453,7 @@ bucket_of(const WatchStream *stream, int64_t id)
 	return &stream->buckets[(uint32_t) (hash >> 32) & (stream->nbuckets - 1)];
 }
 
-/* ---- what the hub asks and tells ---- */
+/* ---- callbacks of the watcher group ---- */
 
 /* Can the client receive more events now? */
 static bool
@@ -461,7 +462,7 @@ may_take(Watch *watch)
 	return request_may_send(((StreamWatch *) watch)->stream->req);
 }
 
-/* Check the rights again after a change of users, roles or passwords. */
+/* Check the permissions again after a change of users, roles or passwords. */
 static ErrCode
 still_allowed(Watch *watch, const StoreVersion *v)
 {
@@ -476,7 +477,7 @@ on_events(Watch *watch, const StoreVersion *v, const KvVersion *const *kvs,
 	send_events((StreamWatch *) watch, v, kvs, n);
 }
 
-/* The hub has ended the watch: tell the client why. */
+/* The watcher group has ended the watch: tell the client why. */
 static void
 on_ended(Watch *watch, const StoreVersion *v, ErrCode error)
 {
@@ -557,7 +558,7 @@ send_events(StreamWatch *sw, const StoreVersion *v,
 	/* the filters have removed all events */
 	if (!has_any && same.len == 0)
 		return;
-	sw->was_told = true;
+	sw->had_events = true;
 	counter_add(COUNTER_EVENTS, n);
 	request_send(req, &fields);
 	if (fields.cap > limit)
@@ -634,9 +635,9 @@ send_progress(WatchStream *stream, int64_t id, int64_t revision)
 	request_send(stream->req, &fields);
 }
 
-/* Have the hub do a turn soon, and send progress at its end. */
+/* Schedule an iteration of the watcher group, and send progress at its end. */
 static void
-wait_for_turn(WatchStream *stream)
+wait_for_iteration(WatchStream *stream)
 {
 	watch_ask_turn();
 	if (stream->is_waiting)
@@ -655,12 +656,12 @@ stop_waiting(WatchStream *stream)
 }
 
 /*
- * The hub calls this at the end of a turn.  Now each synced watch has got all
- * events up to the revision of v.  Sending ends no request, so no stream leaves
- * the list meanwhile.
+ * The watcher group calls this at the end of an iteration.  Now each synced
+ * watch has got all events up to the revision of v.  Sending ends no request,
+ * so no stream leaves the list meanwhile.
  */
 static void
-turn_end(const StoreVersion *v)
+iteration_end(const StoreVersion *v)
 {
 	WatchStream *next;
 
@@ -669,9 +670,9 @@ turn_end(const StoreVersion *v)
 	{
 		next = LIST_NEXT(stream, waiting_link);
 		if (stream->wants_notify)
-			tell_notify(stream, v);
+			send_periodic_progress(stream, v);
 		stream->wants_notify = false;
-		/* etcd drops the question if a watch is behind; here it waits */
+		/* etcd drops the request if a watch is behind; here it waits */
 		if (stream->wants_progress && stream->n > 0 && !all_synced(stream))
 			continue;
 		if (stream->wants_progress && stream->n > 0)
@@ -686,17 +687,17 @@ turn_end(const StoreVersion *v)
  * time.
  */
 static void
-tell_notify(WatchStream *stream, const StoreVersion *v)
+send_periodic_progress(WatchStream *stream, const StoreVersion *v)
 {
 	StreamWatch *sw;
 
 	LIST_FOREACH(sw, &stream->all, link)
 	{
-		if (sw->notify && !sw->was_told && watch_is_synced(&sw->watch) &&
+		if (sw->notify && !sw->had_events && watch_is_synced(&sw->watch) &&
 			sw->watch.start_revision <= v->kv_revision + 1 &&
 			request_may_send(stream->req))
 			send_progress(stream, sw->id, v->kv_revision);
-		sw->was_told = false;
+		sw->had_events = false;
 	}
 }
 
@@ -730,7 +731,7 @@ set_timer(WatchStream *stream)
 	(void) request_wait_until(stream->req, stream->notify_ms, on_timer);
 }
 
-/* Progress notifications are due: the next turn sends them. */
+/* Progress notifications are due: the next iteration sends them. */
 static ReqResult
 on_timer(Request *req)
 {
@@ -738,7 +739,7 @@ on_timer(Request *req)
 
 	stream->notify_ms = 0;
 	stream->wants_notify = true;
-	wait_for_turn(stream);
+	wait_for_iteration(stream);
 	set_timer(stream);
 	return REQ_PENDING;
 }

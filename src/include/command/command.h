@@ -3,7 +3,7 @@
  *	  The handlers of the RPCs in rpclist.h.
  *
  * All functions are ReqHandlers.  Each checks the fields of the request and the
- * client's rights, and then reads from a pinned version or proposes a log
+ * client's permissions, and then reads from a pinned version or proposes a log
  * operation.
  */
 #ifndef COMMAND_COMMAND_H
@@ -78,7 +78,7 @@ extern ReqResult command_health_list(Request *req);
 extern ReqResult command_health_watch(Request *req);
 /*
  * Not an RPC: the gateway's health checks use it to test a linearizable read.
- * It succeeds when the raft worker answers.
+ * It succeeds when the raft worker replies.
  */
 extern ReqResult command_health_read(Request *req);
 
