@@ -37,7 +37,7 @@ IN_TOKEN = ['login-applied']
 AT_END = ['backend-before-exit']
 LOAD_IS_SERVED = ('ring-before-wake', 'sleep:1')
 IN_STREAMS = ['watch-submitted', 'watch-registered', 'watch-pinned', 'watch-told', 'lease-renewed', 'snapshot-chunk']
-IN_GATEWAY = ['gateway-request-made', 'gateway-before-answer', 'gateway-stream-told']
+IN_GATEWAY = ['gateway-request-made', 'gateway-before-response', 'gateway-stream-written']
 ALL = AT_START + IN_PUT + IN_LOGIN + IN_STREAMS + IN_GATEWAY + AT_END
 CRASHES = ('kill', 'abort')
 random.seed(int(os.environ.get('SEED', '1')))
@@ -140,7 +140,7 @@ def crash_at(server, points, point, token):
     else:
         victim = (GatewayVictim if point in IN_GATEWAY else Victim)(server, token)
         armed = points.arm(point, action, victim.pid)
-        if point in IN_STREAMS or point == 'gateway-stream-told':
+        if point in IN_STREAMS or point == 'gateway-stream-written':
             victim.send_streams()
         elif point in IN_PUT or point in IN_GATEWAY:
             victim.send_all()

@@ -2,24 +2,25 @@
  * httptransport.h
  *	  The interface between the two halves of an HTTP exchange.
  *
- * A carrier moves one request and its answer over a connection: the HTTP/1.1
- * session of gateway/, or a stream of HTTP/2 in rpc/.  A handler makes the
- * answer: protocol/http/route.c.  Both run in one process and one thread.
+ * A transport moves one request and its response over a connection: the
+ * HTTP/1.1 session of protocol/http/, or a stream of HTTP/2 in protocol/grpc/.
+ * A handler makes the response: protocol/http/route.c.  Both run in one process
+ * and one thread.
  *
- *	carrier                        handler
- *	head is complete ------------> begin
+ *	transport                    handler
+ *	head is complete ------------> create, start
  *	a piece of the body ---------> body      (as often as there are pieces)
  *	the body is complete --------> end_of_body
  *	         respond <------------
  *	         write   <------------           (as often as it likes)
  *	         end     <------------
- *	the loop comes round --------> turn
+ *	next loop iteration ---------> resume
  *	it is over, or gone ---------> destroy
  *
- * The handler may answer from within any of these calls, or later.  After
- * end() it does not use the carrier again, but may still receive more of the
- * body.  destroy() comes exactly once, and never while the handler calls the
- * carrier.  If it comes before end(), nobody waits for the answer any more.
+ * The handler may answer from within any of these calls, or later.  After end()
+ * it does not use the transport again, but may still receive more of the body.
+ * destroy() comes exactly once, and never while the handler calls the
+ * transport.  If it comes before end(), nobody waits for the response any more.
  */
 #ifndef PROTOCOL_HTTPTRANSPORT_H
 #define PROTOCOL_HTTPTRANSPORT_H
@@ -42,7 +43,7 @@ typedef struct HttpField
 	Bytes		value;			/* without blanks around it */
 } HttpField;
 
-/* the carrier has checked all of it */
+/* the transport has checked all of it */
 typedef struct HttpHead
 {
 	Bytes		method;
@@ -76,9 +77,9 @@ typedef struct HttpTransport HttpTransport;
 typedef struct HttpTransportOps
 {
 	/*
-	 * Status and fields, once; they are copied.  body_bytes -1: not known.
-	 * To a request that would be a WebSocket status may be 101, without fields.
-	 * The carrier adds the fields that describe the length of the body.
+	 * Status and fields, once; they are copied.  body_bytes -1: not known.  To
+	 * a request that would be a WebSocket status may be 101, without fields.
+	 * The transport adds the fields that describe the length of the body.
 	 */
 	void		(*respond) (HttpTransport *transport, int status,
 							const HttpField *fields, uint32_t nfields,
@@ -87,12 +88,12 @@ typedef struct HttpTransportOps
 	void		(*write) (HttpTransport *transport, Bytes data);
 	void		(*end) (HttpTransport *transport);
 	/*
-	 * end an incomplete answer, so that the client sees that it is incomplete
+	 * end an incomplete response, so that the client sees that it is incomplete
 	 */
 	void		(*abort) (HttpTransport *transport);
 	/* unsent bytes; SIZE_MAX if the connection has no room for more */
 	size_t		(*backlog) (const HttpTransport *transport);
-	/* ask for a call of turn(); it comes later, not from within */
+	/* ask for a call of resume(); it comes later, not from within */
 	void		(*wake) (HttpTransport *transport);
 } HttpTransportOps;
 
@@ -100,7 +101,7 @@ struct HttpTransport
 {
 	const HttpTransportOps *ops;
 	const HttpConn *conn;
-	MemContext *mcx;			/* for exchanges; outlives the carrier */
+	MemContext *mcx;			/* for exchanges; outlives the transport */
 };
 
 typedef struct HttpExchange HttpExchange;
@@ -109,18 +110,18 @@ typedef struct HttpHandlerOps
 {
 	/*
 	 * head is valid until destroy().  This only creates the exchange, and
-	 * start() follows, because the carrier must know the exchange before it is
-	 * answered.
+	 * start() follows, because the transport must know the exchange before it
+	 * is answered.
 	 */
 	HttpExchange *(*create) (HttpTransport *transport, const HttpHead *head);
 	void		(*start) (HttpExchange *exchange);
-	/* may body() be called?  If not, the carrier keeps the bytes */
+	/* may body() be called?  If not, the transport keeps the bytes */
 	bool		(*wants_body) (const HttpExchange *exchange);
 	void		(*body) (HttpExchange *exchange, Bytes data);
 	void		(*end_of_body) (HttpExchange *exchange);
-	/* the client may have taken some of the answer, or wake() was called */
-	void		(*turn) (HttpExchange *exchange);
-	/* the server stops: end an answer that would never end by itself */
+	/* the client may have taken some of the response, or wake() was called */
+	void		(*resume) (HttpExchange *exchange);
+	/* the server stops: end a response that would never end by itself */
 	void		(*stop) (HttpExchange *exchange);
 	/* CLOCK_MONOTONIC ms, -1: none */
 	int64_t		(*next_timer_ms) (const HttpExchange *exchange);

@@ -1389,11 +1389,11 @@ window_told(void)
 static void
 test_crowded_window(void **state)
 {
-	assert_int_equal(grpcstream_crowded_window(1), 65535);
-	assert_int_equal(grpcstream_crowded_window(250), 65535);
-	assert_int_equal(grpcstream_crowded_window(1000), 16777);
-	assert_int_equal(grpcstream_crowded_window(16 * 1024), 1024);
-	assert_int_equal(grpcstream_crowded_window(UINT32_MAX), 1024);
+	assert_int_equal(grpcstream_small_window(1), 65535);
+	assert_int_equal(grpcstream_small_window(250), 65535);
+	assert_int_equal(grpcstream_small_window(1000), 16777);
+	assert_int_equal(grpcstream_small_window(16 * 1024), 1024);
+	assert_int_equal(grpcstream_small_window(UINT32_MAX), 1024);
 
 	open_halves(100, 100, NULL, 0);
 	assert_int_equal(window_told(), 65535);
@@ -1528,21 +1528,21 @@ test_has_succeeded(void **state)
 static void
 test_guard_refills(void **state)
 {
-	Guard		guard;
+	FloodLimit	limit;
 	int			n = 0;
 
-	floodlimit_init(&guard, 1000);
-	while (floodlimit_count(&guard, GUARD_SETTINGS, 1000))
+	floodlimit_init(&limit, 1000);
+	while (floodlimit_count(&limit, FLOOD_SETTINGS, 1000))
 		n++;
 	assert_int_equal(n, 100);
-	assert_false(floodlimit_count(&guard, GUARD_SETTINGS, 1999));
+	assert_false(floodlimit_count(&limit, FLOOD_SETTINGS, 1999));
 	n = 0;
-	while (floodlimit_count(&guard, GUARD_SETTINGS, 3000))
+	while (floodlimit_count(&limit, FLOOD_SETTINGS, 3000))
 		n++;
 	assert_int_equal(n, 10);
 	/* never beyond the burst */
 	n = 0;
-	while (floodlimit_count(&guard, GUARD_SETTINGS, 1000000000))
+	while (floodlimit_count(&limit, FLOOD_SETTINGS, 1000000000))
 		n++;
 	assert_int_equal(n, 100);
 }
@@ -1550,17 +1550,17 @@ test_guard_refills(void **state)
 static void
 test_guard_pings(void **state)
 {
-	Guard		guard;
+	FloodLimit	limit;
 
 	/* a client with a stream that keeps to the interval is never struck */
-	floodlimit_init(&guard, 0);
+	floodlimit_init(&limit, 0);
 	for (int64_t t = 0; t < 1000000; t += 5000)
-		assert_true(floodlimit_ping(&guard, t, true, 5000));
+		assert_true(floodlimit_ping(&limit, t, true, 5000));
 	/* without streams the same is too much */
-	floodlimit_init(&guard, 0);
+	floodlimit_init(&limit, 0);
 	for (int i = 0; i < 3; i++)
-		assert_true(floodlimit_ping(&guard, i * 5000, false, 5000));
-	assert_false(floodlimit_ping(&guard, 15000, false, 5000));
+		assert_true(floodlimit_ping(&limit, i * 5000, false, 5000));
+	assert_false(floodlimit_ping(&limit, 15000, false, 5000));
 }
 
 /* ---- streams ---- */

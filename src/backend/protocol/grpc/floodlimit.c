@@ -1,11 +1,11 @@
 /*
  * floodlimit.c
- *	  How much of what costs us and carries no request a client may send.
+ *	  Limits on frames that cost the server work and carry no request.
  *
  * An honest client sends a window update or a bandwidth ping (gRPC clients
- * measure with them) for about every frame it gets, and may cancel what it
- * asked for; so these are earned by our own frames.  The rest is rare at all
- * times.
+ * measure with them) for about every frame it gets, and may cancel its
+ * requests.  So each frame that the server sends adds tokens for these kinds.
+ * The other kinds are always rare.
  */
 #include "server.h"
 
@@ -16,35 +16,35 @@
 /* the shortest time between pings of a client that has no streams */
 #define IDLE_PING_INTERVAL_MS (2 * 3600 * 1000)
 
-typedef struct GuardRule
+typedef struct FloodRule
 {
 	const char *name;
 	int64_t		burst;
 	int64_t		per_second;
 	int64_t		per_sent;		/* for each HEADERS or DATA frame sent */
-} GuardRule;
+} FloodRule;
 
-static const GuardRule rules[GUARD_KINDS] = {
+static const FloodRule rules[FLOOD_KINDS] = {
 	/*
 	 * high: if the server stalls, a client may cancel all its requests each
 	 * second
 	 */
-	[GUARD_RESET] = {"RST_STREAM", 4000, 1000, 1},
-	[GUARD_SETTINGS] = {"SETTINGS", 100, 5, 0},
-	[GUARD_PING] = {"PING", 500, 10, 2},
-	[GUARD_WINDOW_UPDATE] = {"WINDOW_UPDATE", 5000, 100, 4},
-	[GUARD_EMPTY] = {"empty", 200, 20, 1},
-	[GUARD_OTHER] = {"PRIORITY", 500, 20, 1},
+	[FLOOD_RESET] = {"RST_STREAM", 4000, 1000, 1},
+	[FLOOD_SETTINGS] = {"SETTINGS", 100, 5, 0},
+	[FLOOD_PING] = {"PING", 500, 10, 2},
+	[FLOOD_WINDOW_UPDATE] = {"WINDOW_UPDATE", 5000, 100, 4},
+	[FLOOD_EMPTY] = {"empty", 200, 20, 1},
+	[FLOOD_OTHER] = {"PRIORITY", 500, 20, 1},
 };
 
-static void refill(Guard *guard, int64_t now_ms);
+static void refill(FloodLimit *limit, int64_t now_ms);
 
 void
-floodlimit_init(Guard *guard, int64_t now_ms)
+floodlimit_init(FloodLimit *limit, int64_t now_ms)
 {
-	*guard = (Guard) {.refilled_ms = now_ms};
-	for (int i = 0; i < GUARD_KINDS; i++)
-		guard->tokens[i] = rules[i].burst;
+	*limit = (FloodLimit) {.refilled_ms = now_ms};
+	for (int i = 0; i < FLOOD_KINDS; i++)
+		limit->tokens[i] = rules[i].burst;
 }
 
 /*
@@ -52,19 +52,19 @@ floodlimit_init(Guard *guard, int64_t now_ms)
  * refill.
  */
 bool
-floodlimit_count(Guard *guard, GuardKind kind, int64_t now_ms)
+floodlimit_count(FloodLimit *limit, FloodKind kind, int64_t now_ms)
 {
-	Assert(kind < GUARD_KINDS);
-	if (guard->tokens[kind] <= 0)
-		refill(guard, now_ms);
-	if (guard->tokens[kind] <= 0)
+	Assert(kind < FLOOD_KINDS);
+	if (limit->tokens[kind] <= 0)
+		refill(limit, now_ms);
+	if (limit->tokens[kind] <= 0)
 		return false;
-	guard->tokens[kind]--;
+	limit->tokens[kind]--;
 	return true;
 }
 
 const char *
-floodlimit_kind_name(GuardKind kind)
+floodlimit_kind_name(FloodKind kind)
 {
 	return rules[kind].name;
 }
@@ -74,12 +74,12 @@ floodlimit_kind_name(GuardKind kind)
  * of their own.
  */
 void
-floodlimit_sent(Guard *guard)
+floodlimit_sent(FloodLimit *limit)
 {
-	guard->has_sent = true;
-	for (int i = 0; i < GUARD_KINDS; i++)
-		if (guard->tokens[i] < rules[i].burst)
-			guard->tokens[i] += rules[i].per_sent;
+	limit->has_sent = true;
+	for (int i = 0; i < FLOOD_KINDS; i++)
+		if (limit->tokens[i] < rules[i].burst)
+			limit->tokens[i] += rules[i].per_sent;
 }
 
 /*
@@ -88,25 +88,25 @@ floodlimit_sent(Guard *guard)
  * strikes.
  */
 bool
-floodlimit_ping(Guard *guard, int64_t now_ms, bool has_streams,
+floodlimit_ping(FloodLimit *limit, int64_t now_ms, bool has_streams,
 		   int64_t min_interval_ms)
 {
 	int64_t		interval_ms = has_streams ? min_interval_ms :
 		IDLE_PING_INTERVAL_MS;
-	bool		is_early = guard->has_ping &&
-		now_ms - guard->last_ping_ms < interval_ms;
+	bool		is_early = limit->has_ping &&
+		now_ms - limit->last_ping_ms < interval_ms;
 
-	guard->has_ping = true;
-	guard->last_ping_ms = now_ms;
-	if (guard->has_sent)
+	limit->has_ping = true;
+	limit->last_ping_ms = now_ms;
+	if (limit->has_sent)
 	{
-		guard->has_sent = false;
-		guard->strikes = 0;
+		limit->has_sent = false;
+		limit->strikes = 0;
 		return true;
 	}
 	if (is_early)
-		guard->strikes++;
-	return guard->strikes <= MAX_STRIKES;
+		limit->strikes++;
+	return limit->strikes <= MAX_STRIKES;
 }
 
 /*
@@ -114,20 +114,20 @@ floodlimit_ping(Guard *guard, int64_t now_ms, bool has_streams,
  * is empty, so most frames do not pay for it.
  */
 static void
-refill(Guard *guard, int64_t now_ms)
+refill(FloodLimit *limit, int64_t now_ms)
 {
-	int64_t		elapsed_ms = now_ms - guard->refilled_ms;
+	int64_t		elapsed_ms = now_ms - limit->refilled_ms;
 
 	/* whole seconds, so that no rounding is lost */
 	elapsed_ms -= elapsed_ms % 1000;
 	if (elapsed_ms <= 0)
 		return;
-	guard->refilled_ms += elapsed_ms;
-	for (int i = 0; i < GUARD_KINDS; i++)
+	limit->refilled_ms += elapsed_ms;
+	for (int i = 0; i < FLOOD_KINDS; i++)
 	{
-		int64_t		tokens = guard->tokens[i] +
+		int64_t		tokens = limit->tokens[i] +
 			rules[i].per_second * (elapsed_ms / 1000);
 
-		guard->tokens[i] = tokens < rules[i].burst ? tokens : rules[i].burst;
+		limit->tokens[i] = tokens < rules[i].burst ? tokens : rules[i].burst;
 	}
 }

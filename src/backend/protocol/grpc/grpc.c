@@ -1,6 +1,6 @@
 /*
  * grpc.c
- *	  The gRPC door: HTTP/2 on one connection.
+ *	  The gRPC protocol: HTTP/2 on one connection.
  *
  * nghttp2 parses and writes the frames, from and to memory; its callbacks turn
  * them into calls on streams (grpcstream.c).  This file handles the
@@ -56,14 +56,14 @@ static const uint8_t keepalive_ping[8] = "keepaliv";
 static nghttp2_session *h2_create(GrpcSession *session);
 static nghttp2_session_callbacks *h2_callbacks(void);
 static void submit_settings(GrpcSession *session);
-static void welcome(GrpcSession *session);
+static void end_preauth_limits(GrpcSession *session);
 static void drop_output_buffer(GrpcSession *session);
 static void check_output_queue(GrpcSession *session);
 static void check_keepalive(GrpcSession *session);
 static void check_responses_move(GrpcSession *session);
 static void final_goaway(GrpcSession *session);
 static void end_calmly(GrpcSession *session, const char *debug);
-static int	count_frame(GrpcSession *session, GuardKind kind);
+static int	count_frame(GrpcSession *session, FloodKind kind);
 static bool carries_nothing(const nghttp2_frame_hd *hd);
 static int	on_ping(GrpcSession *session, const nghttp2_ping *ping);
 
@@ -123,7 +123,7 @@ grpc_session_create(MemContext *mcx, const GrpcOptions *options)
 	session->now_ms = clock_coarse_ms();
 	session->last_receive_ms = session->now_ms;
 	session->earliest_deadline_ms = INT64_MAX;
-	floodlimit_init(&session->guard, session->now_ms);
+	floodlimit_init(&session->flood_limit, session->now_ms);
 	session->h2 = h2_create(session);
 	session->stream_window = STREAM_WINDOW_BYTES;
 	submit_settings(session);
@@ -184,7 +184,7 @@ grpc_session_pull(GrpcSession *session)
 	Buf		   *out = &session->out;
 
 	if (unlikely(session->is_stranger != NULL) && !session->is_stranger())
-		welcome(session);
+		end_preauth_limits(session);
 	out->len = 0;
 	while (out->len < OUT_ENOUGH_BYTES && !session->is_broken &&
 		   !(session->is_ending && session->is_goaway_sent))
@@ -194,7 +194,7 @@ grpc_session_pull(GrpcSession *session)
 
 		grpcstream_run_waiting(session);
 		grpcmessages_run_due(session);
-		webstream_run_turns(session);
+		webstream_run_due(session);
 		n = nghttp2_session_mem_send(session->h2, &frame);
 		if (n < 0)
 			session->is_broken = true;
@@ -260,7 +260,7 @@ grpc_session_next_timer_ms(const GrpcSession *session)
 
 	if (session->is_ending || session->is_broken)
 		return -1;
-	if (session->wants_turn)
+	if (session->wants_iteration)
 		return session->now_ms;
 	if (webstream_next_timer_ms(session) < next_ms)
 		next_ms = webstream_next_timer_ms(session);
@@ -275,7 +275,7 @@ grpc_session_next_timer_ms(const GrpcSession *session)
 	return next_ms;
 }
 
-/* Look at all time limits of the connection and its streams. */
+/* Check all time limits of the connection and its streams. */
 void
 grpc_session_on_timer(GrpcSession *session, int64_t now_ms)
 {
@@ -381,9 +381,9 @@ submit_settings(GrpcSession *session)
 		elog_fatal("nghttp2 does not take our settings");
 }
 
-/* The client has proved an identity: open the windows to their usual size. */
+/* The client has authenticated: open the windows to their usual size. */
 static void
-welcome(GrpcSession *session)
+end_preauth_limits(GrpcSession *session)
 {
 	session->is_stranger = NULL;
 	grpcstream_end_narrowing(session);
@@ -414,13 +414,13 @@ check_output_queue(GrpcSession *session)
 
 	if (likely(nghttp2_session_get_outbound_queue_size(session->h2) <= max))
 		return;
-	elog_info("closing a connection whose client asks and does not read");
+	elog_info("closing a connection whose client does not read its responses");
 	session->is_broken = true;
 }
 
 /*
  * Ping a client that was silent for grpc_keepalive_interval; any frame from it
- * counts as an answer.  Close the connection if none comes in
+ * counts as a reply.  Close the connection if none comes in
  * grpc_keepalive_timeout.
  */
 static void
@@ -443,10 +443,10 @@ check_keepalive(GrpcSession *session)
 }
 
 /*
- * Close the connection if the client has taken nothing of its answers for
+ * Close the connection if the client has taken nothing of its responses for
  * client_send_timeout.  The socket alone does not show this: a client can read
- * the socket and still open no window for its answers.  One answer that moves
- * is enough, because the outbox limits the memory of all.
+ * the socket and still open no window for its responses.  One response that
+ * moves is enough, because the outbox limits the memory of all.
  */
 static void
 check_responses_move(GrpcSession *session)
@@ -454,7 +454,7 @@ check_responses_move(GrpcSession *session)
 	if (session->outbox.nmoving == 0 ||
 		session->now_ms < session->outbox.moved_ms + guc_client_send_timeout)
 		return;
-	elog_info("closing a connection whose client gives no window for its answers");
+	elog_info("closing a connection whose client gives no window for its responses");
 	session->is_broken = true;
 }
 
@@ -496,9 +496,9 @@ end_calmly(GrpcSession *session, const char *debug)
  * connection ends.
  */
 static int
-count_frame(GrpcSession *session, GuardKind kind)
+count_frame(GrpcSession *session, FloodKind kind)
 {
-	if (likely(floodlimit_count(&session->guard, kind, session->now_ms)))
+	if (likely(floodlimit_count(&session->flood_limit, kind, session->now_ms)))
 		return 0;
 	elog_info("closing a connection: too many %s frames",
 			  floodlimit_kind_name(kind));
@@ -507,8 +507,7 @@ count_frame(GrpcSession *session, GuardKind kind)
 }
 
 /*
- * A ping from the client, or the answer to the ping of
- * grpc_session_shutdown().
+ * A ping from the client, or the reply to the ping of grpc_session_shutdown().
  */
 static int
 on_ping(GrpcSession *session, const nghttp2_ping *ping)
@@ -520,7 +519,7 @@ on_ping(GrpcSession *session, const nghttp2_ping *ping)
 			final_goaway(session);
 		return 0;
 	}
-	if (floodlimit_ping(&session->guard, session->now_ms, session->nstreams > 0,
+	if (floodlimit_ping(&session->flood_limit, session->now_ms, session->nstreams > 0,
 				   guc_grpc_keepalive_min_time))
 		return 0;
 	elog_info("closing a connection: too many pings");
@@ -566,19 +565,19 @@ on_begin_frame(nghttp2_session *h2, const nghttp2_frame_hd *hd, void *arg)
 		case NGHTTP2_CONTINUATION:
 			return 0;
 		case NGHTTP2_DATA:
-			return carries_nothing(hd) ? count_frame(session, GUARD_EMPTY) : 0;
+			return carries_nothing(hd) ? count_frame(session, FLOOD_EMPTY) : 0;
 		case NGHTTP2_RST_STREAM:
-			return count_frame(session, GUARD_RESET);
+			return count_frame(session, FLOOD_RESET);
 		case NGHTTP2_SETTINGS:
 			return hd->flags & NGHTTP2_FLAG_ACK ? 0 :
-				count_frame(session, GUARD_SETTINGS);
+				count_frame(session, FLOOD_SETTINGS);
 		case NGHTTP2_PING:
 			return hd->flags & NGHTTP2_FLAG_ACK ? 0 :
-				count_frame(session, GUARD_PING);
+				count_frame(session, FLOOD_PING);
 		case NGHTTP2_WINDOW_UPDATE:
-			return count_frame(session, GUARD_WINDOW_UPDATE);
+			return count_frame(session, FLOOD_WINDOW_UPDATE);
 		default:
-			return count_frame(session, GUARD_OTHER);
+			return count_frame(session, FLOOD_OTHER);
 	}
 }
 
@@ -591,7 +590,7 @@ on_begin_headers(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 
 	/* trailers of a client mean nothing in gRPC */
 	if (frame->headers.cat != NGHTTP2_HCAT_REQUEST)
-		return count_frame(session, GUARD_EMPTY);
+		return count_frame(session, FLOOD_EMPTY);
 	/*
 	 * The last GOAWAY tells the client that this stream was not processed, and
 	 * the client repeats the request elsewhere.  So do not process it, even if
@@ -622,7 +621,8 @@ on_header(nghttp2_session *h2, const nghttp2_frame *frame,
 		return 0;
 	/*
 	 * Do not just ignore a malformed field.  If it is a token, the request
-	 * would run without one, with the rights of the certificate's common name.
+	 * would run without one, with the permissions of the certificate's common
+	 * name.
 	 */
 	if (!headcheck_field(&stream->check, key, text))
 		return malformed(h2, frame->hd.stream_id);
@@ -689,7 +689,10 @@ on_frame_recv(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 	if (frame->hd.type == NGHTTP2_HEADERS &&
 		frame->headers.cat == NGHTTP2_HCAT_REQUEST)
 	{
-		/* set before grpcstream_begin(): an answer then needs no reset after it */
+		/*
+		 * set before grpcstream_begin(): a response then needs no reset after
+		 * it
+		 */
 		stream->is_half_closed = (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
 		grpcstream_begin(stream);
 	}
@@ -729,10 +732,10 @@ on_frame_send(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 	/* a client can provoke resets by the server: they count like its own */
 	if (frame->hd.type == NGHTTP2_RST_STREAM && !session->is_ending &&
 		frame->rst_stream.error_code != NGHTTP2_NO_ERROR)
-		count_frame(session, GUARD_RESET);
+		count_frame(session, FLOOD_RESET);
 	if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA)
 		return 0;
-	floodlimit_sent(&session->guard);
+	floodlimit_sent(&session->flood_limit);
 	if ((frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0)
 		return 0;
 	/* the request is answered before the end of its body: refuse the rest */

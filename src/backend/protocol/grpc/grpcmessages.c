@@ -19,7 +19,7 @@
  *   what all streams of the connection have unsent.
  *
  * No handler runs while nghttp2 writes frames, because it could change the
- * answer that is being written.  So read_messages() only puts the stream into
+ * response that is being written.  So read_messages() only puts the stream into
  * the list session->due, and grpc_session_pull() runs the handler afterwards.
  */
 #include "server.h"
@@ -62,8 +62,8 @@ grpcmessages_send(Request *req, Buf *message)
 }
 
 /*
- * RequestOps.backlog.  If the answer stops the handler, it is called again
- * when there is room.
+ * RequestOps.backlog.  If the result stops the handler, the handler is called
+ * again when there is room.
  */
 size_t
 grpcmessages_backlog(const Request *req)
@@ -123,7 +123,7 @@ grpcmessages_end(GrpcStream *stream)
 }
 
 /*
- * End the answer: trailers with this status follow the messages.  If it is an
+ * End the response: trailers with this status follow the messages.  If it is an
  * error, messages of which nothing is sent are thrown away, so that the client
  * learns of it soon.  A message that has begun is finished; otherwise the
  * client would see a broken stream.
@@ -189,7 +189,7 @@ grpcmessages_run_due(GrpcSession *session)
 
 /* ---- to the client ---- */
 
-/* Submit the headers of the answer; nghttp2 then calls read_messages(). */
+/* Submit the headers of the response; nghttp2 then calls read_messages(). */
 static void
 begin_response(GrpcStream *stream)
 {
@@ -218,7 +218,9 @@ go_on_sending(GrpcStream *stream)
 		grpcstream_resume(stream);
 }
 
-/* Callback of nghttp2: copy the next bytes of the answer into a DATA frame. */
+/*
+ * Callback of nghttp2: copy the next bytes of the response into a DATA frame.
+ */
 static ssize_t
 read_messages(nghttp2_session *h2, int32_t id, uint8_t *out, size_t size,
 			  uint32_t *flags, nghttp2_data_source *source, void *arg)
@@ -298,14 +300,14 @@ take_input(GrpcStream *stream)
 		stream->in_taken = 0;
 		grpcstream_note_held(stream);
 	}
-	if (!stream->is_half_closed || stream->has_told_end)
+	if (!stream->is_half_closed || stream->has_reported_end)
 		return;
 	if (stream->frame.prefix_len > 0)
 		grpcstream_refuse(stream, (GrpcStatus) {GRPC_INTERNAL, 200,
 					  "unexpected EOF"});
 	else if (request_takes_messages(stream->req))
 	{
-		stream->has_told_end = true;
+		stream->has_reported_end = true;
 		request_half_close(stream->req);
 	}
 }
@@ -333,8 +335,8 @@ feed(GrpcStream *stream, Bytes *data)
 		grpcstream_note_held(stream);
 		if (result == GRPC_FRAME_MORE && !grpcstream_holds_too_much(session))
 		{
-			if (grpcstream_arrive_by_ms(stream) < session->earliest_deadline_ms)
-				session->earliest_deadline_ms = grpcstream_arrive_by_ms(stream);
+			if (grpcstream_receive_deadline_ms(stream) < session->earliest_deadline_ms)
+				session->earliest_deadline_ms = grpcstream_receive_deadline_ms(stream);
 			return;
 		}
 		if (result == GRPC_FRAME_MORE)

@@ -6,9 +6,9 @@
  * How memory is limited:
  *
  * - Small messages.  A message that fits into the first window of a stream (64
- *   kB, the default of HTTP/2) arrives without further ado.  The session adds
- *   up the memory of headers and small messages whose request does not run
- *   yet.  A stream that exceeds HELD_MAX_BYTES is refused.
+ *   kB, the default of HTTP/2) needs no reservation.  The session adds up the
+ *   memory of headers and small messages whose request does not run yet.  A
+ *   stream that exceeds HELD_MAX_BYTES is refused.
  * - Large messages.  When the length is known, the server reserves memory for
  *   the message and opens the window of the stream.  If the connection has too
  *   many reservations, the stream waits.  A stream with a reservation can
@@ -16,22 +16,22 @@
  *   so waiting streams cannot block each other.
  * - Time.  A message that does not arrive in time is refused
  *   (request/recvlimit.h).
- * - Answers.  No request starts while the client has too much to read
+ * - Responses.  No request starts while the client has too much to read
  *   (net/outqueue.h).
  *
  * Many streams at one time.  Clients send their messages side by side, a piece
  * of each in turn; an honest client must not be refused for that.  So when a
- * connection has more than CROWD_STREAMS streams, the server makes the first
+ * connection has more than MANY_STREAMS streams, the server makes the first
  * window smaller (by a second SETTINGS frame): then the first windows of all
  * streams together fit.  The acknowledgement of the client also shrinks the
  * windows of open streams, so reserved windows are granted again.  The small
  * window stays for the rest of the connection.
  *
- * Strangers.  A client without an identity has PREAUTH_MAX_BYTES and one
- * reservation.  An honest client may begin with many large requests, so the
- * server slows it down before it refuses: the first window shrinks to little
- * more than the length of a message, and the messages arrive one by one.  The
- * first of them proves the identity, and the windows open again.
+ * Unauthenticated clients.  A client without an identity has PREAUTH_MAX_BYTES
+ * and one reservation.  An honest client may begin with many large requests, so
+ * the server slows it down before it refuses: the first window shrinks to
+ * little more than the length of a message, and the messages arrive one by one.
+ * The first of them authenticates the client, and the windows open again.
  */
 #include "server.h"
 
@@ -52,18 +52,19 @@
 /* headers and messages of requests that do not run yet, of one connection */
 #define HELD_MAX_BYTES (32 * 1024 * 1024)
 /* with more streams than this the first window becomes smaller */
-#define CROWD_STREAMS 100
+#define MANY_STREAMS 100
 /* sum of the small first windows; their buffers take a quarter more */
-#define CROWD_MAX_BYTES (16 * 1024 * 1024)
-#define CROWD_WINDOW_MIN_BYTES 1024
+#define SMALL_WINDOWS_MAX_BYTES (16 * 1024 * 1024)
+#define SMALL_WINDOW_MIN_BYTES 1024
 /*
- * Held and reserved for a stranger; held beside a reservation in any case.  The
- * first is half of the 2 MB that a stranger may cost: the state of its streams,
- * holes in the heap and the process itself take the rest.
+ * Limits for an unauthenticated client: on held plus reserved bytes, and on the
+ * bytes that it may always hold beside a reservation.  The first is half of the
+ * 2 MB that such a client may cost: the state of its streams, holes in the heap
+ * and the process itself take the rest.
  */
 #define PREAUTH_MAX_BYTES (1024 * 1024)
 #define PREAUTH_MIN_HELD_BYTES (512 * 1024)
-/* a stranger that holds more than this gets the narrow first window */
+/* an unauthenticated client that holds more gets the narrow first window */
 #define NARROW_FROM_BYTES (128 * 1024)
 #define NARROW_WINDOW_BYTES 64
 /* closed streams that are kept for reuse, and the memory that each may keep */
@@ -86,7 +87,7 @@ static bool check_head(GrpcStream *stream);
 static bool check_call(GrpcStream *stream);
 static bool find_rpc(GrpcStream *stream);
 static bool take_deadline(GrpcStream *stream);
-static void ask_for_window(GrpcStream *stream);
+static void reserve_if_large(GrpcStream *stream);
 static bool grant_window(GrpcStream *stream);
 static void widen_window(GrpcStream *stream);
 static void announce_window(GrpcSession *session);
@@ -127,9 +128,9 @@ grpcstream_open(GrpcSession *session, int32_t id)
 	outqueue_init(&stream->out, &session->outbox);
 	TAILQ_INSERT_TAIL(&session->streams, stream, link);
 	session->nstreams++;
-	if (session->nstreams > CROWD_STREAMS && !session->is_crowded)
+	if (session->nstreams > MANY_STREAMS && !session->has_small_window)
 	{
-		session->is_crowded = true;
+		session->has_small_window = true;
 		announce_window(session);
 	}
 	return stream;
@@ -170,9 +171,9 @@ grpcstream_begin(GrpcStream *stream)
 	}
 	if (!check_head(stream) || !check_call(stream))
 		return;
-	if (grpcstream_arrive_by_ms(stream) < session->earliest_deadline_ms)
-		session->earliest_deadline_ms = grpcstream_arrive_by_ms(stream);
-	/* the client of a bidi stream expects answers before it has sent all */
+	if (grpcstream_receive_deadline_ms(stream) < session->earliest_deadline_ms)
+		session->earliest_deadline_ms = grpcstream_receive_deadline_ms(stream);
+	/* the client of a bidi stream expects responses before it has sent all */
 	if (stream->rpc->kind == RPC_BIDI)
 		open_bidi(stream);
 }
@@ -187,7 +188,7 @@ grpcstream_data(GrpcStream *stream, Bytes data)
 		webstream_data(stream, data);
 	if (stream->phase == STREAM_RUNNING && stream->rpc->kind == RPC_BIDI)
 		grpcmessages_receive(stream, data);
-	/* ignore what comes after an early answer */
+	/* ignore what comes after an early response */
 	if (stream->phase != STREAM_BODY)
 		return;
 	result = grpcframe_feed(&stream->frame, data, arrival_max_bytes());
@@ -200,13 +201,13 @@ grpcstream_data(GrpcStream *stream, Bytes data)
 	else if (result == GRPC_FRAME_MORE)
 	{
 		narrow_if_due(stream->session);
-		ask_for_window(stream);
+		reserve_if_large(stream);
 	}
 }
 
 /*
- * The client has sent its whole body: run the request, if there is room for
- * its answer.
+ * The client has sent its whole body: run the request, if there is room for its
+ * response.
  */
 void
 grpcstream_end(GrpcStream *stream)
@@ -310,9 +311,9 @@ grpcstream_refuse(GrpcStream *stream, GrpcStatus status)
 	};
 	Bytes		message = status_encode_message(stream->mcx, status.text);
 
-	Assert(stream->phase != STREAM_ANSWERED && stream->phase != STREAM_WEB);
+	Assert(stream->phase != STREAM_FINISHED && stream->phase != STREAM_WEB);
 	cancel(stream);
-	stream->phase = STREAM_ANSWERED;
+	stream->phase = STREAM_FINISHED;
 	stream->wants_window = false;
 	grpcframe_reset(&stream->frame);
 	release_reservation(stream);
@@ -343,21 +344,21 @@ grpcstream_expire_all(GrpcSession *session)
 		return;
 	TAILQ_FOREACH(stream, &session->streams, link)
 	{
-		int64_t		arrive_ms = grpcstream_arrive_by_ms(stream);
+		int64_t		receive_ms = grpcstream_receive_deadline_ms(stream);
 
-		if (stream->phase == STREAM_ANSWERED || stream->phase == STREAM_WEB)
+		if (stream->phase == STREAM_FINISHED || stream->phase == STREAM_WEB)
 			continue;
 		if (stream->deadline_ms != 0 &&
 			stream->deadline_ms <= session->now_ms)
 			grpcstream_refuse(stream, status_of_interruption(stream->req, ERR_DEADLINE_EXCEEDED));
-		else if (arrive_ms <= session->now_ms)
+		else if (receive_ms <= session->now_ms)
 			grpcstream_refuse(stream, status_of_error(ERR_TIMEOUT));
 		else
 		{
 			if (stream->deadline_ms != 0 && stream->deadline_ms < earliest_ms)
 				earliest_ms = stream->deadline_ms;
-			if (arrive_ms < earliest_ms)
-				earliest_ms = arrive_ms;
+			if (receive_ms < earliest_ms)
+				earliest_ms = receive_ms;
 		}
 	}
 	session->earliest_deadline_ms = earliest_ms;
@@ -370,7 +371,7 @@ grpcstream_end_endless(GrpcSession *session)
 	GrpcStream *stream;
 
 	TAILQ_FOREACH(stream, &session->streams, link)
-		if (stream->phase != STREAM_ANSWERED && stream->rpc != NULL &&
+		if (stream->phase != STREAM_FINISHED && stream->rpc != NULL &&
 			(stream->rpc->flags & RPC_FLAG_ENDLESS) != 0)
 			grpcstream_refuse(stream, status_of_interruption(stream->req, ERR_STOPPED));
 }
@@ -528,16 +529,16 @@ take_deadline(GrpcStream *stream)
 
 /*
  * The first window of a stream when nstreams are allowed: an equal share of
- * CROWD_MAX_BYTES, within limits.
+ * SMALL_WINDOWS_MAX_BYTES, within limits.
  */
 uint32_t
-grpcstream_crowded_window(uint32_t nstreams)
+grpcstream_small_window(uint32_t nstreams)
 {
 	size_t		share;
 
 	Assert(nstreams > 0);
-	share = CROWD_MAX_BYTES / nstreams;
-	return (uint32_t) size_min(size_max(share, CROWD_WINDOW_MIN_BYTES),
+	share = SMALL_WINDOWS_MAX_BYTES / nstreams;
+	return (uint32_t) size_min(size_max(share, SMALL_WINDOW_MIN_BYTES),
 							   STREAM_WINDOW_BYTES);
 }
 
@@ -551,8 +552,8 @@ announce_window(GrpcSession *session)
 	nghttp2_settings_entry entry = {
 		NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE,
 		session->is_narrowed ? NARROW_WINDOW_BYTES :
-		!session->is_crowded ? STREAM_WINDOW_BYTES :
-		grpcstream_crowded_window((uint32_t) guc_max_concurrent_streams)
+		!session->has_small_window ? STREAM_WINDOW_BYTES :
+		grpcstream_small_window((uint32_t) guc_max_concurrent_streams)
 	};
 
 	if (nghttp2_submit_settings(session->h2, NGHTTP2_FLAG_NONE, &entry, 1) != 0)
@@ -607,7 +608,7 @@ grpcstream_settings_acknowledged(GrpcSession *session)
 		if (stream->reserved_bytes > 0)
 			widen_window(stream);
 		else
-			ask_for_window(stream);
+			reserve_if_large(stream);
 	}
 }
 
@@ -643,14 +644,14 @@ grpcstream_note_held(GrpcStream *stream)
  * cause.
  */
 int64_t
-grpcstream_arrive_by_ms(const GrpcStream *stream)
+grpcstream_receive_deadline_ms(const GrpcStream *stream)
 {
 	bool		is_partial = stream->phase == STREAM_RUNNING &&
 		stream->rpc->kind == RPC_BIDI && stream->frame.prefix_len > 0;
 
 	if ((stream->phase != STREAM_BODY && !is_partial) || stream->wants_window)
 		return INT64_MAX;
-	return arrival_due_ms(stream->begun_ms, stream->frame.len);
+	return recvlimit_due_ms(stream->begun_ms, stream->frame.len);
 }
 
 /* Refuse a call for its body. The texts are those of grpc-go. */
@@ -687,7 +688,7 @@ grpcstream_refuse_frame(GrpcStream *stream, GrpcFrameResult result)
  * reserve it, now or when there is room.
  */
 static void
-ask_for_window(GrpcStream *stream)
+reserve_if_large(GrpcStream *stream)
 {
 	if (stream->wants_window || stream->reserved_bytes > 0 ||
 		!grpcframe_has_length(&stream->frame) ||
@@ -716,8 +717,8 @@ grant_window(GrpcStream *stream)
 	stream->reserved_bytes = bytes;
 	stream->wants_window = false;
 	stream->begun_ms = session->now_ms;
-	if (grpcstream_arrive_by_ms(stream) < session->earliest_deadline_ms)
-		session->earliest_deadline_ms = grpcstream_arrive_by_ms(stream);
+	if (grpcstream_receive_deadline_ms(stream) < session->earliest_deadline_ms)
+		session->earliest_deadline_ms = grpcstream_receive_deadline_ms(stream);
 	grpcstream_note_held(stream);
 	widen_window(stream);
 	return true;
@@ -749,8 +750,8 @@ release_reservation(GrpcStream *stream)
 /* ---- the request ---- */
 
 /*
- * Run the request, unless it has to wait for room or for its turn.  If so,
- * grpcstream_run_waiting() tries again.
+ * Run the request, unless it has to wait for room or for the next loop
+ * iteration.  If so, grpcstream_run_waiting() tries again.
  */
 static void
 start_if_room(GrpcStream *stream)
@@ -817,7 +818,7 @@ cancel(GrpcStream *stream)
 	stream->phase = STREAM_BODY;
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
 /* RequestOps.has_room. */
 static bool
@@ -829,8 +830,8 @@ has_room_for_response(const Request *req)
 }
 
 /*
- * RequestOps.finished: send the answer or the error, and destroy the request.
- * A unary answer is a stream with one message.
+ * RequestOps.finished: send the response or the error, and destroy the request.
+ * A unary response is a stream with one message.
  */
 static void
 request_finished(Request *req)
@@ -851,13 +852,13 @@ request_finished(Request *req)
 	stream->req = NULL;
 	if (status.code == GRPC_OK)
 	{
-		stream->phase = STREAM_ANSWERED;
+		stream->phase = STREAM_FINISHED;
 		release_reservation(stream);
 		session->has_succeeded = true;
 		if (stream->rpc->kind == RPC_UNARY)
 		{
 			stream->out.must_move = true;
-			session->turn_bytes += req->response.encoded.len;
+			session->iteration_bytes += req->response.encoded.len;
 			grpcmessages_add(stream, &req->response.encoded);
 			grpcstream_check_outbox(session);
 		}
@@ -886,7 +887,7 @@ grpcstream_submitted(GrpcStream *stream, int rc)
 
 /*
  * nghttp2 stops asking for data when there is none.  Tell it that there is
- * more, or that the answer has ended.
+ * more, or that the response has ended.
  */
 void
 grpcstream_resume(GrpcStream *stream)
@@ -904,7 +905,7 @@ grpcstream_check_outbox(GrpcSession *session)
 {
 	if (likely(!outbox_is_over(&session->outbox)))
 		return;
-	elog_info("closing a connection whose client asks and does not read");
+	elog_info("closing a connection whose client does not read its responses");
 	session->is_broken = true;
 }
 

@@ -1,11 +1,11 @@
 /*
  * grpcstream.h
- *	  Sessions and streams as the files of rpc/ see them; private to rpc/.
+ *	  Sessions and streams of gRPC; private to protocol/grpc/.
  *
- *	HEADERS -> BODY -> READY -> RUNNING -> ANSWERED -> (closed)
+ *	HEADERS -> BODY -> READY -> RUNNING -> FINISHED -> (closed)
  *
- * An error leads from each phase to ANSWERED, and a reset by the client closes
- * the stream.  In READY the request waits until the outbox has room.  ANSWERED
+ * An error leads from each phase to FINISHED, and a reset by the client closes
+ * the stream.  In READY the request waits until the outbox has room.  FINISHED
  * means that the status is known; messages may still wait for the client.
  *
  * A bidirectional call is RUNNING from its headers on.
@@ -43,7 +43,7 @@ typedef enum StreamPhase
 	STREAM_BODY,
 	STREAM_READY,
 	STREAM_RUNNING,
-	STREAM_ANSWERED,
+	STREAM_FINISHED,
 	STREAM_WEB					/* no gRPC call: webstream.c */
 } StreamPhase;
 
@@ -70,9 +70,9 @@ typedef struct GrpcStream
 	size_t		reserved_bytes; /* part of session->reserved_bytes */
 	Request    *req;			/* RUNNING */
 
-	/* the answer: messages with their prefixes, or the body of a web page */
+	/* the response: messages with their prefixes, or the body of a web page */
 	OutQueue	out;
-	bool		is_long;		/* it gives way to others; see priority.c */
+	bool		is_long;		/* has a lower priority; see priority.c */
 
 	/*
 	 * Bidi streams: bytes that came while the request takes no message.  It has
@@ -80,8 +80,8 @@ typedef struct GrpcStream
 	 */
 	Buf			in;
 	size_t		in_taken;
-	bool		has_told_end;	/* the request knows of is_half_closed */
-	bool		has_begun;		/* the headers of the answer are submitted */
+	bool		has_reported_end;	/* the request knows of is_half_closed */
+	bool		has_begun;		/* the headers of the response are submitted */
 	bool		is_deferred;	/* nghttp2 waits for grpcstream_resume() */
 	bool		wants_room;		/* the handler waits until less is unsent */
 	bool		has_end;		/* end is known: trailers after out */
@@ -107,8 +107,8 @@ struct GrpcSession
 	bool		is_without_calls;	/* gRPC finds no service here */
 	HttpConn	conn;			/* for http */
 	uint32_t	nwebs;			/* streams that http answers */
-	bool		has_web_due;	/* one of them wants a turn */
-	Guard		guard;
+	bool		has_web_due;	/* one of them has called wake() */
+	FloodLimit		flood_limit;
 	Buf			out;
 
 	GrpcStreams streams;		/* open ones, oldest first */
@@ -117,9 +117,12 @@ struct GrpcSession
 	uint32_t	nunused;
 	uint32_t	stream_window;	/* what a stream may send before it is granted
 								 * more, as the client has acknowledged */
-	bool		is_crowded;		/* it has been told to send less */
-	bool		is_narrowed;	/* to send almost nothing, as a stranger */
-	bool		(*is_stranger) (void);	/* NULL: not, or no longer */
+	/* the first window is small, because many streams are open */
+	bool		has_small_window;
+	/* the first window is minimal, because the client is unauthenticated */
+	bool		is_narrowed;
+	/* NULL: the client is not limited, or no longer */
+	bool		(*is_stranger) (void);
 
 	/*
 	 * Memory.  held_bytes: headers and small messages of requests that do not
@@ -135,8 +138,10 @@ struct GrpcSession
 	bool		has_succeeded;	/* a request was answered without error */
 
 	/* priority.c */
-	size_t		turn_bytes;		/* of unary answers, in this turn of the loop */
-	bool		wants_turn;		/* a stream waits for the next one */
+	/* of unary responses in this loop iteration */
+	size_t		iteration_bytes;
+	/* a stream waits for the next iteration */
+	bool		wants_iteration;
 
 	/* time */
 	int64_t		now_ms;			/* when this call came in */
@@ -149,7 +154,7 @@ struct GrpcSession
 	/* the end */
 	bool		is_ending;		/* a last GOAWAY is on its way */
 	bool		is_goaway_sent;
-	bool		is_broken;		/* not even that */
+	bool		is_broken;		/* close without a GOAWAY */
 };
 
 extern GrpcStream *grpcstream_open(GrpcSession *session, int32_t id);
@@ -163,7 +168,7 @@ extern void grpcstream_end(GrpcStream *stream);
 /* nghttp2 has forgotten it: cancels what runs, frees */
 extern void grpcstream_close(GrpcStream *stream);
 
-/* answer with an error in any phase before ANSWERED; cancels the request */
+/* answer with an error in any phase before FINISHED; cancels the request */
 extern void grpcstream_refuse(GrpcStream *stream, GrpcStatus status);
 /* refuse calls whose deadline has passed or whose message is late */
 extern void grpcstream_expire_all(GrpcSession *session);
@@ -172,8 +177,8 @@ extern void grpcstream_end_endless(GrpcSession *session);
 /* the client has acknowledged SETTINGS, perhaps with a new first window */
 extern void grpcstream_settings_acknowledged(GrpcSession *session);
 /* the first window when many streams are open and nstreams are allowed */
-extern uint32_t grpcstream_crowded_window(uint32_t nstreams);
-/* the client has proved an identity: give it the usual first window */
+extern uint32_t grpcstream_small_window(uint32_t nstreams);
+/* the client has authenticated: give it the usual first window */
 extern void grpcstream_end_narrowing(GrpcSession *session);
 /* let streams go on that wait for room */
 extern void grpcstream_run_waiting(GrpcSession *session);
@@ -186,11 +191,11 @@ extern void grpcstream_free_unused(GrpcSession *session);
 extern bool grpcstream_holds_too_much(const GrpcSession *session);
 extern void grpcstream_note_held(GrpcStream *stream);
 /* when the message on its way must be complete; INT64_MAX: no limit */
-extern int64_t grpcstream_arrive_by_ms(const GrpcStream *stream);
+extern int64_t grpcstream_receive_deadline_ms(const GrpcStream *stream);
 extern void grpcstream_refuse_frame(GrpcStream *stream, GrpcFrameResult result);
 /* check the result of an nghttp2 submission */
 extern void grpcstream_submitted(GrpcStream *stream, int rc);
-/* the answer has more bytes, or has ended: let nghttp2 ask for them */
+/* the response has more bytes, or has ended: let nghttp2 ask for them */
 extern void grpcstream_resume(GrpcStream *stream);
 /* close the connection if its client has far too much to read */
 extern void grpcstream_check_outbox(GrpcSession *session);
@@ -202,9 +207,9 @@ extern void grpcmessages_ready(Request *req);
 /* DATA and END_STREAM of a bidi stream that runs */
 extern void grpcmessages_receive(GrpcStream *stream, Bytes data);
 extern void grpcmessages_end(GrpcStream *stream);
-/* add a message to the answer; empties its buffer */
+/* add a message to the response; empties its buffer */
 extern void grpcmessages_add(GrpcStream *stream, Buf *message);
-/* end the answer with this status; an error drops messages not yet begun */
+/* end the response with this status; an error drops messages not yet begun */
 extern void grpcmessages_finish(GrpcStream *stream, GrpcStatus status);
 extern void grpcmessages_free(GrpcStream *stream);
 /*

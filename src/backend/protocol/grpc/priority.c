@@ -1,15 +1,15 @@
 /*
  * priority.c
- *	  Lets the short answers of a connection overtake the long ones.
+ *	  Gives the short responses of a connection priority over the long ones.
  *
  * Sending.  nghttp2 would finish the oldest stream first.  Here a stream with
  * much to send gets a lower urgency (RFC 9218).  Such streams take turns frame
  * by frame, so that a snapshot does not starve a range.
  *
- * Starting.  One thread makes all answers, and needs milliseconds for a long one.
- * So after TURN_BYTES of answers, reads of many keys wait for the next turn of
- * the event loop, and other requests pass them.  Puts and the like also pass
- * when long answers have filled the outbox.
+ * Starting.  One thread makes all responses, and needs milliseconds for a long
+ * one.  So after ITERATION_BYTES of responses, reads of many keys wait for the
+ * next iteration of the event loop, and other requests pass them.  Puts and the
+ * like also pass when long responses have filled the outbox.
  *
  * The backend's loop does the rest: it reads between its writes, and leaves
  * little in the socket (session/backend.c).
@@ -24,7 +24,7 @@
 
 /* a stream with more unsent bytes is long */
 #define SHORT_BYTES (32 * 1024)
-#define TURN_BYTES (1024 * 1024)
+#define ITERATION_BYTES (1024 * 1024)
 
 /* RangeRequest */
 #define KEY_TAG (1 << 3 | PBWIRE_BYTES)
@@ -39,7 +39,7 @@ typedef enum Forecast
 
 static Forecast forecast(const GrpcStream *stream);
 
-/* After bytes were added to the answer: give the stream its urgency. */
+/* After bytes were added to the response: give the stream its urgency. */
 void
 priority_rank(GrpcStream *stream)
 {
@@ -69,25 +69,25 @@ priority_may_start(const GrpcStream *stream)
 		return session->outbox.bytes >= OUTBOX_MAX_BYTES &&
 			session->outbox.bytes < OUTBOX_MAX_BYTES + OUTBOX_MAX_BYTES / 4 &&
 			forecast(stream) == FORECAST_SHORT;
-	if (session->turn_bytes < TURN_BYTES || forecast(stream) != FORECAST_LONG)
+	if (session->iteration_bytes < ITERATION_BYTES || forecast(stream) != FORECAST_LONG)
 		return true;
-	session->wants_turn = true;
+	session->wants_iteration = true;
 	return false;
 }
 
-/* A turn of the event loop has ended. */
+/* An iteration of the event loop has ended. */
 void
 priority_next_iteration(GrpcSession *session)
 {
-	session->has_room |= session->wants_turn;
-	session->wants_turn = false;
-	session->turn_bytes = 0;
+	session->has_room |= session->wants_iteration;
+	session->wants_iteration = false;
+	session->iteration_bytes = 0;
 }
 
 /*
- * Guess the size of the answer without decoding the request.  Encoders write
- * fields in the order of their numbers, and most transactions change one key.  A
- * wrong guess delays only this connection.
+ * Guess the size of the response without decoding the request.  Encoders write
+ * fields in the order of their numbers, and most transactions change one key.
+ * A wrong guess delays only this connection.
  */
 static Forecast
 forecast(const GrpcStream *stream)

@@ -4,12 +4,14 @@
  *	  over the same connection.
  *
  * The server returns the window of the stream as the handler takes the body.
- * Input that the handler does not take yet waits here, one window at most.  Bodies
- * and answers count in the same sums as those of gRPC calls (GrpcSession),
- * with the same limits.  A body must arrive at 8 kB/s, as over HTTP/1.1.
+ * Input that the handler does not take yet waits here, one window at most.
+ * Bodies and responses count in the same sums as those of gRPC calls
+ * (GrpcSession), with the same limits.  A body must arrive at 8 kB/s, as over
+ * HTTP/1.1.
  *
  * As in grpcmessages.c, the handler is never called while nghttp2 writes
- * frames.  read_out() asks for a turn, which webstream_run_turns() gives.
+ * frames.  read_out() only marks the stream as due, and webstream_run_due()
+ * calls the handler later.
  */
 #include "server.h"
 
@@ -24,9 +26,9 @@
 
 #define MAX_TARGET_BYTES 8192
 /*
- * After an early answer the server still reads this much of the body.  A
- * client that is reset while it sends takes that for a failure, and ignores
- * the answer.
+ * After an early response the server still reads this much of the body.  A
+ * client that is reset while it sends takes that for a failure, and ignores the
+ * response.
  */
 #define DISCARD_MAX_BYTES ((size_t) 8 * 1024 * 1024)
 
@@ -41,11 +43,11 @@ struct WebStream
 	Buf			in;				/* what the handler does not take yet */
 	size_t		body_bytes;
 	size_t		discarded_bytes;
-	bool		has_told_end;	/* the handler knows of the end of the body */
-	bool		is_responded;
-	bool		is_answered;
+	bool		has_reported_end;	/* end_of_body() was called */
+	bool		has_response_head;
+	bool		is_finished;
 	bool		has_no_body;
-	bool		is_due;			/* for a turn */
+	bool		is_due;			/* resume() is to be called */
 };
 
 static void respond(HttpTransport *transport, int status, const HttpField *fields,
@@ -69,7 +71,7 @@ static ssize_t read_out(nghttp2_session *h2, int32_t id, uint8_t *out,
 						size_t size, uint32_t *flags,
 						nghttp2_data_source *source, void *arg);
 static void reset(GrpcStream *stream, uint32_t code);
-static int64_t arrive_by_ms(const WebStream *web);
+static int64_t receive_deadline_ms(const WebStream *web);
 static Bytes sendable(MemContext *mcx, Bytes value);
 static nghttp2_nv nv_of(Bytes name, Bytes value);
 
@@ -157,11 +159,11 @@ webstream_data(GrpcStream *stream, Bytes data)
 	if (web->exchange == NULL)
 		return;
 	web->body_bytes += data.len;
-	if (web->is_answered)
+	if (web->is_finished)
 		web->discarded_bytes += data.len;
 	if (web->discarded_bytes > DISCARD_MAX_BYTES)
 		reset(stream, NGHTTP2_NO_ERROR);
-	if (web->in.len == 0 && (web->is_answered ||
+	if (web->in.len == 0 && (web->is_finished ||
 							 stream->session->http->wants_body(web->exchange)))
 		give(web, data);
 	else
@@ -218,15 +220,15 @@ webstream_held_bytes(const GrpcStream *stream)
 /* ---- for the session ---- */
 
 /*
- * Call the handlers that have asked for it.  One may wake another, but no
+ * Call the handlers that have called wake().  One may wake another, but no
  * stream is closed in here.
  */
 void
-webstream_run_turns(GrpcSession *session)
+webstream_run_due(GrpcSession *session)
 {
 	GrpcStream *stream;
 
-	/* a turn may make others due, but closes no stream */
+	/* a handler may make others due, but closes no stream */
 	while (session->has_web_due)
 	{
 		session->has_web_due = false;
@@ -237,15 +239,15 @@ webstream_run_turns(GrpcSession *session)
 			if (web == NULL || !web->is_due)
 				continue;
 			web->is_due = false;
-			if (web->exchange == NULL || web->is_answered)
+			if (web->exchange == NULL || web->is_finished)
 				continue;
-			session->http->turn(web->exchange);
+			session->http->resume(web->exchange);
 			take_body(web);
 		}
 	}
 }
 
-/* The server stops: handlers end the answers that would never end. */
+/* The server stops: handlers end the responses that would never end. */
 void
 webstream_stop_all(GrpcSession *session)
 {
@@ -255,7 +257,7 @@ webstream_stop_all(GrpcSession *session)
 		return;
 	TAILQ_FOREACH(stream, &session->streams, link)
 		if (stream->web != NULL && stream->web->exchange != NULL &&
-			!stream->web->is_answered)
+			!stream->web->is_finished)
 			session->http->stop(stream->web->exchange);
 }
 
@@ -274,9 +276,9 @@ webstream_next_timer_ms(const GrpcSession *session)
 
 		if (web == NULL || web->exchange == NULL)
 			continue;
-		if (arrive_by_ms(web) < next_ms)
-			next_ms = arrive_by_ms(web);
-		if (web->is_answered)
+		if (receive_deadline_ms(web) < next_ms)
+			next_ms = receive_deadline_ms(web);
+		if (web->is_finished)
 			continue;
 		exchange_ms = session->http->next_timer_ms(web->exchange);
 		if (exchange_ms >= 0 && exchange_ms < next_ms)
@@ -302,9 +304,9 @@ webstream_on_timer(GrpcSession *session)
 
 		if (web == NULL || web->exchange == NULL)
 			continue;
-		if (arrive_by_ms(web) <= session->now_ms)
+		if (receive_deadline_ms(web) <= session->now_ms)
 			reset(stream, NGHTTP2_CANCEL);
-		else if (!web->is_answered)
+		else if (!web->is_finished)
 			session->http->on_timer(web->exchange, session->now_ms);
 	}
 }
@@ -383,15 +385,15 @@ take_body(WebStream *web)
 
 	if (web->in.len > 0)
 	{
-		if (!web->is_answered && !http->wants_body(web->exchange))
+		if (!web->is_finished && !http->wants_body(web->exchange))
 			return;
 		give(web, buf_bytes(&web->in));
 		buf_free(&web->in);
 		grpcstream_note_held(stream);
 	}
-	if (!stream->is_half_closed || web->has_told_end || web->is_answered)
+	if (!stream->is_half_closed || web->has_reported_end || web->is_finished)
 		return;
-	web->has_told_end = true;
+	web->has_reported_end = true;
 	http->end_of_body(web->exchange);
 	grpcstream_note_held(stream);
 }
@@ -405,12 +407,12 @@ give(WebStream *web, Bytes data)
 {
 	GrpcStream *stream = web->stream;
 
-	if (!web->is_answered && data.len > 0)
+	if (!web->is_finished && data.len > 0)
 		stream->session->http->body(web->exchange, data);
 	nghttp2_session_consume_stream(stream->session->h2, stream->id, data.len);
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
 /*
  * Submit status and header fields.  body_bytes is negative if the length is not
@@ -431,8 +433,8 @@ respond(HttpTransport *transport, int status, const HttpField *fields,
 	nghttp2_nv *nv = mcx_alloc(stream->mcx, (nfields + 2) * sizeof(*nv));
 	size_t		n = 0;
 
-	Assert(!web->is_responded);
-	web->is_responded = true;
+	Assert(!web->has_response_head);
+	web->has_response_head = true;
 	stream->session->has_succeeded |= status < 300;
 	snprintf(status_text, sizeof(status_text), "%d", status);
 	nv[n++] = nv_of(BYTES_LITERAL(":status"), bytes_from_cstr(status_text));
@@ -453,7 +455,7 @@ write_body(HttpTransport *transport, Bytes data)
 {
 	WebStream  *web = (WebStream *) transport;
 
-	Assert(web->is_responded && !web->is_answered);
+	Assert(web->has_response_head && !web->is_finished);
 	if (web->has_no_body || data.len == 0)
 		return;
 	outqueue_write(&web->stream->out, data);
@@ -467,8 +469,8 @@ end_response(HttpTransport *transport)
 {
 	WebStream  *web = (WebStream *) transport;
 
-	Assert(web->is_responded && !web->is_answered);
-	web->is_answered = true;
+	Assert(web->has_response_head && !web->is_finished);
+	web->is_finished = true;
 	grpcstream_resume(web->stream);
 }
 
@@ -477,7 +479,7 @@ abort_response(HttpTransport *transport)
 {
 	WebStream  *web = (WebStream *) transport;
 
-	web->is_answered = true;
+	web->is_finished = true;
 	reset(web->stream, NGHTTP2_INTERNAL_ERROR);
 }
 
@@ -496,7 +498,9 @@ wake(HttpTransport *transport)
 	web->stream->session->has_web_due = true;
 }
 
-/* Callback of nghttp2: copy the next bytes of the answer into a DATA frame. */
+/*
+ * Callback of nghttp2: copy the next bytes of the response into a DATA frame.
+ */
 static ssize_t
 read_out(nghttp2_session *h2, int32_t id, uint8_t *out, size_t size,
 		 uint32_t *flags, nghttp2_data_source *source, void *arg)
@@ -507,9 +511,9 @@ read_out(nghttp2_session *h2, int32_t id, uint8_t *out, size_t size,
 	bool		is_empty = stream->out.bytes == 0;
 
 	/* there is room: the handler may have waited for it */
-	if (is_empty && !web->is_answered)
+	if (is_empty && !web->is_finished)
 		wake(&web->transport);
-	if (is_empty && web->is_answered)
+	if (is_empty && web->is_finished)
 		*flags |= NGHTTP2_DATA_FLAG_EOF;
 	else if (n == 0)
 	{
@@ -533,12 +537,12 @@ reset(GrpcStream *stream, uint32_t code)
  * may come at any time, and a body that waits for the handler is not late.
  */
 static int64_t
-arrive_by_ms(const WebStream *web)
+receive_deadline_ms(const WebStream *web)
 {
 	if (web->stream->is_half_closed || web->in.len > 0 ||
-		(web->is_responded && !web->is_answered))
+		(web->has_response_head && !web->is_finished))
 		return INT64_MAX;
-	return arrival_due_ms(web->stream->begun_ms, web->body_bytes);
+	return recvlimit_due_ms(web->stream->begun_ms, web->body_bytes);
 }
 
 /*

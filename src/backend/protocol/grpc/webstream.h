@@ -1,10 +1,10 @@
 /*
  * webstream.h
- *	  A stream of HTTP/2 that is no gRPC call: private to rpc/.
+ *	  A stream of HTTP/2 that is no gRPC call: private to protocol/grpc/.
  *
- * The carrier of protocol/httptransport.h for one stream.  The handler comes from the
- * creator of the session (GrpcOptions.http).  Without one, such a stream is
- * refused as a gRPC server refuses it.
+ * The transport of protocol/httptransport.h for one stream.  The handler comes
+ * from the creator of the session (GrpcOptions.http).  Without one, such a
+ * stream is refused as a gRPC server refuses it.
  */
 #ifndef PROTOCOL_GRPC_WEBSTREAM_H
 #define PROTOCOL_GRPC_WEBSTREAM_H
@@ -29,7 +29,7 @@ extern void webstream_wake(GrpcStream *stream);
 
 /* ---- for the session ---- */
 
-extern void webstream_run_turns(GrpcSession *session);
+extern void webstream_run_due(GrpcSession *session);
 extern void webstream_stop_all(GrpcSession *session);
 /* INT64_MAX: none */
 extern int64_t webstream_next_timer_ms(const GrpcSession *session);

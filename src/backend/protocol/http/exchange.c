@@ -1,6 +1,6 @@
 /*
  * exchange.c
- *	  What the files that answer an HTTP request need: the answer, and the
+ *	  What the files that answer an HTTP request need: the response, and the
  *	  parameters of the query.
  *
  * Which file answers is decided in route.c.
@@ -20,9 +20,9 @@ exchange_add_field(HttpExchange *x, const char *name, Bytes value)
 	};
 }
 
-/* The whole answer in one piece; content_type NULL means no such field. */
+/* The whole response in one piece; content_type NULL means no such field. */
 void
-exchange_response(HttpExchange *x, int status, const char *content_type,
+exchange_respond(HttpExchange *x, int status, const char *content_type,
 				Bytes body)
 {
 	HttpTransport *transport = x->transport;
@@ -57,21 +57,21 @@ exchange_begin_websocket(HttpExchange *x)
 void
 exchange_write(HttpExchange *x, Bytes data)
 {
-	Assert(x->has_begun && !x->is_answered);
+	Assert(x->has_begun && !x->is_finished);
 	x->transport->ops->write(x->transport, data);
 }
 
 void
 exchange_end(HttpExchange *x)
 {
-	Assert(x->has_begun && !x->is_answered);
-	x->is_answered = true;
+	Assert(x->has_begun && !x->is_finished);
+	x->is_finished = true;
 	x->transport->ops->end(x->transport);
 }
 
 /*
- * Pages that only show something accept GET and HEAD; for HEAD the carrier leaves
- * out the body.  Returns false if the request was answered with 405.
+ * Pages that only show something accept GET and HEAD; for HEAD the transport
+ * leaves out the body.  Returns false if the request was answered with 405.
  */
 bool
 exchange_is_read(HttpExchange *x)
@@ -80,7 +80,7 @@ exchange_is_read(HttpExchange *x)
 		bytes_equal_cstr(x->head->method, "HEAD"))
 		return true;
 	exchange_add_field(x, "allow", BYTES_LITERAL("GET"));
-	exchange_response(x, 405, CONTENT_TEXT, BYTES_LITERAL("Method Not Allowed\n"));
+	exchange_respond(x, 405, CONTENT_TEXT, BYTES_LITERAL("Method Not Allowed\n"));
 	return false;
 }
 

@@ -1,9 +1,10 @@
 /*
  * exchange.h
- *	  One HTTP request and its answer, for the files of gateway/ that answer.
+ *	  One HTTP request and its response, for the files that respond.
  *
- * An answer is given in one piece, with exchange_response(); or in several, with
- * exchange_begin(), exchange_write() as often as needed, and exchange_end().
+ * A response is given in one piece, with exchange_respond(); or in several,
+ * with exchange_begin(), exchange_write() as often as needed, and
+ * exchange_end().
  */
 #ifndef PROTOCOL_HTTP_EXCHANGE_H
 #define PROTOCOL_HTTP_EXCHANGE_H
@@ -31,23 +32,25 @@ struct HttpExchange
 	const HttpHead *head;
 	Bytes		path;			/* "/v3beta/" has become "/v3/" */
 	Bytes		query;			/* behind the '?' */
-	/* header fields of the answer */
+	/* header fields of the response */
 	HttpField	fields[EXCHANGE_MAX_FIELDS];
 	uint32_t	nfields;
 	bool		has_begun;		/* status and header fields are written */
-	bool		is_answered;
+	bool		is_finished;
 	/* state of the file that answers: one of them is set, or none */
 	GatewayCall *call;
 	HealthRun  *health;
 };
 
-/* add a header field to the answer, before it begins; copies value, not name */
+/*
+ * add a header field to the response, before it begins; copies value, not name
+ */
 extern void exchange_add_field(HttpExchange *x, const char *name, Bytes value);
-/* the whole answer; content_type NULL: no such field */
-extern void exchange_response(HttpExchange *x, int status,
+/* the whole response; content_type NULL: no such field */
+extern void exchange_respond(HttpExchange *x, int status,
 							const char *content_type, Bytes body);
 
-/* begin an answer whose length is not known */
+/* begin a response whose length is not known */
 extern void exchange_begin(HttpExchange *x, int status,
 						   const char *content_type);
 /* begin a WebSocket, if the request asked for one: each write is a message */

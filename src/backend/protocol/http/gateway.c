@@ -2,17 +2,17 @@
  * gateway.c
  *	  An RPC in JSON.
  *
- * A call becomes the same Request as in rpc/.  Header fields become metadata,
- * so the same code reads the token; the JSON object becomes the bytes of the
- * message; and dispatch does the rest.  The answer is one object, or for a
- * stream one line {"result":...} for each message.
+ * A call becomes the same Request as in protocol/grpc/.  Header fields become
+ * metadata, so the same code reads the token; the JSON object becomes the bytes
+ * of the message; and dispatch does the rest.  The response is one object, or
+ * for a stream one line {"result":...} for each message.
  *
  * A unary call takes the first object of the body and ignores the rest; an
  * empty body is an empty message (doc/reference/etcd-api.md 10).  The objects
  * of a bidirectional stream are messages as they come; the end of the body
- * closes the client's half.  Over a WebSocket a unary call runs when its
- * object is complete, and the answer is only what would be the body: there is
- * no status.
+ * closes the client's half.  Over a WebSocket a unary call runs when its object
+ * is complete, and the response is only what would be the body: there is no
+ * status.
  *
  * Errors have the fields of both generations of etcd's gateway: "error",
  * "code" and "message"; in a stream {"error":{...}} with "grpc_code",
@@ -57,9 +57,9 @@ struct GatewayCall
 	/* of streams */
 	Buf			rest;			/* of the body, while req takes no message */
 	bool		body_is_complete;
-	bool		has_told_end;	/* request_half_close() was called */
+	bool		has_reported_end;	/* request_half_close() was called */
 	bool		wants_room;		/* the handler waits until less is unsent */
-	bool		is_untellable;	/* a message could not be written as JSON */
+	bool		has_json_error;	/* a message could not be written as JSON */
 };
 
 static void request_finished(Request *req);
@@ -88,13 +88,13 @@ static void refuse_call(GatewayCall *call, ErrCode error, int code,
 						const char *text);
 static void cancel_request(GatewayCall *call);
 static void begin_stream(GatewayCall *call);
-static void answer_status(GatewayCall *call, GrpcStatus status);
+static void respond_status(GatewayCall *call, GrpcStatus status);
 static void put_error(Buf *out, int code, const char *text);
 static void put_stream_error(Buf *out, int http_status, int code,
 							 const char *text);
-static void answer_message(GatewayCall *call, Bytes message);
+static void respond_message(GatewayCall *call, Bytes message);
 static void add_field(GatewayCall *call, const char *name, Bytes value);
-static void answer(GatewayCall *call, int http_status, Bytes body);
+static void respond(GatewayCall *call, int http_status, Bytes body);
 static int	http_status_of(int grpc_code);
 static void wipe_and_free(Buf *buf);
 
@@ -107,7 +107,7 @@ gateway_start(HttpExchange *x, const RpcInfo *rpc)
 {
 	GatewayCall *call = mcx_alloc0(x->mcx, sizeof(*call));
 
-	Assert(x->call == NULL && !x->is_answered);
+	Assert(x->call == NULL && !x->is_finished);
 	call->x = x;
 	call->rpc = rpc;
 	x->call = call;
@@ -144,9 +144,9 @@ gateway_body(GatewayCall *call, Bytes data)
 	Assert(call->rest.len == 0);
 	feed(call, &input);
 	if (cursor_left(&input) > 0 && call->rpc->kind == RPC_BIDI &&
-		!call->x->is_answered)
+		!call->x->is_finished)
 		buf_append(&call->rest, input.pos, cursor_left(&input));
-	/* the client keeps the WebSocket open for the answer: run the call now */
+	/* the client keeps the WebSocket open for the response: run the call now */
 	if (call->x->head->is_websocket && call->has_value &&
 		!call->body_is_complete)
 	{
@@ -178,9 +178,9 @@ gateway_end_of_body(GatewayCall *call)
  * the client.
  */
 void
-gateway_turn(GatewayCall *call)
+gateway_resume(GatewayCall *call)
 {
-	if (call->is_untellable)
+	if (call->has_json_error)
 		refuse_call(call, ERR_INTERNAL, -1, NULL);
 	if (call->wants_room && call->req != NULL &&
 		call->x->transport->ops->backlog(call->x->transport) <
@@ -238,13 +238,13 @@ gateway_destroy(GatewayCall *call)
 }
 
 void
-gateway_answer_error(HttpExchange *x, int http_status, int code, const char *text)
+gateway_respond_error(HttpExchange *x, int http_status, int code, const char *text)
 {
 	Buf			out;
 
 	buf_init(&out, x->mcx);
 	put_error(&out, code, text);
-	exchange_response(x, http_status, CONTENT_JSON, buf_bytes(&out));
+	exchange_respond(x, http_status, CONTENT_JSON, buf_bytes(&out));
 }
 
 /* ---- from HTTP to the request ---- */
@@ -364,7 +364,7 @@ take_rest(GatewayCall *call)
 	Cursor		input = cursor_make(buf_bytes(&call->rest));
 
 	feed(call, &input);
-	if (call->x->is_answered || call->req == NULL)
+	if (call->x->is_finished || call->req == NULL)
 		return;
 	if (cursor_left(&input) > 0)
 	{
@@ -373,13 +373,13 @@ take_rest(GatewayCall *call)
 		return;
 	}
 	buf_free(&call->rest);
-	if (!call->body_is_complete || call->has_told_end)
+	if (!call->body_is_complete || call->has_reported_end)
 		return;
 	if (!jsonsplit_is_between(&call->split))
 		refuse_call(call, ERR_NONE, GRPC_INVALID_ARGUMENT, "unexpected EOF");
 	else if (request_takes_messages(call->req))
 	{
-		call->has_told_end = true;
+		call->has_reported_end = true;
 		request_half_close(call->req);
 	}
 }
@@ -393,7 +393,7 @@ feed(GatewayCall *call, Cursor *input)
 {
 	bool		is_bidi = call->rpc->kind == RPC_BIDI;
 
-	while (cursor_left(input) > 0 && !call->x->is_answered && !call->has_value)
+	while (cursor_left(input) > 0 && !call->x->is_finished && !call->has_value)
 	{
 		if (is_bidi && (call->req == NULL ||
 						!request_takes_messages(call->req)))
@@ -478,7 +478,7 @@ refuse_call(GatewayCall *call, ErrCode error, int code, const char *text)
 	if (error != ERR_NONE)
 		status = status_of_interruption(call->req, error);
 	cancel_request(call);
-	answer_status(call, status);
+	respond_status(call, status);
 }
 
 static void
@@ -502,9 +502,9 @@ request_finished(Request *req)
 	Assert(call->req == req);
 	call->req = NULL;
 	if (req->response.error != ERR_NONE)
-		answer_status(call, status_of_request(req));
+		respond_status(call, status_of_request(req));
 	else if (call->rpc->kind == RPC_UNARY)
-		answer_message(call, buf_bytes(&req->response.encoded));
+		respond_message(call, buf_bytes(&req->response.encoded));
 	else
 	{
 		/* a stream may end before its first message */
@@ -530,14 +530,14 @@ stream_message(Request *req, Buf *message)
 		if (!call->x->has_begun)
 			begin_stream(call);
 		exchange_write(call->x, buf_bytes(&line));
-		(void) INJECTION_POINT("gateway-stream-told");
+		(void) INJECTION_POINT("gateway-stream-written");
 	}
 	else
 	{
-		elog_error("a message of %s could not be told in JSON",
+		elog_error("a message of %s could not be converted to JSON",
 				   call->rpc->method);
-		/* the handler is running: refuse the call in the next turn */
-		call->is_untellable = true;
+		/* the handler is running: refuse the call in gateway_resume() */
+		call->has_json_error = true;
 		call->x->transport->ops->wake(call->x->transport);
 	}
 	buf_free(&line);
@@ -545,8 +545,8 @@ stream_message(Request *req, Buf *message)
 }
 
 /*
- * RequestOps.backlog.  If the answer stops the handler, gateway_turn() calls it
- * again.
+ * RequestOps.backlog.  If the result stops the handler, gateway_resume() calls
+ * the handler again.
  */
 static size_t
 stream_backlog(const Request *req)
@@ -578,7 +578,7 @@ begin_stream(GatewayCall *call)
 
 /* Answer with an error, in the form that the kind of call needs. */
 static void
-answer_status(GatewayCall *call, GrpcStatus status)
+respond_status(GatewayCall *call, GrpcStatus status)
 {
 	HttpExchange *x = call->x;
 	int			http_status = http_status_of(status.code);
@@ -594,7 +594,7 @@ answer_status(GatewayCall *call, GrpcStatus status)
 		put_stream_error(&out, http_status, status.code, status.text);
 		buf_put_u8(&out, '\n');
 	}
-	answer(call, http_status, buf_bytes(&out));
+	respond(call, http_status, buf_bytes(&out));
 }
 
 static void
@@ -618,23 +618,23 @@ put_stream_error(Buf *out, int http_status, int code, const char *text)
 	buf_printf(out, ",\"code\":%d}}", code);
 }
 
-/* Convert the one answer of a call to JSON, and send it with status 200. */
+/* Convert the one response of a call to JSON, and send it with status 200. */
 static void
-answer_message(GatewayCall *call, Bytes message)
+respond_message(GatewayCall *call, Bytes message)
 {
 	Buf			out;
 
-	(void) INJECTION_POINT("gateway-before-answer");
+	(void) INJECTION_POINT("gateway-before-response");
 	buf_init(&out, NULL);
 	if (jsonout_from_wire(call->rpc->response, message, &out))
 	{
 		add_field(call, "grpc-metadata-content-type",
 				  BYTES_LITERAL("application/grpc"));
-		answer(call, 200, buf_bytes(&out));
+		respond(call, 200, buf_bytes(&out));
 	}
 	else
 	{
-		elog_error("an answer of %s could not be told in JSON",
+		elog_error("a response of %s could not be converted to JSON",
 				   call->rpc->method);
 		refuse_call(call, ERR_INTERNAL, -1, NULL);
 	}
@@ -642,7 +642,7 @@ answer_message(GatewayCall *call, Bytes message)
 }
 
 /*
- * Add a field to the head of the answer.  The head of a WebSocket, and of a
+ * Add a field to the head of the response.  The head of a WebSocket, and of a
  * stream that fails later, has been sent; the field is then left out.
  */
 static void
@@ -653,16 +653,16 @@ add_field(GatewayCall *call, const char *name, Bytes value)
 }
 
 /*
- * Send the body as the whole answer, or as the last part of one that has
+ * Send the body as the whole response, or as the last part of one that has
  * begun.
  */
 static void
-answer(GatewayCall *call, int http_status, Bytes body)
+respond(GatewayCall *call, int http_status, Bytes body)
 {
 	HttpExchange *x = call->x;
 
 	if (!x->has_begun)
-		exchange_response(x, http_status, CONTENT_JSON, body);
+		exchange_respond(x, http_status, CONTENT_JSON, body);
 	else
 	{
 		exchange_write(x, body);

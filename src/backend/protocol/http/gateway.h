@@ -2,8 +2,8 @@
  * gateway.h
  *	  An RPC in JSON.
  *
- * route.c passes on what the carrier tells it (protocol/httptransport.h), as long as the
- * exchange is not answered.
+ * route.c passes on what the transport tells it (protocol/httptransport.h), as
+ * long as the exchange is not answered.
  */
 #ifndef PROTOCOL_HTTP_GATEWAY_H
 #define PROTOCOL_HTTP_GATEWAY_H
@@ -19,8 +19,10 @@ extern void gateway_destroy(GatewayCall *call);
 extern bool gateway_wants_body(const GatewayCall *call);
 extern void gateway_body(GatewayCall *call, Bytes data);
 extern void gateway_end_of_body(GatewayCall *call);
-/* the client may have taken some of the answer, or the call asked for a turn */
-extern void gateway_turn(GatewayCall *call);
+/*
+ * the client may have taken some of the response, or the call has used wake()
+ */
+extern void gateway_resume(GatewayCall *call);
 /* the server stops: end a call that would never end by itself */
 extern void gateway_stop(GatewayCall *call);
 
@@ -31,7 +33,7 @@ extern void gateway_on_timer(GatewayCall *call, int64_t now_ms);
 extern size_t gateway_held_bytes(const GatewayCall *call);
 
 /* answer with the JSON of an error, where there is no call: code is gRPC's */
-extern void gateway_answer_error(HttpExchange *x, int http_status, int code,
+extern void gateway_respond_error(HttpExchange *x, int http_status, int code,
 							  const char *text);
 
 #endif							/* PROTOCOL_HTTP_GATEWAY_H */

@@ -7,8 +7,8 @@
  * where other reads are local; so the check fails if the worker hangs.  It
  * must succeed within READ_TIMEOUT_MS.
  *
- * Anybody may open these pages.  Their answers say nothing about the stored
- * data, and their read has no user.
+ * Any client may open these pages.  Their responses say nothing about the
+ * stored data, and their read has no user.
  */
 #include "server.h"
 
@@ -97,8 +97,8 @@ static bool is_excluded(const HttpExchange *x, const char *name);
 static bool has_alarm(AlarmType type);
 static const char *read_locally(HealthPage page);
 static void read_linearizably(HealthRun *run);
-static void answer_health(HealthRun *run, const char *reason);
-static void answer_checks(HealthRun *run);
+static void respond_health(HealthRun *run, const char *reason);
+static void respond_checks(HealthRun *run);
 
 bool
 healthz_is_path(Bytes path)
@@ -200,12 +200,12 @@ run_health(HealthRun *run)
 		read_linearizably(run);
 	}
 	else
-		answer_health(run, reason);
+		respond_health(run, reason);
 }
 
 /* Answer /health.  reason is NULL if the server is healthy. */
 static void
-answer_health(HealthRun *run, const char *reason)
+respond_health(HealthRun *run, const char *reason)
 {
 	HttpExchange *x = run->x;
 	Buf			out;
@@ -217,7 +217,7 @@ answer_health(HealthRun *run, const char *reason)
 			   reason == NULL ? "true" : "false");
 	jsontext_put_string(&out, bytes_from_cstr(reason == NULL ? "" : reason));
 	buf_printf(&out, reason == NULL ? "}" : "}\n");
-	exchange_response(x, reason == NULL ? 200 : 503,
+	exchange_respond(x, reason == NULL ? 200 : 503,
 					reason == NULL ? CONTENT_JSON : CONTENT_TEXT,
 					buf_bytes(&out));
 }
@@ -245,7 +245,7 @@ run_checks(HealthRun *run, Bytes only)
 	if (run->checks & BIT(CHECK_LINEARIZABLE_READ))
 		read_linearizably(run);
 	else
-		answer_checks(run);
+		respond_checks(run);
 }
 
 /* The checks of the page, without those that the query excludes. */
@@ -267,7 +267,7 @@ wanted_checks(const HealthRun *run, Bytes only)
  * "verbose".
  */
 static void
-answer_checks(HealthRun *run)
+respond_checks(HealthRun *run)
 {
 	HttpExchange *x = run->x;
 	bool		has_failed = false;
@@ -290,7 +290,7 @@ answer_checks(HealthRun *run)
 	if (!has_failed)
 		buf_printf(&out, "ok\n");
 	exchange_add_field(x, "x-content-type-options", BYTES_LITERAL("nosniff"));
-	exchange_response(x, has_failed ? 503 : 200, CONTENT_TEXT, buf_bytes(&out));
+	exchange_respond(x, has_failed ? 503 : 200, CONTENT_TEXT, buf_bytes(&out));
 }
 
 /* Does the query have exclude=NAME? */
@@ -362,8 +362,8 @@ read_finished(Request *req)
 	request_destroy(req);
 	run->failures[CHECK_LINEARIZABLE_READ] = failure;
 	if (run->page != PAGE_HEALTH)
-		answer_checks(run);
+		respond_checks(run);
 	else
-		answer_health(run, failure == NULL ? NULL :
+		respond_health(run, failure == NULL ? NULL :
 					  mcx_printf(run->x->mcx, "RANGE ERROR:%s", failure));
 }

@@ -1,8 +1,8 @@
 /*
  * http.c
- *	  The HTTP/1.1 door: one connection, one request after the other.
+ *	  The HTTP/1.1 protocol: one connection, one request after the other.
  *
- *	HEAD --head is complete--> BODY --its end--> ANSWER --answered--> HEAD
+ *	HEAD --head is complete--> BODY --its end--> RESPONSE --its end--> HEAD
  *	  |                          |                  |
  *	  |                       101|                  |
  *	  |                          v                  |
@@ -10,16 +10,17 @@
  *	  |                          |                  |
  *	  '--malformed, too late-----+------------------'----> LINGER --> OVER
  *
- * This is a carrier of protocol/httptransport.h.  If a request is answered before its whole
- * body has arrived, the server reads and ignores the rest, if that is short.
- * Otherwise the connection ends, but not at once: in phase LINGER the server
- * still reads for a moment.  If it closed a socket with unread bytes, the
- * kernel would reset the connection, and the client could lose the answer.
+ * This is a transport of protocol/httptransport.h.  If a request is answered
+ * before its whole body has arrived, the server reads and ignores the rest, if
+ * that is short.  Otherwise the connection ends, but not at once: in phase
+ * LINGER the server still reads for a moment.  If it closed a socket with
+ * unread bytes, the kernel would reset the connection, and the client could
+ * lose the response.
  *
  * Memory: a client can send requests ahead; INPUT_MAX_BYTES of them are kept.
- * net/outqueue.h limits the answers: no further request begins while too much
- * waits for the client, and the handler of a stream asks for the backlog
- * before it writes.
+ * net/outqueue.h limits the responses: no further request begins while too much
+ * waits for the client, and the handler of a stream asks for the backlog before
+ * it writes.
  *
  * Time: a head must be complete http_header_timeout after its first byte, a
  * body comes at 8 kB/s or better, an idle connection ends after
@@ -85,12 +86,12 @@ struct HttpSession
 	uint64_t	body_bytes;		/* so far */
 	HttpExchange *exchange;
 	WebSocket  *websocket;		/* not NULL: to the end of the connection */
-	bool		is_responded;
-	bool		is_answered;
-	bool		is_chunked;		/* the answer */
-	bool		has_no_body;	/* the answer: to HEAD, or 204 */
+	bool		has_response_head;
+	bool		is_finished;
+	bool		is_chunked;		/* the response */
+	bool		has_no_body;	/* the response: to HEAD, or 204 */
 	bool		is_aborted;
-	bool		closes;			/* after this answer */
+	bool		closes;			/* after this response */
 
 	bool		is_advancing;
 	bool		is_stopping;
@@ -222,8 +223,8 @@ http_session_pull(HttpSession *session)
 	outqueue_take(&session->out, session->given);
 	if (session->websocket != NULL && session->out.bytes == 0)
 		websocket_flushed(session->websocket);
-	if (session->exchange != NULL && !session->is_answered)
-		session->handler->turn(session->exchange);
+	if (session->exchange != NULL && !session->is_finished)
+		session->handler->resume(session->exchange);
 	advance(session);
 	next = outqueue_next(&session->out);
 	session->given = next.len;
@@ -243,7 +244,7 @@ http_session_shutdown(HttpSession *session)
 	session->now_ms = clock_coarse_ms();
 	session->is_stopping = true;
 	session->closes = true;
-	if (session->exchange != NULL && !session->is_answered)
+	if (session->exchange != NULL && !session->is_finished)
 		session->handler->stop(session->exchange);
 	/*
 	 * between two requests; a request that is only partly here is not answered
@@ -258,7 +259,7 @@ http_session_next_timer_ms(const HttpSession *session)
 {
 	int64_t		limit_ms = phase_limit_ms(session);
 
-	if (session->exchange == NULL || session->is_answered)
+	if (session->exchange == NULL || session->is_finished)
 		return limit_ms;
 	return clock_earlier(limit_ms,
 						 session->handler->next_timer_ms(session->exchange));
@@ -274,7 +275,7 @@ http_session_on_timer(HttpSession *session, int64_t now_ms)
 	int64_t		limit_ms = phase_limit_ms(session);
 
 	session->now_ms = now_ms;
-	if (session->exchange != NULL && !session->is_answered)
+	if (session->exchange != NULL && !session->is_finished)
 		session->handler->on_timer(session->exchange, now_ms);
 	if (limit_ms >= 0 && now_ms >= limit_ms)
 		switch (session->phase)
@@ -309,13 +310,13 @@ http_session_has_succeeded(const HttpSession *session)
 uint32_t
 http_session_streams(const HttpSession *session)
 {
-	return session->exchange != NULL && !session->is_answered;
+	return session->exchange != NULL && !session->is_finished;
 }
 
-/* ---- the road of a request ---- */
+/* ---- the phases of a request ---- */
 
 /*
- * Do all that is possible now.  A handler may call the carrier from within;
+ * Do all that is possible now.  A handler may call the transport from within;
  * such calls only change the state, and the loop here goes on from it.
  */
 static void
@@ -352,7 +353,7 @@ advance(HttpSession *session)
 
 /*
  * Each of these functions does one step in its phase.  They return false if
- * nothing more can happen without new input, output or an answer.
+ * nothing more can happen without new input, output or a response.
  */
 static bool
 advance_head(HttpSession *session)
@@ -360,7 +361,7 @@ advance_head(HttpSession *session)
 	Bytes		data;
 	size_t		len;
 
-	/* a client that asks and does not read gets no further */
+	/* read no further request while the client leaves responses unread */
 	if (!outbox_has_room(&session->outbox))
 		return false;
 	skip_empty_lines(session);
@@ -416,7 +417,7 @@ begin_request(HttpSession *session, Bytes head)
 	take_input(session, head.len);
 	httpbody_init(&session->body, session->head.head.body_bytes);
 	session->body_bytes = 0;
-	session->is_responded = session->is_answered = session->is_aborted = false;
+	session->has_response_head = session->is_finished = session->is_aborted = false;
 	session->has_no_body = bytes_equal_cstr(session->head.head.method, "HEAD");
 	session->closes = session->head.wants_close || session->is_stopping ||
 		session->conn.refuse_with != ERR_NONE;
@@ -425,12 +426,12 @@ begin_request(HttpSession *session, Bytes head)
 												 &session->head.head);
 	session->handler->start(session->exchange);
 	/*
-	 * a client that sent Expect: 100-continue skips the body once it has an
-	 * answer
+	 * a client that sent Expect: 100-continue skips the body once it has a
+	 * response
 	 */
 	if (session->head.expects_continue && session->body.state != HTTPBODY_END)
 	{
-		if (!session->is_responded)
+		if (!session->has_response_head)
 			outqueue_write(&session->out,
 						   BYTES_LITERAL("HTTP/1.1 100 Continue\r\n\r\n"));
 		else
@@ -455,13 +456,13 @@ advance_body(HttpSession *session)
 	 * already answered: read and ignore the rest of the body, unless it is
 	 * long
 	 */
-	if (session->is_answered && session->body.state != HTTPBODY_END &&
+	if (session->is_finished && session->body.state != HTTPBODY_END &&
 		(session->closes || !rest_of_body_is_small(session)))
 	{
 		linger(session);
 		return true;
 	}
-	if (!session->is_answered && session->body.state != HTTPBODY_END &&
+	if (!session->is_finished && session->body.state != HTTPBODY_END &&
 		!session->handler->wants_body(session->exchange))
 		return false;
 	piece = httpbody_next(&session->body, &input);
@@ -484,18 +485,18 @@ advance_body(HttpSession *session)
 }
 
 /*
- * After a complete answer, go on to the next request or to the end of the
+ * After a complete response, go on to the next request or to the end of the
  * connection.  Returns false if the session must wait.
  */
 static bool
 advance_response(HttpSession *session)
 {
-	if (!session->is_answered)
+	if (!session->is_finished)
 		return false;
 	end_exchange(session);
 	if (session->closes)
 	{
-		/* unread bytes: close only after the client has read the answer */
+		/* unread bytes: close only after the client has read the response */
 		if (unread(session).len > 0 && !session->is_aborted)
 			linger(session);
 		else
@@ -515,7 +516,7 @@ advance_websocket(HttpSession *session)
 {
 	WebSocket  *ws = session->websocket;
 
-	if (session->is_answered)
+	if (session->is_finished)
 	{
 		websocket_close(ws, session->is_aborted ? WEBSOCKET_INTERNAL_ERROR :
 						session->is_stopping ? WEBSOCKET_GOING_AWAY :
@@ -536,7 +537,7 @@ advance_websocket(HttpSession *session)
 	}
 }
 
-/* Give the handler the next piece of what the client says. */
+/* Give the handler the next piece of the client's messages. */
 static bool
 take_messages(HttpSession *session)
 {
@@ -565,7 +566,7 @@ end_exchange(HttpSession *session)
 	if (session->exchange != NULL)
 		session->handler->destroy(session->exchange);
 	session->exchange = NULL;
-	session->is_answered = false;
+	session->is_finished = false;
 	wipe_fields(&session->head.head);
 	session->head = (HttpHead1) {.head.body_bytes = 0};
 	mcx_reset(session->head_mcx);
@@ -583,7 +584,7 @@ wipe_fields(HttpHead *head)
 
 /*
  * Answer a malformed or late request without the handler, and end the
- * connection.  If the handler has begun an answer, only end the connection.
+ * connection.  If the handler has begun a response, only end the connection.
  */
 static void
 refuse_request(HttpSession *session, int status, const char *why)
@@ -591,7 +592,7 @@ refuse_request(HttpSession *session, int status, const char *why)
 	const char *reason = httptext_reason(status);
 	Buf			text;
 
-	if (session->is_responded && session->exchange != NULL)
+	if (session->has_response_head && session->exchange != NULL)
 	{
 		end_exchange(session);
 		linger(session);
@@ -618,7 +619,7 @@ refuse_request(HttpSession *session, int status, const char *why)
 
 /*
  * End the connection, but go on reading for LINGER_MS, so that the client gets
- * the answer.
+ * the response.
  */
 static void
 linger(HttpSession *session)
@@ -694,9 +695,9 @@ phase_limit_ms(const HttpSession *session)
 										guc_http_header_timeout :
 										guc_http_idle_timeout);
 		case PHASE_BODY:
-			/* the messages of a stream come when they come */
-			return session->is_responded && !session->is_answered ? -1 :
-				arrival_due_ms(session->phase_ms, session->body_bytes);
+			/* the messages of a stream may come at any time */
+			return session->has_response_head && !session->is_finished ? -1 :
+				recvlimit_due_ms(session->phase_ms, session->body_bytes);
 		case PHASE_WEBSOCKET:
 			return websocket_next_timer_ms(session->websocket,
 										   is_held(session));
@@ -714,7 +715,7 @@ is_held(const HttpSession *session)
 	return session->out.bytes + unread(session).len > 0;
 }
 
-/* ---- the answer: what the handler calls ---- */
+/* ---- the response: what the handler calls ---- */
 
 static HttpSession *
 session_of(HttpTransport *transport)
@@ -733,8 +734,8 @@ respond(HttpTransport *transport, int status, const HttpField *fields,
 	HttpSession *session = session_of(transport);
 	Buf			head;
 
-	Assert(!session->is_responded);
-	session->is_responded = true;
+	Assert(!session->has_response_head);
+	session->has_response_head = true;
 	if (status == 101)
 	{
 		session->is_chunked = false;
@@ -781,7 +782,7 @@ write_body(HttpTransport *transport, Bytes data)
 	HttpSession *session = session_of(transport);
 	char		size[24];
 
-	Assert(session->is_responded && !session->is_answered);
+	Assert(session->has_response_head && !session->is_finished);
 	if (session->websocket != NULL)
 	{
 		/* also true for an error, but after that the connection ends anyway */
@@ -807,20 +808,20 @@ end_response(HttpTransport *transport)
 {
 	HttpSession *session = session_of(transport);
 
-	Assert(session->is_responded && !session->is_answered);
+	Assert(session->has_response_head && !session->is_finished);
 	if (session->is_chunked)
 		outqueue_write(&session->out, BYTES_LITERAL("0\r\n\r\n"));
-	session->is_answered = true;
+	session->is_finished = true;
 }
 
-/* Without its last chunk the client can see that the answer is incomplete. */
+/* Without its last chunk the client can see that the response is incomplete. */
 static void
 abort_response(HttpTransport *transport)
 {
 	HttpSession *session = session_of(transport);
 
 	session->is_aborted = true;
-	session->is_answered = true;
+	session->is_finished = true;
 	session->closes = true;
 }
 

@@ -1,6 +1,6 @@
 /*
  * httptext.c
- *	  Text of an HTTP/1.1 answer: status, names and values of fields, the date.
+ *	  Text of an HTTP/1.1 response: status line, header fields, the date.
  */
 #include "server.h"
 

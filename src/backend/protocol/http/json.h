@@ -4,7 +4,7 @@
  *
  * The form is etcd's (doc/reference/etcd-api.md 10).  A request's JSON becomes
  * protobuf bytes, not a message, so that dispatch decodes and checks it as it
- * does for gRPC.  The JSON of an answer is written directly from its protobuf
+ * does for gRPC.  The JSON of a response is written directly from its protobuf
  * bytes, which saves a copy of every value.
  */
 #ifndef PROTOCOL_HTTP_JSON_H

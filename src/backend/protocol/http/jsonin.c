@@ -306,7 +306,7 @@ put_value(JsonIn *in, const ProtobufCFieldDescriptor *field,
 		case PROTOBUF_C_TYPE_UINT64:
 			return put_integer(in, field, value);
 		default:
-			/* the API has no others; t_json.c looks */
+			/* the API has no others; t_json.c checks that */
 			return fail(in, "proto: field %s has a type that JSON cannot give",
 						field->name);
 	}

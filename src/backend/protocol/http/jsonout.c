@@ -2,13 +2,14 @@
  * jsonout.c
  *	  From a message on the wire to JSON.
  *
- * The answer may be large, so it is not unpacked: that would copy every value.
- * This file reads the protobuf bytes themselves.  For each message it first
- * notes where each field begins, and then writes the fields in the order of
- * their numbers.
+ * The response may be large, so it is not unpacked: that would copy every
+ * value.  This file reads the protobuf bytes themselves.  For each message it
+ * first notes where each field begins, and then writes the fields in the order
+ * of their numbers.
  *
- * The input is ours (answers of dispatch), but it is checked all the same: the
- * getters know what is left, and a wrong wire type ends the conversion.
+ * The input comes from the server's own handlers, but it is checked all the
+ * same: the getters know what is left, and a wrong wire type ends the
+ * conversion.
  */
 #include "server.h"
 
@@ -35,24 +36,24 @@ typedef struct WireField
 } WireField;
 
 /* where a field begins in its message */
-typedef struct Place
+typedef struct FieldPosition
 {
 	const uint8_t *first;		/* NULL: the field is not there */
 	uint32_t	count;
-} Place;
+} FieldPosition;
 
 static bool put_message(const ProtobufCMessageDescriptor *type, Bytes wire,
 						unsigned depth, Buf *out);
-static bool find_places(const ProtobufCMessageDescriptor *type, Bytes wire,
-						Place *places);
+static bool find_positions(const ProtobufCMessageDescriptor *type, Bytes wire,
+						FieldPosition *positions);
 static bool next_field(Cursor *cur, WireField *field);
 static bool last_value(const ProtobufCFieldDescriptor *field,
-					   const Place *place, const uint8_t *end,
+					   const FieldPosition *position, const uint8_t *end,
 					   WireField *value);
 static bool is_shown(const ProtobufCFieldDescriptor *field,
 					 const WireField *value);
 static bool put_array(const ProtobufCFieldDescriptor *field,
-					  const Place *place, const uint8_t *end, unsigned depth,
+					  const FieldPosition *position, const uint8_t *end, unsigned depth,
 					  Buf *out);
 static bool put_value(const ProtobufCFieldDescriptor *field,
 					  const WireField *value, unsigned depth, Buf *out);
@@ -76,12 +77,12 @@ static bool
 put_message(const ProtobufCMessageDescriptor *type, Bytes wire, unsigned depth,
 			Buf *out)
 {
-	Place		places[MAX_FIELDS] = {{NULL, 0}};
+	FieldPosition		positions[MAX_FIELDS] = {{NULL, 0}};
 	const uint8_t *end = cursor_make(wire).end;
 	char		separator = '{';
 
 	if (type->n_fields > MAX_FIELDS || depth > MAX_DEPTH ||
-		!find_places(type, wire, places))
+		!find_positions(type, wire, positions))
 		return false;
 	for (unsigned i = 0; i < type->n_fields; i++)
 	{
@@ -89,11 +90,11 @@ put_message(const ProtobufCMessageDescriptor *type, Bytes wire, unsigned depth,
 		bool		is_repeated = field->label == PROTOBUF_C_LABEL_REPEATED;
 		WireField	value;
 
-		if (places[i].count == 0)
+		if (positions[i].count == 0)
 			continue;
 		if (!is_repeated)
 		{
-			if (!last_value(field, &places[i], end, &value))
+			if (!last_value(field, &positions[i], end, &value))
 				return false;
 			if (!is_shown(field, &value))
 				continue;
@@ -102,7 +103,7 @@ put_message(const ProtobufCMessageDescriptor *type, Bytes wire, unsigned depth,
 		separator = ',';
 		jsontext_put_string(out, bytes_from_cstr(field->name));
 		buf_put_u8(out, ':');
-		if (!(is_repeated ? put_array(field, &places[i], end, depth, out) :
+		if (!(is_repeated ? put_array(field, &positions[i], end, depth, out) :
 			  put_value(field, &value, depth, out)))
 			return false;
 	}
@@ -117,7 +118,7 @@ put_message(const ProtobufCMessageDescriptor *type, Bytes wire, unsigned depth,
  * often.
  */
 static bool
-find_places(const ProtobufCMessageDescriptor *type, Bytes wire, Place *places)
+find_positions(const ProtobufCMessageDescriptor *type, Bytes wire, FieldPosition *positions)
 {
 	Cursor		cur = cursor_make(wire);
 
@@ -126,16 +127,16 @@ find_places(const ProtobufCMessageDescriptor *type, Bytes wire, Place *places)
 		const uint8_t *start = cur.pos;
 		const ProtobufCFieldDescriptor *known;
 		WireField	field;
-		Place	   *place;
+		FieldPosition	   *position;
 
 		if (!next_field(&cur, &field))
 			return false;
 		known = protobuf_c_message_descriptor_get_field(type, field.id);
 		if (known == NULL)
 			continue;
-		place = &places[known - type->fields];
-		if (place->count++ == 0)
-			place->first = start;
+		position = &positions[known - type->fields];
+		if (position->count++ == 0)
+			position->first = start;
 	}
 	return true;
 }
@@ -159,15 +160,15 @@ next_field(Cursor *cur, WireField *field)
 
 /* If a field occurs more than once, proto3 uses the last value. */
 static bool
-last_value(const ProtobufCFieldDescriptor *field, const Place *place,
+last_value(const ProtobufCFieldDescriptor *field, const FieldPosition *position,
 		   const uint8_t *end, WireField *value)
 {
-	Cursor		cur = {place->first, end};
+	Cursor		cur = {position->first, end};
 	uint32_t	seen = 0;
 	WireField	one;
 
-	Assert(place->first != NULL && place->count > 0);
-	while (seen < place->count)
+	Assert(position->first != NULL && position->count > 0);
+	while (seen < position->count)
 	{
 		if (!next_field(&cur, &one))
 			return false;
@@ -195,15 +196,15 @@ is_shown(const ProtobufCFieldDescriptor *field, const WireField *value)
 
 /* Append all values of a repeated field, packed or not, as a JSON array. */
 static bool
-put_array(const ProtobufCFieldDescriptor *field, const Place *place,
+put_array(const ProtobufCFieldDescriptor *field, const FieldPosition *position,
 		  const uint8_t *end, unsigned depth, Buf *out)
 {
-	Cursor		cur = {place->first, end};
+	Cursor		cur = {position->first, end};
 	char		separator = '[';
 	uint32_t	seen = 0;
 
-	Assert(field->label == PROTOBUF_C_LABEL_REPEATED && place->count > 0);
-	while (seen < place->count)
+	Assert(field->label == PROTOBUF_C_LABEL_REPEATED && position->count > 0);
+	while (seen < position->count)
 	{
 		WireField	value;
 		Cursor		packed;

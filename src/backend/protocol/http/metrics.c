@@ -25,7 +25,7 @@
 #include "storage/ipc/raftstatus.h"
 
 /* the state that the gauges are read from, at one moment */
-typedef struct Sight
+typedef struct GaugeSource
 {
 	const StoreVersion *v;
 	const RaftStatus *status;
@@ -34,13 +34,13 @@ typedef struct Sight
 	uint64_t	streams;
 	uint64_t	watches;
 	uint64_t	reads;			/* processes that have a version pinned */
-} Sight;
+} GaugeSource;
 
 typedef struct Gauge
 {
 	const char *name;
 	const char *help;
-	uint64_t	(*get) (const Sight *s);
+	uint64_t	(*get) (const GaugeSource *s);
 } Gauge;
 
 /* a gauge with one value for each of the other members */
@@ -53,7 +53,7 @@ typedef struct PeerGauge
 
 #define GAUGE_GET(name, expression) \
 	static uint64_t \
-	name(const Sight *s) \
+	name(const GaugeSource *s) \
 	{ \
 		return (uint64_t) (expression); \
 	}
@@ -96,7 +96,7 @@ GAUGE_GET(get_max_connections, control_sizes()->max_connections)
 
 /* Streams that have begun and not ended. */
 static uint64_t
-get_watch_streams(const Sight *s)
+get_watch_streams(const GaugeSource *s)
 {
 	RpcStats	stats;
 	uint64_t	ended = 0;
@@ -109,7 +109,7 @@ get_watch_streams(const Sight *s)
 
 /* Log entries that are not applied yet. */
 static uint64_t
-get_pending(const Sight *s)
+get_pending(const GaugeSource *s)
 {
 	uint64_t	last = atomic_load(&s->status->last_index);
 
@@ -143,8 +143,8 @@ static const Gauge gauges[] = {
 	{"etcd_debugging_mvcc_keys_total", "Keys, without those that were deleted.", get_live_keys},
 	{"claviger_store_used_bytes", "Bytes of shared memory that hold keys, trees, users and roles, and what waits for readers.", get_store_used},
 	{"claviger_store_retired_bytes", "Bytes of it that nobody can reach any more, but readers that began earlier.", get_store_retired},
-	{"claviger_store_response_bytes", "Bytes of it in answers that their backends have not taken.", get_store_responses},
-	{"claviger_store_data_limit_bytes", "Used bytes, without retired ones and answers, at which this member refuses writes.", get_store_limit},
+	{"claviger_store_response_bytes", "Bytes of it in responses that their backends have not taken.", get_store_responses},
+	{"claviger_store_data_limit_bytes", "Used bytes, without retired ones and responses, at which this member refuses writes.", get_store_limit},
 	{"claviger_store_full", "1 while this member refuses writes for lack of memory.", get_store_full},
 	{"claviger_store_keys", "Keys in the index; deleted ones until they are compacted.", get_keys},
 	{"claviger_auth_enabled", "Whether authentication is on: 1 or 0.", get_auth_enabled},
@@ -161,13 +161,13 @@ static const Gauge gauges[] = {
 	{"claviger_max_connections", "Setting max_connections.", get_max_connections},
 };
 
-static void look(Sight *s);
-static void put_gauges(Buf *out, const Sight *s);
-static void put_names(Buf *out, const Sight *s);
-static void put_alarms(Buf *out, const Sight *s);
-static void put_peers(Buf *out, const Sight *s);
-static void put_peer_gauge(Buf *out, const Sight *s, const PeerGauge *gauge);
-static void put_connections(Buf *out, const Sight *s);
+static void count_slots(GaugeSource *s);
+static void put_gauges(Buf *out, const GaugeSource *s);
+static void put_names(Buf *out, const GaugeSource *s);
+static void put_alarms(Buf *out, const GaugeSource *s);
+static void put_peers(Buf *out, const GaugeSource *s);
+static void put_peer_gauge(Buf *out, const GaugeSource *s, const PeerGauge *gauge);
+static void put_connections(Buf *out, const GaugeSource *s);
 static void put_counters(Buf *out);
 static void put_module_counters(Buf *out);
 static void put_versions(Buf *out);
@@ -179,9 +179,9 @@ static void put_rpc_handled(Buf *out);
 void
 metrics_write(Buf *out)
 {
-	Sight		s = {.v = store_pin(), .status = raftstatus_get()};
+	GaugeSource		s = {.v = store_pin(), .status = raftstatus_get()};
 
-	look(&s);
+	count_slots(&s);
 	put_gauges(out, &s);
 	put_names(out, &s);
 	put_alarms(out, &s);
@@ -201,7 +201,7 @@ metrics_write(Buf *out)
 
 /* Count the slots in each state, and their reads, watches and streams. */
 static void
-look(Sight *s)
+count_slots(GaugeSource *s)
 {
 	for (uint32_t i = 0; i < control_sizes()->nslots; i++)
 	{
@@ -226,7 +226,7 @@ look(Sight *s)
 /* ---- gauges ---- */
 
 static void
-put_gauges(Buf *out, const Sight *s)
+put_gauges(Buf *out, const GaugeSource *s)
 {
 	for (size_t i = 0; i < lengthof(gauges); i++)
 	{
@@ -239,7 +239,7 @@ put_gauges(Buf *out, const Sight *s)
  * Write the metrics whose content is a label: the member's id and the versions.
  */
 static void
-put_names(Buf *out, const Sight *s)
+put_names(Buf *out, const GaugeSource *s)
 {
 	metrics_put_head(out, "etcd_server_id", "gauge",
 					 "1 for the id of this member, in hexadecimal.");
@@ -262,7 +262,7 @@ put_names(Buf *out, const Sight *s)
 }
 
 static void
-put_alarms(Buf *out, const Sight *s)
+put_alarms(Buf *out, const GaugeSource *s)
 {
 	static const AlarmType types[] = {ALARM_NO_SPACE, ALARM_CORRUPT};
 
@@ -282,7 +282,7 @@ get_is_connected(const MemberStatus *peer)
 }
 
 static void
-put_peers(Buf *out, const Sight *s)
+put_peers(Buf *out, const GaugeSource *s)
 {
 	static const PeerGauge peer_gauges[] = {
 		{"etcd_network_active_peers", "Whether this member reaches the other one: 1 or 0.", get_is_connected},
@@ -296,7 +296,7 @@ put_peers(Buf *out, const Sight *s)
 }
 
 static void
-put_peer_gauge(Buf *out, const Sight *s, const PeerGauge *gauge)
+put_peer_gauge(Buf *out, const GaugeSource *s, const PeerGauge *gauge)
 {
 	uint64_t	own_id = atomic_load(&s->status->member_id);
 
@@ -313,7 +313,7 @@ put_peer_gauge(Buf *out, const Sight *s, const PeerGauge *gauge)
 }
 
 static void
-put_connections(Buf *out, const Sight *s)
+put_connections(Buf *out, const GaugeSource *s)
 {
 	static const char name[] = "claviger_processes";
 

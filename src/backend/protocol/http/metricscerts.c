@@ -3,8 +3,8 @@
  *	  claviger_certificate_...: until when certificates and revocation lists are
  *	  valid.
  *
- * Of those in force, which are not those in the files while a new file is
- * broken; so the postmaster tells.
+ * The dates are those of the certificates in use.  These differ from the files
+ * while a new file is invalid, so the postmaster publishes the dates.
  */
 #include "server.h"
 

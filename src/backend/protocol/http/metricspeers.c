@@ -2,7 +2,8 @@
  * metricspeers.c
  *	  What the connections between members have carried, and how they failed.
  *
- * The bytes are those of the frames on streams, without TLS, pulses and calls.
+ * The bytes are those of the frames on streams, without TLS, keepalives and
+ * calls.
  */
 #include "server.h"
 

@@ -111,7 +111,7 @@ put_requests(Buf *out)
 	static const char name[] = "etcd_server_request_duration_seconds";
 
 	metrics_put_head(out, name, "histogram",
-					 "Time from a request to its answer, by its type.");
+					 "Time from a request to its response, by its type.");
 	for (int id = RPC_NONE + 1; id < RPC_COUNT; id++)
 	{
 		char		type[LABEL_BYTES / 2];

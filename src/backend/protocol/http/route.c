@@ -11,9 +11,9 @@
  *
  * Two checks come first, as in etcd (doc/reference/etcd-api.md 12).  Without
  * TLS the Host must be in host_whitelist: otherwise a web page could reach the
- * server under a host name of its own (DNS rebinding).  Unlike in etcd, loopback
- * listeners check the Host without that setting too.  And CORS fields tell the
- * browser which origins may read the answer.
+ * server under a host name of its own (DNS rebinding).  Unlike in etcd,
+ * loopback listeners check the Host without that setting too.  And CORS fields
+ * tell the browser which origins may read the response.
  *
  * The common name of a client certificate counts as it does for gRPC, because
  * this gateway runs in the process that made the TLS handshake.  etcd's
@@ -61,7 +61,7 @@ static void route_start(HttpExchange *x);
 static void route_body(HttpExchange *x, Bytes data);
 static void route_end_of_body(HttpExchange *x);
 static bool route_wants_body(const HttpExchange *x);
-static void route_turn(HttpExchange *x);
+static void route_resume(HttpExchange *x);
 static void route_stop(HttpExchange *x);
 static int64_t route_next_timer_ms(const HttpExchange *x);
 static void route_on_timer(HttpExchange *x, int64_t now_ms);
@@ -74,7 +74,7 @@ const HttpHandlerOps gateway_handler = {
 	.body = route_body,
 	.end_of_body = route_end_of_body,
 	.wants_body = route_wants_body,
-	.turn = route_turn,
+	.resume = route_resume,
 	.stop = route_stop,
 	.next_timer_ms = route_next_timer_ms,
 	.on_timer = route_on_timer,
@@ -91,17 +91,17 @@ static bool is_of_foreign_page(const HttpExchange *x);
 static void route(HttpExchange *x);
 static void route_call(HttpExchange *x);
 static const RpcInfo *find_route(Bytes path);
-static void answer_metrics(HttpExchange *x);
-static void answer_version(HttpExchange *x);
-static void answer_written(HttpExchange *x, const char *content_type,
+static void respond_metrics(HttpExchange *x);
+static void respond_version(HttpExchange *x);
+static void respond_written(HttpExchange *x, const char *content_type,
 						   void (*write) (Buf *out));
-static void answer_not_found(HttpExchange *x);
+static void respond_not_found(HttpExchange *x);
 static Bytes find_field(const HttpHead *head, const char *name);
 static bool list_has(const char *list, Bytes word);
 static bool urls_have_host(const char *urls, const char *host);
 static Bytes host_name(Bytes host);
 
-/* ---- what the carrier calls ---- */
+/* ---- what the transport calls ---- */
 
 static HttpExchange *
 route_create(HttpTransport *transport, const HttpHead *head)
@@ -130,11 +130,11 @@ route_start(HttpExchange *x)
 		return;
 	add_cors_fields(x);
 	if (refuse_with != ERR_NONE)
-		gateway_answer_error(x, err_info(refuse_with)->http_status,
+		gateway_respond_error(x, err_info(refuse_with)->http_status,
 						  err_info(refuse_with)->grpc_code,
 						  err_info(refuse_with)->text);
 	else if (bytes_equal_cstr(x->head->method, "OPTIONS"))
-		exchange_response(x, 200, NULL, BYTES_EMPTY);
+		exchange_respond(x, 200, NULL, BYTES_EMPTY);
 	else
 		route(x);
 }
@@ -142,34 +142,34 @@ route_start(HttpExchange *x)
 static void
 route_body(HttpExchange *x, Bytes data)
 {
-	if (x->call != NULL && !x->is_answered)
+	if (x->call != NULL && !x->is_finished)
 		gateway_body(x->call, data);
 }
 
 static void
 route_end_of_body(HttpExchange *x)
 {
-	if (x->call != NULL && !x->is_answered)
+	if (x->call != NULL && !x->is_finished)
 		gateway_end_of_body(x->call);
 }
 
 static bool
 route_wants_body(const HttpExchange *x)
 {
-	return x->call == NULL || x->is_answered || gateway_wants_body(x->call);
+	return x->call == NULL || x->is_finished || gateway_wants_body(x->call);
 }
 
 static void
-route_turn(HttpExchange *x)
+route_resume(HttpExchange *x)
 {
-	if (x->call != NULL && !x->is_answered)
-		gateway_turn(x->call);
+	if (x->call != NULL && !x->is_finished)
+		gateway_resume(x->call);
 }
 
 static void
 route_stop(HttpExchange *x)
 {
-	if (x->call != NULL && !x->is_answered)
+	if (x->call != NULL && !x->is_finished)
 		gateway_stop(x->call);
 }
 
@@ -182,7 +182,7 @@ route_next_timer_ms(const HttpExchange *x)
 static void
 route_on_timer(HttpExchange *x, int64_t now_ms)
 {
-	if (x->call != NULL && !x->is_answered)
+	if (x->call != NULL && !x->is_finished)
 		gateway_on_timer(x->call, now_ms);
 }
 
@@ -238,7 +238,7 @@ check_host(HttpExchange *x)
 
 	if (is_allowed_host(x->transport->conn, host_name(x->head->host)))
 		return true;
-	exchange_response(x, 421, CONTENT_TEXT, BYTES_LITERAL(text));
+	exchange_respond(x, 421, CONTENT_TEXT, BYTES_LITERAL(text));
 	return false;
 }
 
@@ -278,8 +278,8 @@ is_own_host(Bytes host)
 }
 
 /*
- * Tell the browser that pages of this origin may read the answer, if cors says
- * so.
+ * Tell the browser that pages of this origin may read the response, if cors
+ * says so.
  */
 static void
 add_cors_fields(HttpExchange *x)
@@ -338,17 +338,17 @@ route(HttpExchange *x)
 	if (healthz_is_path(x->path))
 		healthz_start(x);
 	else if (bytes_equal_cstr(x->path, "/metrics"))
-		answer_metrics(x);
+		respond_metrics(x);
 	else if (x->transport->conn->is_for_metrics)
-		answer_not_found(x);
+		respond_not_found(x);
 	else if (bytes_equal_cstr(x->path, "/debug/vars"))
-		answer_written(x, VARS_CONTENT, vars_write);
+		respond_written(x, VARS_CONTENT, vars_write);
 	else if (bytes_equal_cstr(x->path, "/version"))
-		answer_version(x);
+		respond_version(x);
 	else if (bytes_has_prefix(x->path, "/v3/") && guc_enable_grpc_gateway)
 		route_call(x);
 	else
-		answer_not_found(x);
+		respond_not_found(x);
 }
 
 /* Start the RPC that the path names, if method and origin allow it. */
@@ -358,15 +358,15 @@ route_call(HttpExchange *x)
 	const RpcInfo *rpc = find_route(x->path);
 
 	if (rpc == NULL)
-		gateway_answer_error(x, 404, 5, "Not Found");
+		gateway_respond_error(x, 404, 5, "Not Found");
 	else if (!bytes_equal_cstr(x->head->method, "POST") &&
 			 !x->head->is_websocket)
 	{
 		exchange_add_field(x, "allow", BYTES_LITERAL("POST"));
-		gateway_answer_error(x, 405, GRPC_UNIMPLEMENTED, "Method Not Allowed");
+		gateway_respond_error(x, 405, GRPC_UNIMPLEMENTED, "Method Not Allowed");
 	}
 	else if (is_of_foreign_page(x))
-		gateway_answer_error(x, 403, GRPC_PERMISSION_DENIED,
+		gateway_respond_error(x, 403, GRPC_PERMISSION_DENIED,
 						  x->transport->conn->has_certificate ?
 						  "claviger: a page of another origin may not use the "
 						  "client certificate; if it shall, name its origin in "
@@ -392,30 +392,30 @@ find_route(Bytes path)
  * values are old, and might say that authentication is off.
  */
 static void
-answer_metrics(HttpExchange *x)
+respond_metrics(HttpExchange *x)
 {
 	if (x->transport->conn->is_for_metrics &&
 		!atomic_load(&raftstatus_get()->is_ready))
-		exchange_response(x, 503, CONTENT_TEXT,
+		exchange_respond(x, 503, CONTENT_TEXT,
 						BYTES_LITERAL("the member waits for its cluster\n"));
 	else
-		answer_written(x, METRICS_CONTENT, metrics_write);
+		respond_written(x, METRICS_CONTENT, metrics_write);
 }
 
 static void
-answer_version(HttpExchange *x)
+respond_version(HttpExchange *x)
 {
 	static const char text[] =
 		"{\"etcdserver\":\"" ETCD_API_VERSION "\",\"etcdcluster\":\""
 		ETCD_CLUSTER_VERSION "\",\"storage\":\"" ETCD_CLUSTER_VERSION "\"}";
 
 	if (exchange_is_read(x))
-		exchange_response(x, 200, CONTENT_JSON, BYTES_LITERAL(text));
+		exchange_respond(x, 200, CONTENT_JSON, BYTES_LITERAL(text));
 }
 
 /* Answer with the text that write() appends to its buffer. */
 static void
-answer_written(HttpExchange *x, const char *content_type,
+respond_written(HttpExchange *x, const char *content_type,
 			   void (*write) (Buf *out))
 {
 	Buf			out;
@@ -424,15 +424,15 @@ answer_written(HttpExchange *x, const char *content_type,
 		return;
 	buf_init(&out, NULL);
 	write(&out);
-	exchange_response(x, 200, content_type, buf_bytes(&out));
+	exchange_respond(x, 200, content_type, buf_bytes(&out));
 	buf_free(&out);
 }
 
 static void
-answer_not_found(HttpExchange *x)
+respond_not_found(HttpExchange *x)
 {
 	exchange_add_field(x, "x-content-type-options", BYTES_LITERAL("nosniff"));
-	exchange_response(x, 404, CONTENT_TEXT, BYTES_LITERAL("404 page not found\n"));
+	exchange_respond(x, 404, CONTENT_TEXT, BYTES_LITERAL("404 page not found\n"));
 }
 
 /* ---- small things ---- */

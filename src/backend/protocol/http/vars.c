@@ -4,7 +4,7 @@
  *
  * Names and forms are those of etcd's page (Go's expvar).  Two of its variables
  * are left out: memstats describes Go's heap, and cmdline would tell every
- * visitor where keys and data lie.
+ * client where the keys and the data are stored.
  */
 #include "server.h"
 

@@ -3,15 +3,15 @@
  *	  A connection that has become a WebSocket (RFC 6455): handshake, messages
  *	  both ways, and its end.
  *
- *	OPEN --the client's Close--> ENDED --the answer is over--> OVER
- *	 | '--the answer is over--> CLOSING --the client's Close--> OVER
+ *	OPEN --the client's Close--> ENDED --the response ends--> OVER
+ *	 | '--the response ends--> CLOSING --the client's Close--> OVER
  *	 '--the client breaks a rule--> FAILED
  *
- * wslay reads and writes single frames: headers, masks, lengths.  Its
- * functions for whole messages are not used, for two reasons.  They never wipe
- * their memory; and they answer a Close at once, while this server first
- * finishes the answer that runs.  So this file checks the order of frames,
- * UTF-8 and Close codes itself.
+ * wslay reads and writes single frames: headers, masks, lengths.  Its functions
+ * for whole messages are not used, for two reasons.  They never wipe their
+ * memory; and they answer a Close at once, while this server first finishes the
+ * response that runs.  So this file checks the order of frames, UTF-8 and Close
+ * codes itself.
  *
  * Each piece of a message goes to the handler as it arrives.  Messages need
  * not be collected, because jsonsplit.c finds the end of each JSON object by
@@ -119,7 +119,7 @@ static void fail(WebSocket *ws, unsigned code, const char *why);
 static void put_frame(WebSocket *ws, uint8_t opcode, Bytes payload);
 static void put_close(WebSocket *ws, unsigned code, const char *why);
 static void wipe_received(WebSocket *ws);
-static int64_t arrival_limit_ms(const WebSocket *ws);
+static int64_t receive_limit_ms(const WebSocket *ws);
 static int64_t silence_limit_ms(const WebSocket *ws);
 static bool utf8_take(Utf8 *utf8, Bytes text);
 static bool utf8_begin(Utf8 *utf8, uint8_t c);
@@ -519,7 +519,7 @@ websocket_send(WebSocket *ws, Bytes text)
 	put_frame(ws, WSLAY_TEXT_FRAME, text);
 }
 
-/* Send a Close. The answer to a Close of the client repeats its code. */
+/* Send a Close. The reply to a Close of the client repeats its code. */
 void
 websocket_close(WebSocket *ws, unsigned code)
 {
@@ -600,7 +600,7 @@ websocket_next_timer_ms(const WebSocket *ws, bool is_held)
 	{
 		case WEBSOCKET_OPEN:
 			return is_held ? -1 :
-				clock_earlier(arrival_limit_ms(ws), silence_limit_ms(ws));
+				clock_earlier(receive_limit_ms(ws), silence_limit_ms(ws));
 		case WEBSOCKET_ENDED:
 		case WEBSOCKET_CLOSING:
 			return ws->close_ms + CLOSE_MS;
@@ -617,7 +617,7 @@ void
 websocket_on_timer(WebSocket *ws, bool is_held, int64_t now_ms)
 {
 	int64_t		limit_ms = websocket_next_timer_ms(ws, is_held);
-	int64_t		arrival_ms = arrival_limit_ms(ws);
+	int64_t		receive_ms = receive_limit_ms(ws);
 
 	if (limit_ms < 0 || now_ms < limit_ms)
 		return;
@@ -625,7 +625,7 @@ websocket_on_timer(WebSocket *ws, bool is_held, int64_t now_ms)
 		websocket_close(ws, ws->client_code);
 	else if (ws->state == WEBSOCKET_CLOSING)
 		ws->state = WEBSOCKET_OVER;
-	else if (arrival_ms >= 0 && now_ms >= arrival_ms)
+	else if (receive_ms >= 0 && now_ms >= receive_ms)
 		fail(ws, CODE_POLICY, "the message did not arrive in time");
 	else if (ws->is_pinged)
 		/* the client has gone: do not send a Close */
@@ -643,11 +643,11 @@ websocket_on_timer(WebSocket *ws, bool is_held, int64_t now_ms)
  * limit.
  */
 static int64_t
-arrival_limit_ms(const WebSocket *ws)
+receive_limit_ms(const WebSocket *ws)
 {
 	if (ws->has_message && !ws->in_message)
 		return -1;
-	return arrival_due_ms(ws->message_ms, ws->received_bytes);
+	return recvlimit_due_ms(ws->message_ms, ws->received_bytes);
 }
 
 static int64_t

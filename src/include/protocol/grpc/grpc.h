@@ -1,6 +1,6 @@
 /*
  * grpc.h
- *	  The gRPC door: HTTP/2 on one connection.
+ *	  The gRPC protocol: HTTP/2 on one connection.
  *
  * A session takes and gives bytes; the backend's loop moves them from and to
  * the socket.  So tests can run a session from memory.

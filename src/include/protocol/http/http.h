@@ -1,6 +1,6 @@
 /*
  * http.h
- *	  The HTTP/1.1 door: one connection, one request after the other.
+ *	  The HTTP/1.1 protocol: one connection, one request after the other.
  *
  * A session takes and gives bytes; the backend's loop moves them from and to
  * the socket, as for protocol/grpc/grpc.h.
@@ -43,7 +43,10 @@ extern bool http_session_is_over(const HttpSession *session);
 /* answer the request that runs, and accept no further one */
 extern void http_session_shutdown(HttpSession *session);
 
-/* the next time limit (CLOCK_MONOTONIC ms, -1: none), and look at them */
+/*
+ * the next time limit (CLOCK_MONOTONIC ms, -1: none), and the call for that
+ * time
+ */
 extern int64_t http_session_next_timer_ms(const HttpSession *session);
 extern void http_session_on_timer(HttpSession *session, int64_t now_ms);
 

@@ -7,7 +7,9 @@
 
 #include "protocol/httptransport.h"
 
-/* for the carriers: protocol/http/http.h, and protocol/grpc/grpc.h for HTTP/2 */
+/*
+ * for the transports: protocol/http/http.h, and protocol/grpc/grpc.h for HTTP/2
+ */
 extern const HttpHandlerOps gateway_handler;
 
 #endif							/* PROTOCOL_HTTP_ROUTE_H */
