@@ -654,7 +654,7 @@ test_read_rounds(void **state)
 {
 	RaftEngine *engine = start_leader();
 	EngineMessage request = {.kind = MESSAGE_READ,.term = 2};
-	EngineMessage answer = {.kind = MESSAGE_READ_RESULT,.from = PEER,.term = 2};
+	EngineMessage reply = {.kind = MESSAGE_READ_RESULT,.from = PEER,.term = 2};
 	ReadRound	round;
 	ReadRound	next;
 
@@ -667,19 +667,19 @@ test_read_rounds(void **state)
 	assert_int_equal(sent(MESSAGE_READ, PEER)->read.seq, round.seq);
 	assert_false(engine_read_is_done(engine, &round));
 	assert_true(engine_read_begin(engine, &next, &update));
-	answer.read.seq = round.seq;
-	read_round_note(&next, &answer);	/* of another round */
-	answer.term = 1;
-	read_round_note(&round, &answer);	/* of another term */
-	answer.term = 2;
-	answer.from = 77;
-	read_round_note(&round, &answer);	/* of no voter */
+	reply.read.seq = round.seq;
+	read_round_note(&next, &reply);	/* of another round */
+	reply.term = 1;
+	read_round_note(&round, &reply);	/* of another term */
+	reply.term = 2;
+	reply.from = 77;
+	read_round_note(&round, &reply);	/* of no voter */
 	assert_false(engine_read_is_done(engine, &next));
 	assert_false(engine_read_is_done(engine, &round));
-	answer.from = PEER;
-	read_round_note(&round, &answer);
-	read_round_note(&round, &answer);
-	assert_int_equal(round.nanswers, 2);
+	reply.from = PEER;
+	read_round_note(&round, &reply);
+	read_round_note(&round, &reply);
+	assert_int_equal(round.nreplies, 2);
 	assert_true(engine_read_is_done(engine, &round));
 	assert_false(engine_read_is_done(engine, &next));
 

@@ -174,9 +174,9 @@ applied(uint64_t index)
 static void
 expect_response(uint32_t i, uint64_t request_id, NodeOutcome outcome)
 {
-	assert_true(i < update.nanswers);
-	assert_int_equal(update.answers[i].waiter.request_id, request_id);
-	assert_int_equal(update.answers[i].outcome, outcome);
+	assert_true(i < update.nresponses);
+	assert_int_equal(update.responses[i].waiter.request_id, request_id);
+	assert_int_equal(update.responses[i].outcome, outcome);
 }
 
 static void
@@ -247,12 +247,12 @@ test_sole_voter(void **state)
 
 	/* a read waits until an entry of the leader's term is applied */
 	read_begins(7);
-	assert_int_equal(update.nanswers, 0);
+	assert_int_equal(update.nresponses, 0);
 	persisted(written);
 	expect_committed(2, 2);
 	assert_false(update.is_ready);
 	applied(1);
-	assert_int_equal(update.nanswers, 0);
+	assert_int_equal(update.nresponses, 0);
 	applied(2);
 	assert_true(update.is_ready);
 	expect_response(0, 7, OUTCOME_READ);
@@ -275,7 +275,7 @@ test_entries_go_from_log_to_apply(void **state)
 
 	/* a read sees what was committed before it came */
 	read_begins(8);
-	assert_int_equal(update.nanswers, 0);
+	assert_int_equal(update.nresponses, 0);
 	assert_true(update.wants_applied);
 	applied(5);
 	expect_response(0, 8, OUTCOME_READ);
@@ -407,20 +407,20 @@ test_one_round_for_all_reads_that_wait(void **state)
 
 	start_leader();
 	read_begins(1);
-	assert_int_equal(update.nanswers, 0);
+	assert_int_equal(update.nresponses, 0);
 	first = sent(MESSAGE_READ, PEER)->read.seq;
 	/* these came too late for the first round */
 	read_begins(2);
 	read_begins(3);
 	assert_null(sent(MESSAGE_READ, PEER));
 	answer_round(first);
-	assert_int_equal(update.nanswers, 1);
+	assert_int_equal(update.nresponses, 1);
 	expect_response(0, 1, OUTCOME_READ);
 	second = sent(MESSAGE_READ, PEER)->read.seq;
 	answer_round(first);
-	assert_int_equal(update.nanswers, 0);
+	assert_int_equal(update.nresponses, 0);
 	answer_round(second);
-	assert_int_equal(update.nanswers, 2);
+	assert_int_equal(update.nresponses, 2);
 	expect_response(0, 2, OUTCOME_READ);
 	expect_response(1, 3, OUTCOME_READ);
 }
@@ -473,7 +473,7 @@ test_requests_go_to_the_next_leader(void **state)
 	receive_entry(OTHER, 3, 2, 3, 3);
 	assert_int_equal(update.role, ENGINE_FOLLOWER);
 	assert_false(update.is_ready);
-	assert_int_equal(update.nanswers, 0);
+	assert_int_equal(update.nresponses, 0);
 	result.read.seq = sent(MESSAGE_READ_INDEX, OTHER)->read.seq;
 
 	/* nothing is forwarded while the two entries may still come back */
@@ -487,12 +487,12 @@ test_requests_go_to_the_next_leader(void **state)
 	assert_int_equal(update.nmessages, 0);
 
 	assert_true(receive(result));
-	assert_int_equal(update.nanswers, 0);
+	assert_int_equal(update.nresponses, 0);
 	applied(3);
 	expect_response(0, 1, OUTCOME_READ);
 
 	step((NodeEvent) {.kind = NODE_CONNECTED,.connected_to = OTHER});
-	assert_int_equal(sent(MESSAGE_FORWARD, OTHER)->forward.first_ticket, 1);
+	assert_int_equal(sent(MESSAGE_FORWARD, OTHER)->forward.first_seq, 1);
 	now += TIMEOUT_MS;
 	step((NodeEvent) {.kind = NODE_TIMER});
 	expect_response(0, 100, OUTCOME_TIMEOUT);
@@ -519,7 +519,7 @@ test_little_is_forwarded_at_a_time(void **state)
 	/* the large one expires, and makes room */
 	now += TIMEOUT_MS - 100;
 	receive_entry(PEER, 2, 2, 3, 2);
-	assert_int_equal(sent(MESSAGE_FORWARD, PEER)->forward.oldest_ticket, 2);
+	assert_int_equal(sent(MESSAGE_FORWARD, PEER)->forward.oldest_seq, 2);
 	assert_int_equal(sent(MESSAGE_FORWARD, PEER)->forward.ncommands, 2);
 }
 
@@ -542,20 +542,20 @@ test_replaced_proposal_is_committed_after_all(void **state)
 
 /* PEER forwards two commands.  Returns how many the leader takes. */
 static uint32_t
-forward_two(uint64_t term, uint64_t oldest_ticket, uint64_t first_ticket)
+forward_two(uint64_t term, uint64_t oldest_seq, uint64_t first_seq)
 {
 	const Bytes commands[] = {BYTES_LITERAL("a"), BYTES_LITERAL("b")};
 
 	assert_true(receive((EngineMessage) {
 		.kind = MESSAGE_FORWARD,
 		.term = term,
-		.forward = {ORIGIN + 1, oldest_ticket, first_ticket, 2, commands},
+		.forward = {ORIGIN + 1, oldest_seq, first_seq, 2, commands},
 	}));
 	return update.nentries;
 }
 
 static void
-test_leader_takes_tickets_once_and_in_order(void **state)
+test_leader_takes_seqs_once_and_in_order(void **state)
 {
 	start_leader();
 	assert_int_equal(forward_two(1, 1, 1), 0);
@@ -565,7 +565,7 @@ test_leader_takes_tickets_once_and_in_order(void **state)
 	assert_int_equal(forward_two(2, 1, 2), 1);
 	assert_true(bytes_equal(raft_entry_command(&update.entries[0]->log),
 							BYTES_LITERAL("b")));
-	/* the follower has given up the tickets between */
+	/* the follower has given up the sequence numbers between */
 	assert_int_equal(forward_two(2, 9, 9), 2);
 	assert_int_equal(forward_two(2, 4, 4), 0);
 }
@@ -585,7 +585,7 @@ test_abandoned_proposal_is_not_sent_again(void **state)
 	expect_response(0, 101, OUTCOME_DROPPED);
 	assert_int_equal(sent(MESSAGE_FORWARD, OTHER)->forward.ncommands, 2);
 
-	/* the leader needs each ticket, so this one goes without its command */
+	/* the leader needs each sequence number, so this one goes without its command */
 	abandoned_id = 100;
 	step((NodeEvent) {.kind = NODE_CONNECTED,.connected_to = OTHER});
 	m = sent(MESSAGE_FORWARD, OTHER);
@@ -598,13 +598,13 @@ test_abandoned_proposal_is_not_sent_again(void **state)
 }
 
 static void
-receive_result(uint64_t origin, uint64_t ticket)
+receive_result(uint64_t origin, uint64_t seq)
 {
 	assert_true(receive((EngineMessage) {
 		.kind = MESSAGE_FORWARD_RESULT,
 		.from = OTHER,
 		.term = 3,
-		.forward_result = {.origin = origin,.ticket = ticket,.count = 60},
+		.forward_result = {.origin = origin,.seq = seq,.count = 60},
 	}));
 }
 
@@ -623,17 +623,17 @@ test_result_of_the_leader_responses_once(void **state)
 
 	/* for an earlier start of this member */
 	receive_result(origin + 1, 2);
-	assert_int_equal(update.nanswers, 0);
+	assert_int_equal(update.nresponses, 0);
 	receive_result(origin, 2);
 	expect_response(0, 101, OUTCOME_APPLIED);
-	assert_int_equal(update.answers[0].count, 60);
+	assert_int_equal(update.responses[0].count, 60);
 	receive_result(origin, 2);
-	assert_int_equal(update.nanswers, 0);
+	assert_int_equal(update.nresponses, 0);
 	receive_result(origin, 1);
 	expect_response(0, 100, OUTCOME_APPLIED);
 	now += TIMEOUT_MS;
 	step((NodeEvent) {.kind = NODE_TIMER});
-	assert_int_equal(update.nanswers, 1);
+	assert_int_equal(update.nresponses, 1);
 	expect_response(0, 102, OUTCOME_TIMEOUT);
 	assert_int_equal(update.held.bytes, 0);
 }
@@ -642,7 +642,7 @@ test_result_of_the_leader_responses_once(void **state)
 static bool
 is_appended(uint64_t from, const char *text)
 {
-	static uint64_t ticket;
+	static uint64_t seq;
 	Bytes		command = bytes_from_cstr(text);
 
 	if (from == OWN_ID)
@@ -653,11 +653,11 @@ is_appended(uint64_t from, const char *text)
 	}
 	else
 	{
-		ticket++;
+		seq++;
 		assert_true(receive((EngineMessage) {
 			.kind = MESSAGE_FORWARD,
 			.term = 2,
-			.forward = {ORIGIN + 1, ticket, ticket, 1, &command},
+			.forward = {ORIGIN + 1, seq, seq, 1, &command},
 		}));
 	}
 	assert_int_equal(update.nentries, 1);
@@ -796,7 +796,7 @@ main(void)
 		NODE_TEST(test_requests_go_to_the_next_leader),
 		NODE_TEST(test_little_is_forwarded_at_a_time),
 		NODE_TEST(test_replaced_proposal_is_committed_after_all),
-		NODE_TEST(test_leader_takes_tickets_once_and_in_order),
+		NODE_TEST(test_leader_takes_seqs_once_and_in_order),
 		NODE_TEST(test_abandoned_proposal_is_not_sent_again),
 		NODE_TEST(test_result_of_the_leader_responses_once),
 		NODE_TEST(test_leader_drops_overtaken_changes),

@@ -10,8 +10,8 @@
  *
  * A change is one entry with a whole new configuration, which is in force as
  * soon as it is in a log.  It is made here from the present one, so that the
- * two differ by one member.  Members keep their places, because the library
- * stores what it knows of a member by place.
+ * two differ by one member.  Members keep their positions, because the library
+ * stores what it knows of a member by position.
  */
 #include "server.h"
 
@@ -343,7 +343,7 @@ change_members(EngineMember *members, uint32_t *n, const EngineChange *change)
 	return ENGINE_CHANGE_PROPOSED;
 }
 
-/* Returns the member's place, or n if there is none. */
+/* Returns the member's position, or n if there is none. */
 static uint32_t
 find_member(const EngineMember *members, uint32_t n, uint64_t id)
 {

@@ -112,8 +112,8 @@ guard3_trim(const RaftEngine *engine, EngineMessage *m)
  * The library goes back one index for each rejection, which costs a round trip.
  * For a member with many entries of an old term that takes minutes.  So, as in
  * etcd, the follower goes back to its last entry whose term is not later than
- * that of the entry it was asked for, and sends the term of that one.  The
- * leader then goes back to its own last entry whose term is not later than
+ * that of the entry that the leader has named, and sends the term of that one.
+ * The leader then goes back to its own last entry whose term is not later than
  * that.  Both only lower the index, and never below what is committed: a wrong
  * hint costs messages, but no entry.
  */
@@ -259,7 +259,7 @@ guard8_limit(const RaftEngine *engine, uint64_t commit)
  * move.
  *
  * For such a member the library goes back to index 1, and sends a snapshot if
- * it does not know the term of that entry.  But the first state of a cluster
+ * it does not know the term of that entry.  But the initial state of a cluster
  * ends at index 1, so the library knows the term.  It then sends an empty
  * message that begins at index 0, which succeeds, and repeats that for ever.
  */
@@ -278,9 +278,9 @@ guard9_base(const RaftEngine *engine, const EngineMessage *m)
 }
 
 /*
- * G10: which term stands in the answer to a vote or pre-vote?
+ * G10: which term goes into the reply to a vote or pre-vote?
  *
- * The library answers a pre-vote in the candidate's term, even if it refuses
+ * The library replies to a pre-vote in the candidate's term, even if it refuses
  * because its own term is later.  The candidate never learns of that later
  * term, because pre-votes raise no term.  If the member with the later term has
  * the older log, and both votes are needed, each refuses the other for ever.
@@ -297,11 +297,11 @@ guard10_term(const RaftEngine *engine, uint64_t term, bool is_granted)
 /*
  * G11: does this snapshot come from a leader of an old term?  Then drop it.
  *
- * The library would answer with success, in the present term and with an index
+ * The library would reply with success, in the present term and with an index
  * that it has not set.  If the same member leads the present term as well, it
  * concludes that this member has its whole log.  It then sends nothing more,
- * and counts this member's copy for what is committed.  No answer is needed:
- * the old leader learns of the new term from the answers to its heartbeats.
+ * and counts this member's copy for what is committed.  No reply is needed: the
+ * old leader learns of the new term from the replies to its heartbeats.
  */
 bool
 guard11_is_old(const RaftEngine *engine, const EngineMessage *m)
@@ -311,13 +311,13 @@ guard11_is_old(const RaftEngine *engine, const EngineMessage *m)
 }
 
 /*
- * G12: since when do answers count as signs of life at this tick of a leader?
+ * G12: since when do replies count as signs of life at this tick of a leader?
  * 0: since the time that the library has noted.
  *
- * The library takes a member for lost if it has not answered since the last
+ * The library takes a member for lost if it has not replied since the last
  * tick, which may have been a millisecond ago.  A lost member gets entries with
- * its next heartbeat only.  So in a quiet cluster a write would wait for up to a
- * heartbeat interval.  With this guard the library judges by a whole election
+ * its next heartbeat only.  So in a quiet cluster a write would wait for up to
+ * a heartbeat interval.  With this guard the library judges by a whole election
  * timeout.
  */
 uint64_t
@@ -336,8 +336,8 @@ guard12_contacts_since(const RaftEngine *engine, uint64_t now_ms)
  *
  * The library tells the next leader once to begin its election, at the first
  * acknowledgement of any entry.  The member ignores that while it is writing
- * later entries.  So under load a transfer would fail, after it has stopped all
- * writes for an election timeout.
+ * later entries.  So under load a leadership transfer would fail, after it has
+ * stopped all writes for an election timeout.
  */
 bool
 guard13_may_take_over(const RaftEngine *engine, uint64_t id)

@@ -49,7 +49,7 @@ struct RaftEngine
 	uint64_t	first_index;
 	uint64_t	last_index;
 
-	/* the last entry of the state that is durable, or is being fetched */
+	/* the last entry of the snapshot that is durable, or is being fetched */
 	uint64_t	base_index;
 	uint64_t	base_term;
 
@@ -108,7 +108,7 @@ extern void engine_log_note(RaftEngine *engine, uint64_t index, uint64_t term);
 extern void engine_log_truncate(RaftEngine *engine, uint64_t index);
 /* forget entries before first_kept */
 extern void engine_log_forget(RaftEngine *engine, uint64_t first_kept);
-/* the log is empty, behind a state that ends with this entry */
+/* the log is empty, behind a snapshot that ends with this entry */
 extern void engine_log_reset(RaftEngine *engine, uint64_t index,
 							 uint64_t term);
 /*

@@ -33,7 +33,7 @@
  *
  * Out of memory inside raft_step() leaves the library half way through an
  * event.  That is a PANIC, not a FATAL: what the library believes to be in the
- * log is unknown, and the state on disk is sound.
+ * log is unknown, and the state on disk is valid.
  */
 #include "server.h"
 
@@ -57,8 +57,8 @@ static_assert((int) RAFT_COMMAND == ENTRY_COMMAND &&
 #define MAX_INFLIGHT_ENTRIES (1u << 20)
 /*
  * The library offers a snapshot again after so many election timeouts, because
- * the first offer may have been lost.  A member that is fetching a state ignores
- * further offers.
+ * the first offer may have been lost.  A member that is fetching a snapshot
+ * ignores further offers.
  */
 #define INSTALL_SNAPSHOT_TIMEOUTS 2
 
@@ -191,7 +191,7 @@ check_start(const EngineStart *start, char *error, size_t error_size)
 			(entry->type == ENTRY_CONFIGURATION &&
 			 !configuration_fits(start, entry)))
 			return errtext_fail(error, error_size, "the log's entry at index %" PRIu64
-								" (term %" PRIu64 ") does not fit what stands before it",
+								" (term %" PRIu64 ") does not fit the entries before it",
 								entry->index, entry->term);
 		term = entry->term;
 	}
@@ -377,7 +377,7 @@ engine_configuration_applied(RaftEngine *engine, uint64_t now_ms,
 	struct raft_event event = {.type = RAFT_CONFIGURATION};
 
 	engine_update_begin(engine);
-	/* a newer state may have been fetched while apply was at work */
+	/* a newer snapshot may have been fetched while apply was at work */
 	if (index > engine->base_index)
 	{
 		engine_note_configuration(engine, index, configuration);
@@ -628,7 +628,7 @@ take_entry(RaftEngine *engine, uint64_t index, const struct raft_entry *from)
 }
 
 /*
- * The library wants the state that receive_snapshot() has described in
+ * The library wants the snapshot that receive_snapshot() has described in
  * engine->install.  The decoded configuration in its update is ours to free.
  */
 static void
@@ -648,7 +648,7 @@ take_install(RaftEngine *engine, const struct raft_update *u)
 	engine_note_configuration(engine, install->configuration_index,
 							  install->configuration);
 	install->configuration = buf_bytes(&engine->configurations[0].encoded);
-	/* the state replaces all entries of this update */
+	/* the snapshot replaces all entries of this update */
 	engine->nentries = 0;
 }
 
@@ -679,7 +679,7 @@ engine_step_submit(RaftEngine *engine, uint64_t now_ms,
 }
 
 /*
- * Describe the state that ends with this entry.  The configuration in it
+ * Describe the snapshot that ends with this entry.  The configuration in it
  * becomes the library's with the event.
  */
 static void

@@ -26,7 +26,7 @@ engine_log_note(RaftEngine *engine, uint64_t index, uint64_t term)
 	engine->runs[engine->nruns++] = (TermRun) {index, term};
 }
 
-/* Forget the entries from index on: others take their place. */
+/* Forget the entries from index on, because others replace them. */
 void
 engine_log_truncate(RaftEngine *engine, uint64_t index)
 {
@@ -60,7 +60,7 @@ engine_log_forget(RaftEngine *engine, uint64_t first_kept)
 	engine->first_index = first_kept;
 }
 
-/* A state that ends with this entry takes the place of the whole log. */
+/* A snapshot that ends with this entry replaces the whole log. */
 void
 engine_log_reset(RaftEngine *engine, uint64_t index, uint64_t term)
 {

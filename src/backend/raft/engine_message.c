@@ -14,9 +14,9 @@
  *	  read, its result	seq
  *	  read index		seq; its result: seq, index
  *	  commit			index
- *	  forward			origin, oldest ticket, first ticket, n (u32), n commands
+ *	  forward			origin, oldest seq, first seq, n (u32), n commands
  *						(bytes)
- *	  forward result	origin, ticket, count
+ *	  forward result	origin, seq, count
  *
  * Numbers are little-endian; "bytes" is a length (u32) and the bytes.  An
  * entry's index is not sent: it follows from prev index.  The encoder writes
@@ -113,15 +113,15 @@ engine_message_encode(const EngineMessage *m, Buf *out)
 			break;
 		case MESSAGE_FORWARD:
 			buf_put_u64(out, m->forward.origin);
-			buf_put_u64(out, m->forward.oldest_ticket);
-			buf_put_u64(out, m->forward.first_ticket);
+			buf_put_u64(out, m->forward.oldest_seq);
+			buf_put_u64(out, m->forward.first_seq);
 			buf_put_u32(out, m->forward.ncommands);
 			for (uint32_t i = 0; i < m->forward.ncommands; i++)
 				put_data(out, m->forward.commands[i]);
 			break;
 		case MESSAGE_FORWARD_RESULT:
 			buf_put_u64(out, m->forward_result.origin);
-			buf_put_u64(out, m->forward_result.ticket);
+			buf_put_u64(out, m->forward_result.seq);
 			buf_put_u64(out, m->forward_result.count);
 			break;
 	}
@@ -187,7 +187,7 @@ engine_message_decode(Bytes encoded, EngineMessage *m, MemContext *mcx)
 			is_whole = get_forward(&cur, m, mcx);
 			break;
 		case MESSAGE_FORWARD_RESULT:
-			is_whole = get_two(&cur, &m->forward_result.origin, &m->forward_result.ticket) &&
+			is_whole = get_two(&cur, &m->forward_result.origin, &m->forward_result.seq) &&
 				cursor_get_u64(&cur, &m->forward_result.count);
 			break;
 	}
@@ -272,7 +272,7 @@ get_forward(Cursor *cur, EngineMessage *m, MemContext *mcx)
 
 	Assert(m->kind == MESSAGE_FORWARD);
 	if (!cursor_get_u64(cur, &m->forward.origin) ||
-		!get_two(cur, &m->forward.oldest_ticket, &m->forward.first_ticket) ||
+		!get_two(cur, &m->forward.oldest_seq, &m->forward.first_seq) ||
 		!cursor_get_u32(cur, &n) || n == 0 ||
 		n > cursor_left(cur) / sizeof(uint32_t))
 		return false;

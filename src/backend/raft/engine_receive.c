@@ -122,10 +122,10 @@ is_sane(const RaftEngine *engine, const EngineMessage *m)
 				m->snapshot.configuration_index <= m->snapshot.index &&
 				is_configuration(m->snapshot.configuration);
 		case MESSAGE_FORWARD:
-			return m->forward.oldest_ticket <= m->forward.first_ticket &&
-				m->forward.first_ticket < UINT64_MAX - m->forward.ncommands;
+			return m->forward.oldest_seq <= m->forward.first_seq &&
+				m->forward.first_seq < UINT64_MAX - m->forward.ncommands;
 		case MESSAGE_FORWARD_RESULT:
-			return m->forward_result.ticket > 0 && m->forward_result.count <= INT64_MAX;
+			return m->forward_result.seq > 0 && m->forward_result.count <= INT64_MAX;
 		case MESSAGE_TIMEOUT_NOW:
 		case MESSAGE_READ:
 		case MESSAGE_READ_RESULT:
@@ -152,7 +152,7 @@ is_sane_append(const RaftEngine *engine, const EngineMessage *m)
 	if (engine->raft.state == RAFT_LEADER &&
 		m->term == raft_current_term(&engine->raft))
 		return false;
-	/* index 1 is the cluster's first state and never an entry of a log */
+	/* index 1 is the cluster's initial state and never an entry of a log */
 	if ((prev == 0) != (m->append.prev_term == 0) || (prev == 0 && n > 0) ||
 		m->append.prev_term > m->term || prev > UINT64_MAX - 1 - n ||
 		(n > 0 && m->append.entries == NULL) ||
@@ -222,7 +222,7 @@ is_configuration(Bytes encoded)
 static void
 receive(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 {
-	EngineMessage answer;
+	EngineMessage reply;
 
 	switch (m->kind)
 	{
@@ -245,10 +245,10 @@ receive(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 			receive_timeout_now(engine, now_ms, m);
 			break;
 		case MESSAGE_READ:
-			if (read_round_response(m, engine->raft.id,
-								  raft_current_term(&engine->raft), &answer))
-				*add_message(engine, answer.kind, answer.to, answer.term) =
-					answer;
+			if (read_round_reply(m, engine->raft.id,
+								  raft_current_term(&engine->raft), &reply))
+				*add_message(engine, reply.kind, reply.to, reply.term) =
+					reply;
 			break;
 		case MESSAGE_COMMIT:
 			receive_commit(engine, m);
@@ -264,7 +264,8 @@ receive(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 }
 
 /*
- * In pieces, see guard1_piece().  A rejection answers for the pieces after it.
+ * Step an append in pieces; see guard1_piece().  The rejection of one piece
+ * also covers the later ones.
  */
 static void
 receive_append(RaftEngine *engine, uint64_t now_ms, EngineMessage m)
@@ -344,7 +345,7 @@ step_append(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 }
 
 /*
- * Pass a follower's answer through the guards to libraft.  If that follower may
+ * Pass a follower's reply through the guards to libraft.  If that follower may
  * now take over, tell it to start an election.
  */
 static void
@@ -406,7 +407,7 @@ receive_vote(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 	RAFT_VOTER};
 	struct raft_configuration voting = {&self, 1};
 	struct raft_configuration own = engine->raft.configuration;
-	bool		is_lent = engine->raft.state == RAFT_FOLLOWER &&
+	bool		acts_as_voter = engine->raft.state == RAFT_FOLLOWER &&
 		guard5_is_voter(m);
 	struct raft_message message = {
 		.type = RAFT_REQUEST_VOTE,
@@ -423,10 +424,10 @@ receive_vote(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 	};
 
 	forget_gone_leader(engine, now_ms);
-	if (is_lent)
+	if (acts_as_voter)
 		engine->raft.configuration = voting;
 	step_message(engine, now_ms, &message);
-	if (is_lent)
+	if (acts_as_voter)
 		engine->raft.configuration = own;
 }
 
@@ -601,8 +602,8 @@ engine_read_is_done(const RaftEngine *engine, const ReadRound *round)
 }
 
 /*
- * The question is as good as an answer to a round: its sender was in this term
- * after its reads had begun.
+ * A follower's request counts as its reply to a round, because the follower was
+ * in this term after its reads had begun.
  */
 uint64_t
 engine_read_without_round(const RaftEngine *engine,
@@ -610,8 +611,8 @@ engine_read_without_round(const RaftEngine *engine,
 {
 	ReadRound	round = {
 		.term = request->term,
-		.nanswers = 1,
-		.answers = {request->from},
+		.nreplies = 1,
+		.replies = {request->from},
 	};
 
 	Assert(request->kind == MESSAGE_READ_INDEX);
@@ -696,9 +697,9 @@ take_message(RaftEngine *engine, const struct raft_message *m)
 }
 
 /*
- * The library does not set last_log_index in its answer to a leader of an old
+ * The library does not set last_log_index in its reply to a leader of an old
  * term.  The same member may lead the present term as well, and then it uses
- * the index.  So the answer names the entry before the rejected one: the leader
+ * the index.  So the reply names the entry before the rejected one: the leader
  * goes back by one.
  */
 static void
@@ -721,7 +722,7 @@ take_append_result(RaftEngine *engine, EngineMessage *out,
 		engine->was_rejected = true;
 }
 
-/* Name the oldest state that the entries in the log can follow. */
+/* Name the oldest snapshot that the entries in the log can follow. */
 static void
 describe_snapshot(const RaftEngine *engine, EngineMessage *m)
 {

@@ -48,7 +48,7 @@ static int	system_open(const char *path, int flags, int mode);
 static int64_t system_pwrite(int fd, const void *data, size_t n,
 							 int64_t offset);
 static int	system_fsync_dir(const char *path);
-static void turn_to(int fd);
+static void switch_file(int fd);
 static bool set_direct(int fd, bool on);
 static bool read_tail(int fd, uint64_t start, size_t n);
 static int64_t write_blocks(int fd, uint64_t start, size_t kept, size_t n);
@@ -81,7 +81,7 @@ system_pwrite(int fd, const void *data, size_t n, int64_t offset)
 	int64_t		done;
 
 	if (fd != last.fd)
-		turn_to(fd);
+		switch_file(fd);
 	if (!last.is_direct)
 		return pwrite(fd, data, n, offset);
 	if (kept > 0 && !read_tail(fd, start, kept))
@@ -118,7 +118,7 @@ system_fsync_dir(const char *path)
  * Begin to write another file, without O_DIRECT if its file system refuses it.
  */
 static void
-turn_to(int fd)
+switch_file(int fd)
 {
 	last = (LastFile) {.fd = fd, .is_direct = set_direct(fd, true)};
 }

@@ -3,7 +3,7 @@
  *	  One member's consensus loop as a step; see raft/node.h.
  *
  * Entries.  From its proposal, or its arrival from the leader, to its commit an
- * entry stands in a circular array by index:
+ * entry is kept in a circular array by index:
  *
  *	first                unsaved                 next
  *	  | on disk here       | being written         |
@@ -122,7 +122,7 @@ node_start(RaftNode *node, const NodeStart *start, uint64_t now_ms,
 	node->committed_term = with_log.applied_term;
 	node->timeout_ms = start->timeout_ms;
 	node->ops = start->ops;
-	/* so that the node takes no answer that was meant for an earlier start */
+	/* so that the node takes no reply that was meant for an earlier start */
 	node->origin = node->reads.seq = start->origin;
 	node->engine = engine_create(&with_log, now_ms, &u, error, error_size);
 	free(node->loaded);
@@ -152,7 +152,7 @@ node_destroy(RaftNode *node)
 	free(node->loaded);
 	free(node->written);
 	free(node->messages);
-	free(node->answers);
+	free(node->responses);
 	free(node->commands);
 	free(node);
 }
@@ -172,7 +172,7 @@ node_step(RaftNode *node, uint64_t now_ms, const NodeEvent *event,
 	return is_taken;
 }
 
-/* The state stays as the last step left it; the orders begin anew. */
+/* Keep the state as the last step left it, and clear the update's actions. */
 static void
 begin_update(RaftNode *node, uint64_t now_ms)
 {
@@ -218,7 +218,7 @@ end_update(RaftNode *node, NodeUpdate *update)
 		node->reads.nconfirmed > 0;
 	u->entries = node->written;
 	u->messages = node->messages;
-	u->answers = node->answers;
+	u->responses = node->responses;
 	*update = *u;
 }
 
@@ -266,7 +266,7 @@ step_engine(RaftNode *node, uint64_t now_ms, const NodeEvent *event)
 		case NODE_CONNECTED:
 			if (event->connected_to == node->update.leader_id ||
 				node->update.role == ENGINE_LEADER)
-				node->proposals.repeat_ms = node->reads.ask_again_ms = now_ms;
+				node->proposals.repeat_ms = node->reads.retry_ms = now_ms;
 			return true;
 		case NODE_CHANGE:
 			node->update.change =
@@ -376,7 +376,7 @@ take_update(RaftNode *node, const EngineUpdate *u, RaftEntry *submitted)
 	if (u->term != update->term || u->role != ENGINE_LEADER)
 		update->is_ready = false;
 	if (u->term != update->term || leader_id != update->leader_id)
-		node->reads.nasked = 0;
+		node->reads.nrequested = 0;
 	update->vote_changed = update->vote_changed || u->vote_changed;
 	update->term = u->term;
 	update->voted_for = u->voted_for;
@@ -415,8 +415,8 @@ take_entries(RaftNode *node, const EngineUpdate *u, RaftEntry *submitted)
 	uint64_t	first = u->entries[0].index;
 
 	/*
-	 * PANIC: a committed entry is on its way into the tables, or there
-	 * already, and the log on disk is the only sound record.
+	 * PANIC: a committed entry is on its way into the tables, or there already,
+	 * and the log on disk is the only valid record.
 	 */
 	if (first < node->first || first > node->next)
 		elog_panic("the raft engine appends at index %" PRIu64
@@ -518,11 +518,11 @@ node_add_message(RaftNode *node, EngineMessageKind kind, uint64_t to)
 NodeResponse *
 node_add_response(RaftNode *node, const RaftWaiter *waiter, NodeOutcome outcome)
 {
-	uint32_t	n = node->update.nanswers++;
+	uint32_t	n = node->update.nresponses++;
 
-	array_reserve(NULL, node->answers, node->cap_responses, n + 1);
-	node->answers[n] = (NodeResponse) {.waiter = *waiter,.outcome = outcome};
-	return &node->answers[n];
+	array_reserve(NULL, node->responses, node->cap_responses, n + 1);
+	node->responses[n] = (NodeResponse) {.waiter = *waiter,.outcome = outcome};
+	return &node->responses[n];
 }
 
 void
@@ -597,7 +597,7 @@ free_replaced(RaftNode *node, uint64_t serial)
 	}
 }
 
-/* The entry's place in the circular array. */
+/* The entry's slot in the circular array. */
 static RaftEntry **
 entry_at(const RaftNode *node, uint64_t index)
 {
@@ -605,7 +605,7 @@ entry_at(const RaftNode *node, uint64_t index)
 	return &node->entries[index & (node->cap_entries - 1)];
 }
 
-/* ---- questions, and messages on their way out ---- */
+/* ---- accessors, and outgoing messages ---- */
 
 uint64_t
 node_deadline_ms(const RaftNode *node)

@@ -13,10 +13,10 @@
  * the order of its proposals (raftworker/authfence.c).  So many changes of one
  * role can be under way.
  *
- * A member that changes an object again and again would overtake each attempt of
- * another member.  So a drop reserves the object for the dropped command's member,
- * until its next attempt or for an election timeout.  One further member can wait
- * for its turn.
+ * A member that changes an object again and again would cause each attempt of
+ * another member to be dropped.  So a drop reserves the object for the dropped
+ * command's member, until its next attempt or for an election timeout.  One
+ * further member can wait for the reservation.
  *
  * Only the leader decides, and the log records its decision.  So the table here
  * is no replicated state, and it may err towards dropping: objects share
@@ -40,12 +40,12 @@ typedef struct LastChange
 
 	uint64_t	reserved_for;	/* an origin; counts until reserved_until_ms */
 	uint64_t	reserved_until_ms;
-	uint64_t	next_for;		/* the origin whose turn is next; 0: none */
+	uint64_t	next_for;		/* the origin that gets the next reservation; 0: none */
 } LastChange;
 
 static bool must_drop(RaftNode *node, const CommandFence *fence, uint64_t origin);
-static void ask_for_turn(const RaftNode *node, LastChange *last, uint64_t origin);
-static void give_turn(const RaftNode *node, LastChange *last, uint64_t origin);
+static void request_reservation(const RaftNode *node, LastChange *last, uint64_t origin);
+static void set_reservation(const RaftNode *node, LastChange *last, uint64_t origin);
 static bool is_reserved(const RaftNode *node, const LastChange *last);
 static LastChange *last_change(const RaftNode *node, uint32_t object);
 
@@ -78,7 +78,7 @@ node_fence_admit(RaftNode *node, Bytes command, uint64_t origin, uint64_t index)
 	{
 		last = last_change(node, fence.objects[i]);
 		if (is_reserved(node, last) && last->reserved_for == origin)
-			give_turn(node, last, last->next_for);
+			set_reservation(node, last, last->next_for);
 	}
 	last = last_change(node, fence.objects[0]);
 	if (last->origin != origin)
@@ -88,7 +88,7 @@ node_fence_admit(RaftNode *node, Bytes command, uint64_t origin, uint64_t index)
 	return true;
 }
 
-/* Also asks for a turn at each object that is in the command's way. */
+/* Also requests a reservation of each object that blocks the command. */
 static bool
 must_drop(RaftNode *node, const CommandFence *fence, uint64_t origin)
 {
@@ -102,7 +102,7 @@ must_drop(RaftNode *node, const CommandFence *fence, uint64_t origin)
 		if (index > fence->base_index ||
 			(i == 0 && is_reserved(node, last) && last->reserved_for != origin))
 		{
-			ask_for_turn(node, last, origin);
+			request_reservation(node, last, origin);
 			drops = true;
 		}
 	}
@@ -110,17 +110,17 @@ must_drop(RaftNode *node, const CommandFence *fence, uint64_t origin)
 }
 
 static void
-ask_for_turn(const RaftNode *node, LastChange *last, uint64_t origin)
+request_reservation(const RaftNode *node, LastChange *last, uint64_t origin)
 {
 	if (!is_reserved(node, last))
-		give_turn(node, last, origin);
+		set_reservation(node, last, origin);
 	else if (last->reserved_for != origin && last->next_for == 0)
 		last->next_for = origin;
 }
 
 /* origin 0 ends the reservation. */
 static void
-give_turn(const RaftNode *node, LastChange *last, uint64_t origin)
+set_reservation(const RaftNode *node, LastChange *last, uint64_t origin)
 {
 	last->reserved_for = origin;
 	last->reserved_until_ms = origin != 0 ? node->now_ms + node->election_timeout_ms : 0;

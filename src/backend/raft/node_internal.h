@@ -19,8 +19,8 @@ typedef struct Proposals
 {
 	EntryList	waiting;		/* in no log */
 	EntryList	in_doubt;		/* perhaps in the log of another member */
-	uint64_t	last_ticket;
-	uint64_t	forwarded_bytes;	/* with all tickets */
+	uint64_t	last_seq;
+	uint64_t	forwarded_bytes;	/* by all proposals that have a seq */
 	uint64_t	repeat_ms;		/* when those in doubt are forwarded again */
 
 	/* a leader's record of what it has taken in its term */
@@ -43,14 +43,14 @@ typedef struct Fences
 /* node_reads.c */
 typedef struct Reads
 {
-	struct Read *queue;			/* in the order of their arrival */
+	struct Read *queue;			/* oldest first */
 	uint32_t	n;
 	uint32_t	cap;
 	uint32_t	nconfirmed;		/* the first ones, which wait for apply */
-	uint32_t	nasked;			/* the next ones */
-	uint64_t	ask_again_ms;
-	ReadRound	round;			/* a leader's question */
-	uint64_t	seq;			/* a follower's question */
+	uint32_t	nrequested;			/* the next ones */
+	uint64_t	retry_ms;
+	ReadRound	round;			/* the leader's round */
+	uint64_t	seq;			/* of the follower's request */
 } Reads;
 
 struct RaftNode
@@ -93,7 +93,7 @@ struct RaftNode
 	uint32_t	cap_written;
 	EngineMessage *messages;
 	uint32_t	cap_messages;
-	NodeResponse *answers;
+	NodeResponse *responses;
 	uint32_t	cap_responses;
 	Bytes	   *commands;		/* for engine_submit() */
 	uint32_t	cap_commands;
@@ -120,7 +120,7 @@ extern void node_take_messages(RaftNode *node, const EngineUpdate *u);
 /* Returns the new message, which is valid until the next one is added. */
 extern EngineMessage *node_add_message(RaftNode *node, EngineMessageKind kind,
 									   uint64_t to);
-/* The same for an answer. */
+/* The same for a response. */
 extern NodeResponse *node_add_response(RaftNode *node, const RaftWaiter *waiter,
 								   NodeOutcome outcome);
 

@@ -15,20 +15,21 @@
  * one.  Terms never fall along the log.  So when an entry of a later term is
  * committed, all proposals that are still in doubt are lost for certain.  The
  * node makes them again, and their clients notice nothing but the delay.  New
- * proposals wait for that moment, too, so that they overtake no older one.
+ * proposals wait for that moment, too, so that they stay behind the older ones.
  *
- * A forwarded proposal has a ticket, which counts up.  The leader takes tickets
- * in order only, so a follower may repeat its messages.  The leader writes the
- * ticket into the entry, before the command:
+ * A forwarded proposal has a sequence number.  The leader takes sequence
+ * numbers in order only, so a follower may repeat its messages.  The leader
+ * writes the number into the entry, before the command:
  *
- *	FORWARDED (u8), origin of the follower's node (u64), ticket (u64)
+ *	FORWARDED (u8), origin of the follower's node (u64), seq (u64)
  *
  * By this tag the follower knows its entry, whichever leader sends it.  A member
  * that has proposed as leader knows its entry by index and term.
  *
  * A proposal whose client has given up is neither appended nor sent any more.
- * If it has a ticket, the follower repeats the ticket with an empty command.  The
- * leader also appends an empty command in place of one that node_fence.c drops.
+ * If it has a sequence number, the follower repeats the number with an empty
+ * command.  The leader also appends an empty command in place of one that
+ * node_fence.c drops.
  */
 #include "server.h"
 
@@ -46,7 +47,7 @@
 typedef struct Origin
 {
 	uint64_t	origin;
-	uint64_t	next_ticket;
+	uint64_t	next_seq;
 } Origin;
 
 static bool may_append(const RaftNode *node);
@@ -60,7 +61,7 @@ static RaftEntry *add_forward(RaftNode *node, RaftEntry *entry);
 static Origin *find_origin(Proposals *p, uint64_t origin);
 static bool is_same(const RaftNode *node, const RaftEntry *proposal,
 					const LogEntry *entry);
-static bool get_tag(Cursor *cur, uint64_t *origin, uint64_t *ticket);
+static bool get_tag(Cursor *cur, uint64_t *origin, uint64_t *seq);
 static void pass_waiter(const RaftEntry *from, RaftEntry *to);
 static void expire(RaftNode *node, EntryList *list, NodeOutcome outcome);
 static void give_up(RaftNode *node, RaftEntry *entry, NodeOutcome outcome);
@@ -73,21 +74,21 @@ raft_entry_command(const LogEntry *entry)
 {
 	Cursor		cur = cursor_make(entry->data);
 	uint64_t	origin;
-	uint64_t	ticket;
+	uint64_t	seq;
 
 	if (entry->type != ENTRY_COMMAND)
 		return BYTES_EMPTY;
-	return get_tag(&cur, &origin, &ticket) ?
+	return get_tag(&cur, &origin, &seq) ?
 		bytes_make(cur.pos, cursor_left(&cur)) : entry->data;
 }
 
 bool
 raft_entry_is_forwarded(const LogEntry *entry, uint64_t *origin,
-						uint64_t *ticket)
+						uint64_t *seq)
 {
 	Cursor		cur = cursor_make(entry->data);
 
-	return entry->type == ENTRY_COMMAND && get_tag(&cur, origin, ticket);
+	return entry->type == ENTRY_COMMAND && get_tag(&cur, origin, seq);
 }
 
 /* Take over an entry of NODE_SUBMIT. */
@@ -104,7 +105,7 @@ node_proposals_add(RaftNode *node, RaftEntry *entry)
 }
 
 /*
- * Append the proposals that a follower has forwarded.  There is no answer: the
+ * Append the proposals that a follower has forwarded.  There is no reply: the
  * follower sees its entries in the log, or repeats them.
  */
 void
@@ -118,19 +119,19 @@ node_proposals_receive(RaftNode *node, const EngineMessage *m)
 	if (m->term != node->update.term || !may_append(node))
 		return;
 	origin = find_origin(&node->proposals, m->forward.origin);
-	if (origin->next_ticket < m->forward.oldest_ticket)
-		origin->next_ticket = m->forward.oldest_ticket;
+	if (origin->next_seq < m->forward.oldest_seq)
+		origin->next_seq = m->forward.oldest_seq;
 	buf_init(&tagged, NULL);
 	for (uint32_t i = 0; i < m->forward.ncommands; i++)
 	{
 		Bytes		command = m->forward.commands[i];
 
-		if (m->forward.first_ticket + i != origin->next_ticket)
+		if (m->forward.first_seq + i != origin->next_seq)
 			continue;
 		tagged.len = 0;
 		buf_put_u8(&tagged, FORWARDED);
 		buf_put_u64(&tagged, origin->origin);
-		buf_put_u64(&tagged, origin->next_ticket++);
+		buf_put_u64(&tagged, origin->next_seq++);
 		if (node_fence_admit(node, command, origin->origin, index++))
 			buf_append(&tagged, command.data, command.len);
 		entry_list_append(&taken, raft_entry_create(buf_bytes(&tagged)));
@@ -142,8 +143,9 @@ node_proposals_receive(RaftNode *node, const EngineMessage *m)
 }
 
 /*
- * A leader has applied a proposal that this member has not committed yet.  Unless
- * it is the oldest, it stays in doubt, so that the tickets have no gap.
+ * A leader has applied a proposal that this member has not committed yet.
+ * Unless it is the oldest, it stays in doubt, so that the sequence numbers have
+ * no gap.
  */
 void
 node_proposals_receive_result(RaftNode *node, const ForwardResult *result)
@@ -151,7 +153,7 @@ node_proposals_receive_result(RaftNode *node, const ForwardResult *result)
 	EntryList  *in_doubt = &node->proposals.in_doubt;
 	RaftEntry  *entry = in_doubt->first;
 
-	while (entry != NULL && entry->ticket != result->ticket)
+	while (entry != NULL && entry->seq != result->seq)
 		entry = entry->next;
 	if (entry == NULL || !entry->has_waiter || result->origin != node->origin)
 		return;
@@ -288,7 +290,7 @@ forward(RaftNode *node)
 	{
 		if (unsent == NULL)
 			unsent = entry;
-		entry->ticket = ++p->last_ticket;
+		entry->seq = ++p->last_seq;
 		entry->bytes_before = p->forwarded_bytes;
 		p->forwarded_bytes += raft_entry_bytes(entry);
 		entry_list_append(&p->in_doubt, entry);
@@ -301,9 +303,9 @@ forward(RaftNode *node)
 	if (unsent == NULL)
 		return;
 	/* room for all at once, because the messages point into the array */
-	Assert(unsent->ticket != 0);
+	Assert(unsent->seq != 0);
 	array_reserve(NULL, p->commands, p->cap_commands,
-				  p->last_ticket - unsent->ticket + 1);
+				  p->last_seq - unsent->seq + 1);
 	p->ncommands = 0;
 	while (unsent != NULL)
 		unsent = add_forward(node, unsent);
@@ -352,8 +354,8 @@ add_forward(RaftNode *node, RaftEntry *entry)
 										node->update.leader_id);
 
 	m->forward.origin = node->origin;
-	m->forward.oldest_ticket = p->in_doubt.first->ticket;
-	m->forward.first_ticket = entry->ticket;
+	m->forward.oldest_seq = p->in_doubt.first->seq;
+	m->forward.first_seq = entry->seq;
 	m->forward.commands = p->commands + p->ncommands;
 	m->forward.ncommands = 0;
 	for (size_t bytes = 0; entry != NULL && bytes < MESSAGE_BYTES;
@@ -387,21 +389,21 @@ static bool
 is_same(const RaftNode *node, const RaftEntry *proposal, const LogEntry *entry)
 {
 	uint64_t	origin;
-	uint64_t	ticket;
+	uint64_t	seq;
 
-	if (proposal->ticket == 0)
+	if (proposal->seq == 0)
 		return proposal->log.index == entry->index;
-	return raft_entry_is_forwarded(entry, &origin, &ticket) &&
-		origin == node->origin && ticket == proposal->ticket;
+	return raft_entry_is_forwarded(entry, &origin, &seq) &&
+		origin == node->origin && seq == proposal->seq;
 }
 
 static bool
-get_tag(Cursor *cur, uint64_t *origin, uint64_t *ticket)
+get_tag(Cursor *cur, uint64_t *origin, uint64_t *seq)
 {
 	uint8_t		mark;
 
 	return cursor_get_u8(cur, &mark) && mark == FORWARDED &&
-		cursor_get_u64(cur, origin) && cursor_get_u64(cur, ticket);
+		cursor_get_u64(cur, origin) && cursor_get_u64(cur, seq);
 }
 
 static void

@@ -5,12 +5,13 @@
  * A read needs an index up to which the log holds every write that was
  * acknowledged before the read began (Raft thesis, section 6.4).  The leader
  * gets it from a round to the voters (read_round.c); a sole voter's round ends
- * where it begins.  A follower asks the leader, for which the question is one
- * more read.  One question at a time serves all reads that came before it:
+ * where it begins.  A follower sends a ReadIndex request to the leader, which
+ * treats it as one more read.  One request at a time serves all reads that came
+ * before it:
  *
- *	| confirmed: wait for apply | asked | wait for the next question |
+ *	| confirmed: wait for apply | requested | wait for the next request |
  *
- * A question is asked again after a change of leader, and after an election
+ * A request is repeated after a change of leader, and after an election
  * timeout, because messages may be lost.
  */
 #include "server.h"
@@ -23,18 +24,18 @@
 
 typedef struct Read
 {
-	uint64_t	follower;		/* that asks; 0: a read of this member */
-	uint64_t	seq;			/* of the follower's question */
+	uint64_t	follower;		/* the requester; 0: a read of this member */
+	uint64_t	seq;			/* of the follower's request */
 	RaftWaiter	waiter;			/* of this member's read */
 	uint64_t	expires_ms;
 	uint64_t	index;			/* once it is confirmed */
 } Read;
 
 static void enqueue(RaftNode *node, Read read);
-static bool ask(RaftNode *node);
+static bool request_read_index(RaftNode *node);
 static void confirm(RaftNode *node, uint64_t index);
-static void answer_follower(RaftNode *node, const Read *read);
-static void answer_oldest(RaftNode *node);
+static void reply_to_follower(RaftNode *node, const Read *read);
+static void finish_oldest(RaftNode *node);
 
 void
 node_reads_add(RaftNode *node, const RaftWaiter *waiter)
@@ -61,31 +62,34 @@ node_reads_receive(RaftNode *node, const EngineMessage *m)
 		};
 
 		if (read.index != 0)
-			answer_follower(node, &read);
+			reply_to_follower(node, &read);
 		else
 			enqueue(node, read);
 	}
 }
 
-/* At the end of a step: ask for the reads that wait, and answer the others. */
+/*
+ * At the end of a step: request a read index for the reads that wait, and
+ * finish the others.
+ */
 void
 node_reads_advance(RaftNode *node)
 {
 	Reads	   *r = &node->reads;
 
-	Assert(r->nconfirmed + r->nasked <= r->n);
+	Assert(r->nconfirmed + r->nrequested <= r->n);
 	while (r->nconfirmed < r->n)
 	{
-		if (r->nasked > 0 && engine_read_is_done(node->engine, &r->round))
+		if (r->nrequested > 0 && engine_read_is_done(node->engine, &r->round))
 			confirm(node, r->round.index);
-		else if ((r->nasked > 0 && node->now_ms < r->ask_again_ms) ||
-				 !ask(node))
+		else if ((r->nrequested > 0 && node->now_ms < r->retry_ms) ||
+				 !request_read_index(node))
 			break;
 	}
-	answer_oldest(node);
+	finish_oldest(node);
 }
 
-/* When the oldest read expires.  Heartbeats are the clock for asking again. */
+/* When the oldest read expires.  Heartbeats are the clock for retries. */
 uint64_t
 node_reads_deadline_ms(const RaftNode *node)
 {
@@ -104,44 +108,46 @@ enqueue(RaftNode *node, Read read)
 
 /* False: there is no leader, or it has committed nothing in its term yet. */
 static bool
-ask(RaftNode *node)
+request_read_index(RaftNode *node)
 {
 	Reads	   *r = &node->reads;
 	uint64_t	leader_id = node->update.leader_id;
 	EngineUpdate u;
 
-	/* the answer to an earlier question says nothing about later reads */
+	/* the reply to an earlier request says nothing about later reads */
 	r->seq++;
-	r->nasked = 0;
+	r->nrequested = 0;
 	if (node->update.role == ENGINE_FOLLOWER && leader_id != 0)
 		node_add_message(node, MESSAGE_READ_INDEX, leader_id)->read.seq = r->seq;
 	else if (engine_read_begin(node->engine, &r->round, &u))
 		node_take_messages(node, &u);
 	else
 		return false;
-	r->nasked = r->n - r->nconfirmed;
-	r->ask_again_ms = node->now_ms + node->election_timeout_ms;
+	r->nrequested = r->n - r->nconfirmed;
+	r->retry_ms = node->now_ms + node->election_timeout_ms;
 	return true;
 }
 
-/* The question has its answer.  A follower need not wait for this apply. */
+/*
+ * The read index is known.  A follower need not wait for this member's apply.
+ */
 static void
 confirm(RaftNode *node, uint64_t index)
 {
 	Reads	   *r = &node->reads;
 
-	for (; r->nasked > 0; r->nasked--)
+	for (; r->nrequested > 0; r->nrequested--)
 	{
 		Read	   *read = &r->queue[r->nconfirmed++];
 
 		read->index = index;
 		if (read->follower != 0)
-			answer_follower(node, read);
+			reply_to_follower(node, read);
 	}
 }
 
 static void
-answer_follower(RaftNode *node, const Read *read)
+reply_to_follower(RaftNode *node, const Read *read)
 {
 	EngineMessage *m = node_add_message(node, MESSAGE_READ_INDEX_RESULT,
 										read->follower);
@@ -152,7 +158,7 @@ answer_follower(RaftNode *node, const Read *read)
 
 /* Take the reads out of the queue that may be served or have expired. */
 static void
-answer_oldest(RaftNode *node)
+finish_oldest(RaftNode *node)
 {
 	Reads	   *r = &node->reads;
 	uint32_t	n;
@@ -169,8 +175,8 @@ answer_oldest(RaftNode *node)
 							is_served ? OUTCOME_READ : OUTCOME_TIMEOUT);
 		if (r->nconfirmed > 0)
 			r->nconfirmed--;
-		else if (r->nasked > 0)
-			r->nasked--;
+		else if (r->nrequested > 0)
+			r->nrequested--;
 	}
 	r->n -= n;
 	if (n > 0)

@@ -4,17 +4,17 @@
  *
  * Why it is safe: a later leader needs the votes of a majority, and a member
  * that votes leaves this leader's term for good.  Two majorities have a member
- * in common, and that member answered this round before it voted.  So the later
- * leader was elected after the round began, and no client had an answer from it
- * before the reads of this round came in.  Configurations change by one member
- * at a time, so the majorities of two successive ones overlap as well.
+ * in common, and that member replied to this round before it voted.  So the
+ * later leader was elected after the round began, and no client had a response
+ * from it before the reads of this round came in.  Configurations change by one
+ * member at a time, so the majorities of two successive ones overlap as well.
  */
 #include "server.h"
 
 /* this layer and below */
 #include "readround.h"
 
-static bool has_answered(const ReadRound *round, uint64_t id);
+static bool has_replied(const ReadRound *round, uint64_t id);
 
 void
 read_round_begin(ReadRound *round, uint64_t term, uint64_t seq, uint64_t index)
@@ -27,21 +27,21 @@ read_round_note(ReadRound *round, const EngineMessage *result)
 {
 	if (result->kind != MESSAGE_READ_RESULT || result->term != round->term ||
 		result->read.seq != round->seq ||
-		has_answered(round, result->from) ||
-		round->nanswers == ENGINE_MAX_MEMBERS)
+		has_replied(round, result->from) ||
+		round->nreplies == ENGINE_MAX_MEMBERS)
 		return;
-	round->answers[round->nanswers++] = result->from;
+	round->replies[round->nreplies++] = result->from;
 }
 
 /*
- * Has a majority of the voters answered?  This member counts if it is a voter.
+ * Has a majority of the voters replied?  This member counts if it is a voter.
  */
 bool
 read_round_is_done(const ReadRound *round, uint64_t own_id,
 				   const EngineMember *members, uint32_t n)
 {
 	uint32_t	nvoters = 0;
-	uint32_t	nanswers = 0;
+	uint32_t	nreplies = 0;
 
 	Assert(n <= ENGINE_MAX_MEMBERS);
 	for (uint32_t i = 0; i < n; i++)
@@ -49,18 +49,18 @@ read_round_is_done(const ReadRound *round, uint64_t own_id,
 		if (members[i].role != MEMBER_VOTER)
 			continue;
 		nvoters++;
-		nanswers += members[i].id == own_id ||
-			has_answered(round, members[i].id);
+		nreplies += members[i].id == own_id ||
+			has_replied(round, members[i].id);
 	}
-	return nanswers > nvoters / 2;
+	return nreplies > nvoters / 2;
 }
 
 /*
- * Confirm a leader's round.  Returns false, and gives no answer, if the terms
+ * Confirm a leader's round.  Returns false, and makes no reply, if the terms
  * differ.
  */
 bool
-read_round_response(const EngineMessage *request, uint64_t own_id,
+read_round_reply(const EngineMessage *request, uint64_t own_id,
 				  uint64_t own_term, EngineMessage *result)
 {
 	Assert(request->kind == MESSAGE_READ);
@@ -77,11 +77,11 @@ read_round_response(const EngineMessage *request, uint64_t own_id,
 }
 
 static bool
-has_answered(const ReadRound *round, uint64_t id)
+has_replied(const ReadRound *round, uint64_t id)
 {
-	for (uint32_t i = 0; i < round->nanswers; i++)
+	for (uint32_t i = 0; i < round->nreplies; i++)
 	{
-		if (round->answers[i] == id)
+		if (round->replies[i] == id)
 			return true;
 	}
 	return false;

@@ -20,19 +20,19 @@ typedef struct ReadRound
 	uint64_t	term;
 	uint64_t	seq;			/* differs from round to round of a term */
 	uint64_t	index;
-	uint32_t	nanswers;
-	uint64_t	answers[ENGINE_MAX_MEMBERS];	/* ids */
+	uint32_t	nreplies;
+	uint64_t	replies[ENGINE_MAX_MEMBERS];	/* ids */
 } ReadRound;
 
 extern void read_round_begin(ReadRound *round, uint64_t term, uint64_t seq,
 							 uint64_t index);
-/* note an answer, if it is one to this round */
+/* note a reply, if it belongs to this round */
 extern void read_round_note(ReadRound *round, const EngineMessage *result);
-/* Has a majority answered?  The leader, own_id, counts without an answer. */
+/* Has a majority replied?  The leader, own_id, counts without a reply. */
 extern bool read_round_is_done(const ReadRound *round, uint64_t own_id,
 							   const EngineMember *members, uint32_t n);
-/* a voter's answer; false: none, because the voter is in another term */
-extern bool read_round_response(const EngineMessage *request, uint64_t own_id,
+/* a voter's reply; false: none, because the voter is in another term */
+extern bool read_round_reply(const EngineMessage *request, uint64_t own_id,
 							  uint64_t own_term, EngineMessage *result);
 
 #endif							/* RAFT_READROUND_H */

@@ -2,8 +2,8 @@
  * segment.c
  *	  The bytes of one segment of the raft log.
  *
- * A segment is a file of fixed size, written from front to back and never
- * twice at the same place.  All numbers are little-endian.
+ * A segment is a file of fixed size, written from front to back and never twice
+ * at the same offset.  All numbers are little-endian.
  *
  *	header, 64 bytes
  *	   0  u64  magic "CLVGRLOG"        40  u64  size of the file
@@ -33,14 +33,14 @@
  *	clean    nothing was written there since the file was taken into use.
  *	torn     a batch was being written when the machine stopped.  The disk
  *	         may have kept any part of it, also a later part without an earlier
- *	         one.  No client had an answer yet, so the batch is cut off.
+ *	         one.  No client had a response yet, so the batch is cut off.
  *	damaged  the batch had been synced: acknowledged entries are lost.
  *
- * A batch is written only after the one before it has been synced.  So a
- * record of a later batch behind the bad place proves damage, and nothing
- * else does.  The tag finds such records without trusting the bytes between:
- * it is random and never leaves the disk, so neither an earlier life of the
- * file nor a value chosen by a client can look like one.
+ * A batch is written only after the one before it has been synced.  So a record
+ * of a later batch behind the bad record proves damage, and nothing else does.
+ * The tag finds such records without trusting the bytes between: it is random
+ * and never leaves the disk, so neither an earlier life of the file nor a value
+ * chosen by a client can look like one.
  *
  * XXX Damage inside the very last batch looks like a torn write.  Only a
  * second copy could tell.
@@ -145,12 +145,12 @@ segment_header_decode(Bytes file, SegmentHeader *header, const char **why)
 	if (version != SEGMENT_FORMAT_VERSION ||
 		header_bytes != SEGMENT_HEADER_BYTES)
 		return false;
-	*why = "its header makes no sense";
+	*why = "its header is malformed";
 	return header->number > 0 && header->first_index > 0 &&
 		header->size >= SEGMENT_HEADER_BYTES;
 }
 
-/* Does a sound header fit its file and its log?  If not, *why says why. */
+/* Does a valid header fit its file and its log?  If not, *why says why. */
 bool
 segment_header_fits(const SegmentHeader *header, uint64_t number,
 					uint64_t cluster_id, uint64_t file_bytes, const char **why)
@@ -202,7 +202,7 @@ segment_batch_encode(SegmentChain *chain, const LogEntry *entries, uint32_t n,
 }
 
 /*
- * Call fn, unless it is NULL, for each sound record.  *scan tells where and how
+ * Call fn, unless it is NULL, for each valid record.  *scan tells where and how
  * the records end.
  */
 void
@@ -210,7 +210,7 @@ segment_scan(Bytes file, const SegmentHeader *header,
 			 void (*fn) (void *arg, const LogEntry *entry), void *arg,
 			 SegmentScan *scan)
 {
-	uint32_t	left = 0;		/* of the batch of the last sound record */
+	uint32_t	left = 0;		/* of the batch of the last valid record */
 	RecordHeader h;
 
 	*scan = (SegmentScan) {
@@ -255,7 +255,7 @@ segment_judge_first_batch(uint64_t number, SegmentScan *scan)
 
 /*
  * Read the record at chain->offset from a part of the file, and advance the
- * chain.  Returns false if the part has no whole, sound record there.
+ * chain.  Returns false if the part has no whole, valid record there.
  */
 bool
 segment_next(Bytes part, uint64_t part_offset, SegmentChain *chain,
@@ -286,7 +286,7 @@ judge_end(Bytes file, SegmentScan *scan)
 	{
 		uint32_t	tag;
 
-		/* nearly all places fail here; the loop may walk many megabytes */
+		/* nearly all offsets fail here; the loop may walk many megabytes */
 		memcpy(&tag, file.data + at + 32, sizeof(tag));
 		if (likely(le32toh(tag) != scan->chain.tag))
 			continue;

@@ -8,7 +8,7 @@
  *	  12  u32  0                       40  u32  CRC32C of bytes 0 to 39
  *	  16  u64  sequence number
  *
- * Sequence number n goes to slot n modulo 2, and the newest sound slot counts.
+ * Sequence number n goes to slot n modulo 2, and the newest valid slot counts.
  * A write that a crash has torn hits the older slot, and the member has not
  * acted on that vote yet.  A slot is one sector, so that writing one never
  * harms the other.
@@ -48,7 +48,7 @@ typedef struct Vote
 } Vote;
 
 static void vote_path(const char *dir, char *path);
-static int	read_newest(int fd, Vote *vote, uint32_t *nsound);
+static int	read_newest(int fd, Vote *vote, uint32_t *nvalid);
 static bool slot_decode(Bytes slot, uint64_t position, Vote *vote);
 static int	slot_write(int fd, const Vote *vote);
 
@@ -76,7 +76,7 @@ vote_create(const char *dir, uint64_t term, uint64_t voted_for)
 }
 
 /*
- * Read the newest sound copy of term and vote.  A missing file is an error,
+ * Read the newest valid copy of term and vote.  A missing file is an error,
  * because a member could otherwise vote twice.
  */
 bool
@@ -85,13 +85,13 @@ vote_load(const char *dir, uint64_t *term, uint64_t *voted_for, char *error,
 {
 	char		path[PATH_BYTES];
 	Vote		vote;
-	uint32_t	nsound = 0;
+	uint32_t	nvalid = 0;
 	int			fd;
 	int			rc;
 
 	vote_path(dir, path);
 	fd = open(path, O_RDONLY | O_CLOEXEC);
-	rc = fd < 0 ? errno : read_newest(fd, &vote, &nsound);
+	rc = fd < 0 ? errno : read_newest(fd, &vote, &nvalid);
 	/*
 	 * A process that died before its sync may have left it in the page cache
 	 * only
@@ -109,15 +109,15 @@ vote_load(const char *dir, uint64_t *term, uint64_t *voted_for, char *error,
 				 "not forget how it voted; " DAMAGE_ADVICE, path);
 		return false;
 	}
-	if (nsound == 0)
+	if (nvalid == 0)
 	{
 		snprintf(error, error_size, "vote file \"%s\" is damaged: neither of "
-				 "its two copies is sound; a member must not forget how it "
+				 "its two copies is valid; a member must not forget how it "
 				 "voted; " DAMAGE_ADVICE, path);
 		return false;
 	}
-	if (nsound == 1)
-		elog_warning("one of the two copies in vote file \"%s\" is not sound; "
+	if (nvalid == 1)
+		elog_warning("one of the two copies in vote file \"%s\" is not valid; "
 					 "the other is used", path);
 	*term = vote.term;
 	*voted_for = vote.voted_for;
@@ -133,7 +133,7 @@ vote_store(const char *dir, uint64_t term, uint64_t voted_for)
 {
 	char		path[PATH_BYTES];
 	Vote		vote;
-	uint32_t	nsound;
+	uint32_t	nvalid;
 	int			fd;
 	int			rc;
 
@@ -141,8 +141,8 @@ vote_store(const char *dir, uint64_t term, uint64_t voted_for)
 	fd = open(path, O_RDWR | O_CLOEXEC);
 	if (fd < 0)
 		return errno;
-	rc = read_newest(fd, &vote, &nsound);
-	if (rc == 0 && nsound == 0)
+	rc = read_newest(fd, &vote, &nvalid);
+	if (rc == 0 && nvalid == 0)
 		rc = EIO;
 	if (rc == 0)
 	{
@@ -159,14 +159,14 @@ vote_path(const char *dir, char *path)
 	snprintf(path, PATH_BYTES, "%s/vote", dir);
 }
 
-/* The newest sound slot into *vote.  Returns 0 also if there is none. */
+/* The newest valid slot into *vote.  Returns 0 also if there is none. */
 static int
-read_newest(int fd, Vote *vote, uint32_t *nsound)
+read_newest(int fd, Vote *vote, uint32_t *nvalid)
 {
 	uint8_t		bytes[2 * SLOT_BYTES] = {0};
 
 	*vote = (Vote) {0};
-	*nsound = 0;
+	*nvalid = 0;
 	if (pread(fd, bytes, sizeof(bytes), 0) < 0)
 		return errno;
 	for (uint64_t i = 0; i < 2; i++)
@@ -176,7 +176,7 @@ read_newest(int fd, Vote *vote, uint32_t *nsound)
 		if (!slot_decode(bytes_make(bytes + i * SLOT_BYTES, SLOT_BYTES), i,
 						 &found))
 			continue;
-		(*nsound)++;
+		(*nvalid)++;
 		if (found.sequence > vote->sequence)
 			*vote = found;
 	}

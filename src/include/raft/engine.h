@@ -27,7 +27,7 @@
 #include "raft/log.h"
 #include "utils/mmgr.h"
 
-/* LogEntry.type; stands in the log */
+/* LogEntry.type; stored in the log */
 #define ENTRY_COMMAND 1
 #define ENTRY_BARRIER 2
 #define ENTRY_CONFIGURATION 3
@@ -57,7 +57,7 @@ typedef struct EngineMember
 
 typedef struct RaftEngine RaftEngine;
 
-/* ---- messages between members; the numbers stand on the wire ---- */
+/* ---- messages between members; the numbers are sent on the wire ---- */
 
 typedef enum EngineMessageKind
 {
@@ -80,7 +80,7 @@ typedef enum EngineMessageKind
 typedef struct ForwardResult
 {
 	uint64_t	origin;			/* as in the MESSAGE_FORWARD */
-	uint64_t	ticket;
+	uint64_t	seq;
 	uint64_t	count;			/* ApplyResult.count; at most INT64_MAX */
 } ForwardResult;
 
@@ -89,11 +89,11 @@ typedef struct ForwardResult
  * engine keeps no data.  When the stream has room, the sender loads the
  * nentries entries after prev_index from the log.  It may cut them into several
  * messages, each with its own prev_index and prev_term.  Before it loads them
- * it asks engine_append_is_current(): another leader may have replaced the
+ * it calls engine_append_is_current(): another leader may have replaced the
  * entries, or a checkpoint may have removed them.
  *
  * A MESSAGE_SNAPSHOT tells a member that the log no longer has the entries that
- * it needs.  The member fetches a state that reaches .index at least.
+ * it needs.  The member fetches a snapshot that reaches .index at least.
  */
 typedef struct EngineMessage
 {
@@ -154,8 +154,8 @@ typedef struct EngineMessage
 		struct
 		{
 			uint64_t	origin; /* NodeStart.origin of the sender */
-			uint64_t	oldest_ticket;	/* that the sender still waits for */
-			uint64_t	first_ticket;	/* of commands[0] */
+			uint64_t	oldest_seq;	/* that the sender still waits for */
+			uint64_t	first_seq;	/* of commands[0] */
 			uint32_t	ncommands;
 			const Bytes *commands;
 		}			forward;	/* raft/node_proposals.c */
@@ -163,7 +163,7 @@ typedef struct EngineMessage
 	};
 } EngineMessage;
 
-/* a state to fetch from another member; it replaces this member's own */
+/* a snapshot to fetch from another member; it replaces this member's state */
 typedef struct EngineInstall
 {
 	uint64_t	from;
@@ -215,10 +215,10 @@ typedef struct EngineUpdate
 	uint32_t	nmessages;
 
 	/*
-	 * Not NULL: fetch this state or a later one.  From now on the engine has no
-	 * entries, and commit_index is 0.  Log and tables stay on disk until the new
-	 * state has replaced them.  When the fetch has ended, well or not, destroy
-	 * the engine and create it from disk again.
+	 * Not NULL: fetch this snapshot or a later one.  From now on the engine has
+	 * no entries, and commit_index is 0.  Log and tables stay on disk until the
+	 * snapshot has replaced them.  When the fetch has ended, well or not,
+	 * destroy the engine and create it from disk again.
 	 */
 	const EngineInstall *install;
 } EngineUpdate;
@@ -348,7 +348,7 @@ struct ReadRound;
 extern bool engine_read_begin(RaftEngine *engine, struct ReadRound *round,
 							  EngineUpdate *update);
 /*
- * Has a majority answered?  Then reads are served once round->index is applied.
+ * Has a majority replied?  Then reads are served once round->index is applied.
  */
 extern bool engine_read_is_done(const RaftEngine *engine,
 								const struct ReadRound *round);
@@ -371,7 +371,7 @@ extern bool engine_message_decode(Bytes encoded, EngineMessage *message,
 #ifdef USE_INJECTION
 /*
  * Leave guards out, to see that they are needed: bits 1 << 1 to 1 << 13 for G1
- * to G14.  With 1 << 0 each read round counts as answered.
+ * to G14.  With 1 << 0 each read round counts as confirmed.
  */
 extern void engine_test_disable_guards(uint32_t mask);
 #endif

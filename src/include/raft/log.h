@@ -59,7 +59,7 @@ typedef struct LogOptions
 	const char *dir;
 	uint64_t	segment_bytes;
 	const LogIo *io;			/* NULL: log_io_system */
-	uint64_t	cluster_id;		/* stands in each segment's header */
+	uint64_t	cluster_id;		/* stored in each segment's header */
 } LogOptions;
 
 /* make an empty log, whose first entry will have index first_index */

@@ -2,18 +2,17 @@
  * node.h
  *	  One member's consensus loop as a step: event in, update out.
  *
- * The node is what stands between the engine (raft/engine.h) and its
- * surroundings.  It keeps the entries that are not committed yet, knows which
- * of them are on disk, brings proposals and reads to the leader, and says how
- * much of the log may go.  It does no I/O, reads no clock, takes no lock and
- * starts no thread.  The raft worker (raftworker/consensus.c) and the simulator
- * (regress/sim/member.c) are its two surroundings, so the simulated code is the
- * code that runs.
+ * The node lies between the engine (raft/engine.h) and a driver.  It keeps the
+ * entries that are not committed yet, knows which of them are on disk, brings
+ * proposals and reads to the leader, and says how much of the log may go.  It
+ * does no I/O, reads no clock, takes no lock and starts no thread.  The raft
+ * worker (raftworker/consensus.c) and the simulator (regress/sim/member.c) are
+ * its two drivers, so the simulated code is the code that runs.
  *
  * Memory: an entry belongs to the node from NODE_SUBMIT, or from the update
- * that reports it, until an update hands it over as committed.  From then on
- * it belongs to the surroundings.  All else that an update points to is valid
- * until the next step.
+ * that reports it, until an update hands it over as committed.  From then on it
+ * belongs to the driver.  All else that an update points to is valid until the
+ * next step.
  */
 #ifndef RAFT_NODE_H
 #define RAFT_NODE_H
@@ -58,8 +57,8 @@ typedef struct RaftEntry
 
 	/* for node_proposals.c */
 	uint64_t	expires_ms;
-	uint64_t	ticket;			/* 0: not forwarded */
-	uint64_t	bytes_before;	/* forwarded with all earlier tickets */
+	uint64_t	seq;			/* 0: not forwarded */
+	uint64_t	bytes_before;	/* forwarded with all earlier proposals */
 
 	/* the member from which this one has taken it as leader; 0: none */
 	uint64_t	forwarded_by;
@@ -79,11 +78,11 @@ extern RaftEntry *raft_entry_create(Bytes data);
 extern Bytes raft_entry_command(const LogEntry *entry);
 /* False unless a follower has forwarded the command; see node_proposals.c. */
 extern bool raft_entry_is_forwarded(const LogEntry *entry, uint64_t *origin,
-									uint64_t *ticket);
+									uint64_t *seq);
 
 /*
- * A follower forwards no further proposal while so many bytes are in doubt.  Its
- * answers to the leader wait behind them in the same stream, and nothing is
+ * A follower forwards no further proposal while so many bytes are in doubt.
+ * Its replies to the leader wait behind them in the same stream, and nothing is
  * committed without these.
  */
 #define NODE_FORWARD_BYTES ((uint64_t) 2 * 1024 * 1024)
@@ -111,7 +110,7 @@ typedef enum NodeEventKind
 	NODE_PERSISTED,				/* the log has synced entries */
 	NODE_APPLIED,
 	NODE_CHECKPOINT,			/* the tables are durable up to an index */
-	NODE_MESSAGE,				/* from a peer; refused if it makes no sense */
+	NODE_MESSAGE,				/* from a peer; refused if it is malformed */
 	NODE_CONNECTED,				/* messages to or from a peer may be lost */
 	NODE_CHANGE,				/* of the configuration; see update.change */
 	NODE_TRANSFER				/* of leadership; refused if impossible */
@@ -161,7 +160,7 @@ typedef enum NodeOutcome
 } NodeOutcome;
 
 /*
- * Each waiter comes back once: with its committed entry, or in such an answer.
+ * Each waiter comes back once: with its committed entry, or in such a response.
  */
 typedef struct NodeResponse
 {
@@ -170,7 +169,7 @@ typedef struct NodeResponse
 	uint64_t	count;			/* of OUTCOME_APPLIED: ForwardResult.count */
 } NodeResponse;
 
-/* The surroundings carry an update out from top to bottom. */
+/* The driver carries an update out from top to bottom. */
 typedef struct NodeUpdate
 {
 	/* the state after the step */
@@ -190,8 +189,9 @@ typedef struct NodeUpdate
 	bool		vote_changed;
 
 	/*
-	 * Not NULL: fetch this state or a later one.  The node commits nothing any
-	 * more; create it from disk again when the fetch is over, however it ends.
+	 * Not NULL: fetch this snapshot or a later one.  The node commits nothing
+	 * any more; create it from disk again when the fetch is over, however it
+	 * ends.
 	 */
 	const EngineInstall *install;
 
@@ -210,8 +210,8 @@ typedef struct NodeUpdate
 	RaftEntry  *committed;
 	RaftEntry  *last_committed;
 
-	const NodeResponse *answers;
-	uint32_t	nanswers;
+	const NodeResponse *responses;
+	uint32_t	nresponses;
 
 	/* Not 0: neither peers nor a restart need entries below this index. */
 	uint64_t	first_kept;
@@ -232,7 +232,7 @@ typedef struct CommandFence
 	uint32_t	objects[COMMAND_FENCE_OBJECTS];
 } CommandFence;
 
-/* Questions to the surroundings, asked within node_step().  NULL: always false. */
+/* Callbacks of the driver, called within node_step().  NULL: always false. */
 typedef struct NodeOps
 {
 	/* Has the client of this proposal given up? */
@@ -272,7 +272,7 @@ extern bool node_step(RaftNode *node, uint64_t now_ms, const NodeEvent *event,
 					  NodeUpdate *update);
 extern uint64_t node_deadline_ms(const RaftNode *node);
 
-/* for questions only: members, voters, how far each member is */
+/* for reading only: members, voters, how far each member is */
 extern const RaftEngine *node_engine(const RaftNode *node);
 /* an entry that is not committed yet, or NULL */
 extern const RaftEntry *node_uncommitted(const RaftNode *node, uint64_t index);

@@ -43,7 +43,7 @@ typedef enum SegmentEnd
 typedef struct SegmentScan
 {
 	SegmentEnd	end;
-	SegmentChain chain;			/* behind the last sound record */
+	SegmentChain chain;			/* behind the last valid record */
 	uint64_t	next_index;		/* first_index when there is no record */
 	uint64_t	last_term;		/* 0 when there is no record */
 	uint32_t	end_batch;		/* of the record that is missing at the end */
@@ -53,7 +53,7 @@ typedef struct SegmentScan
 /* sets header->crc */
 extern void segment_header_encode(SegmentHeader *header,
 								  uint8_t out[SEGMENT_HEADER_BYTES]);
-/* False, with the reason in *why (a literal), if it is not a sound header. */
+/* False, with the reason in *why (a literal), if it is not a valid header. */
 extern bool segment_header_decode(Bytes file, SegmentHeader *header,
 								  const char **why);
 /* The same if the header does not fit its file and its log. */
@@ -76,7 +76,7 @@ extern void segment_batch_encode(SegmentChain *chain, const LogEntry *entries,
 
 /*
  * Walk the records of a whole file whose header has been decoded.  fn (may be
- * NULL) gets each sound entry; its data borrows from file.
+ * NULL) gets each valid entry; its data borrows from file.
  */
 extern void segment_scan(Bytes file, const SegmentHeader *header,
 						 void (*fn) (void *arg, const LogEntry *entry),
@@ -87,7 +87,7 @@ extern void segment_judge_first_batch(uint64_t number, SegmentScan *scan);
 /*
  * Decode the record at chain->offset and move the chain behind it.  part is the
  * file from part_offset on; the entry's data borrows from it.  False if the
- * record is not sound, or if part does not hold all of it.
+ * record is not valid, or if part does not hold all of it.
  */
 extern bool segment_next(Bytes part, uint64_t part_offset, SegmentChain *chain,
 						 LogEntry *entry);
