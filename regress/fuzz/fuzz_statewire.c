@@ -15,7 +15,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	Buf			sealed = {0};
 	Buf			again = {0};
-	StateFrame	frame;
+	SnapFrame	frame;
 	SnapRecord	record;
 
 	(void) statewire_decode(bytes_make(data, size), &frame);

@@ -1393,7 +1393,7 @@ test_gate_holds_history(void **state)
 	const VersionLog *log;
 
 	gate_is_open = false;
-	mvcc_compact_set_gate(ask_gate);
+	mvcc_compact_set_hook(ask_gate);
 	put("a", "1");
 	put("a", "2");
 	put("a", "3");
@@ -1413,7 +1413,7 @@ test_gate_holds_history(void **state)
 	log = &store_draft()->log;
 	assert_int_equal(log->first, 2);
 	assert_null(vlog_previous(log, vlog_get(log, 2)));
-	mvcc_compact_set_gate(NULL);
+	mvcc_compact_set_hook(NULL);
 }
 
 /* nothing is cut while a reader from before the compaction is there */

@@ -311,7 +311,7 @@ test_hash_sees_rights(void **state)
 static void
 test_state_list(void **state)
 {
-	StateList  *list;
+	SnapList  *list;
 	Buf			records = {.mcx = scratch};
 	Buf			text = {.mcx = scratch};
 	SnapRecord	record;

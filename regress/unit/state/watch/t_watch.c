@@ -233,7 +233,7 @@ world_open(void)
 	for (int i = 0; i < NKEYS; i++)
 		snprintf(keys[i], sizeof(keys[i]), "%c%d", 'a' + i / 10, i % 10);
 	registry_init(store_draft());
-	mvcc_compact_set_gate(registry_gate);
+	mvcc_compact_set_hook(registry_allows_removal);
 }
 
 /* the registration that is under way, and what came after */
@@ -260,7 +260,7 @@ world_close(void)
 	assert_null(registry_check());
 	registry_fini();
 	watch_forget_all();
-	mvcc_compact_set_gate(NULL);
+	mvcc_compact_set_hook(NULL);
 	store_destroy();
 	mcx_destroy(scratch);
 	buf_free(&submitted);

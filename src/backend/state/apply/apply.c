@@ -11,8 +11,8 @@
  * An entry that is refused still moves the applied index.
  *
  * Changes go to three places: into the draft, as rows to Berkeley DB (through
- * ApplyPersist), and into the answer if a client waits for it.  The clocks of
- * logins and leases are changed as well.  They are not replicated, and
+ * ApplyPersist), and into the response if a client waits for it.  The clocks of
+ * simple tokens and leases are changed as well.  They are not replicated, and
  * no decision here depends on them.
  *
  * The quota is not checked: a member over its quota must do what the others do.
@@ -91,7 +91,7 @@ static void apply_lease_checkpoint(ApplyState *apply, const Entry *entry);
 static ErrCode apply_auth(ApplyState *apply, const LogOp *op);
 static void release_leases(ApplyState *apply, Bytes user);
 static ErrCode apply_login(ApplyState *apply, const Entry *entry);
-static void apply_to_logins(ApplyState *apply, const LogOp *op);
+static void apply_to_tokens(ApplyState *apply, const LogOp *op);
 static LoginChange login_change(ApplyState *apply);
 static void apply_member_publish(ApplyState *apply, const Entry *entry);
 static ErrCode apply_member_change(ApplyState *apply, const Entry *entry);
@@ -108,8 +108,8 @@ static void persist_member(ApplyState *apply, const MemberEntry *member);
 static void persist_user(void *arg, Bytes name, const UserEntry *user);
 static void persist_role(void *arg, Bytes name, const RoleEntry *role);
 static void persist_auth(void *arg, const StoreVersion *draft);
-static void persist_login(void *arg, Bytes key, Bytes record);
-static void void_tokens(void *arg, Bytes user);
+static void persist_token(void *arg, Bytes key, Bytes record);
+static void invalidate_tokens(void *arg, Bytes user);
 static Buf *record_begin(ApplyState *apply);
 static void record_put(ApplyState *apply, TableId table, Bytes key);
 
@@ -128,11 +128,11 @@ apply_create(const ApplyPersist *persist, uint64_t replay_index)
 		.on_user = persist_user,
 		.on_role = persist_role,
 		.on_auth = persist_auth,
-		.on_tokens_void = void_tokens,
+		.on_tokens_void = invalidate_tokens,
 		.arg = apply,
 	};
 	mvcc_compact_resume(store_draft());
-	owners_choose_meters(store_draft());
+	owners_choose_prefixes(store_draft());
 	return apply;
 }
 
@@ -329,7 +329,7 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 		case LOGOP_LOGINS_USED:
 		case LOGOP_LOGINS_EXPIRED:
 		case LOGOP_TOKEN_REVOKE:
-			apply_to_logins(apply, &entry->op);
+			apply_to_tokens(apply, &entry->op);
 			return ERR_NONE;
 		case LOGOP_MEMBER_PUBLISH:
 			apply_member_publish(apply, entry);
@@ -346,7 +346,7 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 			raise_alarm(apply, entry->op.alarm.member_id, ALARM_NO_SPACE);
 			return ERR_NONE;
 		case LOGOP_COMPARE:
-			entry->result->is_compared = true;
+			entry->result->is_corrupt_check = true;
 			return ERR_NONE;
 	}
 	/* logop_decode() accepts no other kind */
@@ -456,7 +456,9 @@ apply_lease_checkpoint(ApplyState *apply, const Entry *entry)
 	}
 }
 
-/* Change users or roles, and the leases and meters that depend on them. */
+/*
+ * Change users or roles, and the leases and prefix usage that depend on them.
+ */
 static ErrCode
 apply_auth(ApplyState *apply, const LogOp *op)
 {
@@ -468,7 +470,7 @@ apply_auth(ApplyState *apply, const LogOp *op)
 	if (op->kind == LOGOP_USER_DELETE || op->kind == LOGOP_USER_ADD)
 		release_leases(apply, op->user.name);
 	if (op->kind == LOGOP_ROLE_LIMIT || op->kind == LOGOP_ROLE_DELETE)
-		owners_choose_meters(apply->draft);
+		owners_choose_prefixes(apply->draft);
 	return ERR_NONE;
 }
 
@@ -497,7 +499,7 @@ release_leases(ApplyState *apply, Bytes user)
 
 /*
  * The authenticator has checked the password against the credentials of
- * revision cred_rev, or a module has proved the user.  The user may have
+ * revision cred_rev, or a module has authenticated the user.  The user may have
  * changed since, so the revision is compared.
  */
 static ErrCode
@@ -517,9 +519,9 @@ apply_login(ApplyState *apply, const Entry *entry)
 	return ERR_NONE;
 }
 
-/* Logins have been used, have expired, or one is revoked. */
+/* Simple tokens have been used, have expired, or one is revoked. */
 static void
-apply_to_logins(ApplyState *apply, const LogOp *op)
+apply_to_tokens(ApplyState *apply, const LogOp *op)
 {
 	const LoginChange change = login_change(apply);
 
@@ -544,7 +546,7 @@ login_change(ApplyState *apply)
 		.draft = apply->draft,
 		.index = apply->draft->applied_index + 1,
 		.now_ms = apply->last_us / 1000,
-		.on_row = persist_login,
+		.on_row = persist_token,
 		.arg = apply,
 	};
 }
@@ -630,8 +632,9 @@ raise_alarm(ApplyState *apply, uint64_t member_id, uint32_t type)
 }
 
 /*
- * Copy loans and fields into store memory, where the backend reads them.  Without
- * memory only the answer is lost: the entry has been carried out.
+ * Copy value references and fields into store memory, where the backend reads
+ * them.  Without memory only the response is lost: the entry has been carried
+ * out.
  */
 static void
 result_set_body(ApplyResult *result, const Buf *fields, const Buf *refs)
@@ -766,7 +769,7 @@ persist_auth(void *arg, const StoreVersion *draft)
 }
 
 static void
-persist_login(void *arg, Bytes key, Bytes record)
+persist_token(void *arg, Bytes key, Bytes record)
 {
 	ApplyState *apply = arg;
 
@@ -777,7 +780,7 @@ persist_login(void *arg, Bytes key, Bytes record)
 }
 
 static void
-void_tokens(void *arg, Bytes user)
+invalidate_tokens(void *arg, Bytes user)
 {
 	const LoginChange change = login_change(arg);
 

@@ -2,8 +2,9 @@
  * load.c
  *	  Puts the records of the tables into the store when the server starts.
  *
- * storage/bdb reads the tables, and each station decodes its own records.  This
- * file knows the order of the tables and ends the start if a record is not sound.
+ * storage/bdb reads the tables, and each module decodes its own records.  This
+ * file knows the order of the tables and ends the start if a record is not
+ * valid.
  */
 #include "server.h"
 
@@ -53,7 +54,7 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 	load_auth(reader, draft, AUTH_KEY_ENABLED);
 	load_auth(reader, draft, AUTH_KEY_REVISION);
 	load_table(reader, draft, TABLE_AUTH);
-	/* roles before users, whose rights follow from them */
+	/* roles before users, whose permissions follow from them */
 	load_table(reader, draft, TABLE_ROLES);
 	load_table(reader, draft, TABLE_USERS);
 	load_table(reader, draft, TABLE_MEMBER);
@@ -102,7 +103,7 @@ take_record(void *arg, Bytes key, Bytes record)
 		table_refuse(loader->table, key, "%s", reason);
 }
 
-/* Returns NULL, or why the record is not sound. */
+/* Returns NULL, or why the record is not valid. */
 static const char *
 load_record(StoreVersion *draft, TableId table, Bytes key, Bytes record)
 {

@@ -19,7 +19,7 @@
 
 static bool exceeds_limit(const StoreVersion *draft, const RoleEntry *role,
 						  const LogOp *op);
-static void want_meters(StoreVersion *draft, const RoleEntry *role);
+static void want_prefixes(StoreVersion *draft, const RoleEntry *role);
 
 ErrCode
 owners_check_bytes(const StoreVersion *draft, const LogOp *op)
@@ -41,10 +41,10 @@ owners_check_bytes(const StoreVersion *draft, const LogOp *op)
 }
 
 void
-owners_choose_meters(StoreVersion *draft)
+owners_choose_prefixes(StoreVersion *draft)
 {
 	COWTREE_FOREACH(item, &draft->roles)
-		want_meters(draft, container_of(item, RoleEntry, item));
+		want_prefixes(draft, container_of(item, RoleEntry, item));
 	prefixusage_drop_unwanted(draft);
 }
 
@@ -103,7 +103,7 @@ exceeds_limit(const StoreVersion *draft, const RoleEntry *role, const LogOp *op)
 }
 
 static void
-want_meters(StoreVersion *draft, const RoleEntry *role)
+want_prefixes(StoreVersion *draft, const RoleEntry *role)
 {
 	COWTREE_FOREACH(item, &role->limits)
 		prefixusage_want(draft, cowitem_key(item));

@@ -12,8 +12,10 @@
 /* ERR_BYTE_LIMIT if the puts of op exceed a limit of one of its user's roles. */
 extern ErrCode owners_check_bytes(const StoreVersion *draft, const LogOp *op);
 
-/* Keep a meter for each limited prefix.  Call it when limits have changed. */
-extern void owners_choose_meters(StoreVersion *draft);
+/*
+ * Count the usage of each limited prefix.  Call this when limits have changed.
+ */
+extern void owners_choose_prefixes(StoreVersion *draft);
 
 /* lease_grant() for the user of op, or ERR_LEASE_LIMIT. */
 extern ErrCode owners_grant_lease(StoreVersion *draft, const LogOp *op);

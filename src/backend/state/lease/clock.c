@@ -82,7 +82,9 @@ lease_clocks_are_many(const StoreVersion *v)
 		!atomic_load(&raftstatus_get()->reads_are_local);
 }
 
-/* Another member may answer this renewal, so this one must not refuse it. */
+/*
+ * Another member may acknowledge this renewal, so this one must not refuse it.
+ */
 void
 lease_extend(const LeaseEntry *lease, int64_t now_ms)
 {

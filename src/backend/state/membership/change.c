@@ -3,10 +3,10 @@
  *	  The rules for adding, removing, updating and promoting members.
  *
  * Apply judges each change on the table as the entries before it have left it.
- * So two changes that are harmless one by one, and were asked for at different
+ * So two changes that are harmless one by one, and were requested at different
  * members, cannot do harm together.  The rules read only the entry and the
- * table: the settings of the asked member and its knowledge of the living
- * voters travel in the entry (MemberChangeOp).
+ * table: the settings of the proposing member and its list of the active voters
+ * travel in the entry (MemberChangeOp).
  *
  * The order of the errors is etcd's.
  */
@@ -22,9 +22,9 @@ static ErrCode check_remove(const StoreVersion *v, const MemberChangeOp *change,
 							const MemberInfo *member);
 static ErrCode check_update(const StoreVersion *v, const MemberChangeOp *change,
 							const MemberInfo *member);
-static ErrCode check_witnesses(const StoreVersion *v,
+static ErrCode check_active_voters(const StoreVersion *v,
 							   const MemberChangeOp *change);
-static bool is_witness(const MemberChangeOp *change, uint64_t id);
+static bool is_active_voter(const MemberChangeOp *change, uint64_t id);
 static bool is_started_voter(const MemberInfo *member);
 static bool urls_are_normal(Bytes urls);
 static bool urls_are_taken(const StoreVersion *v, const MemberChangeOp *change);
@@ -141,7 +141,7 @@ check_remove(const StoreVersion *v, const MemberChangeOp *change,
 	if (change->is_strict && is_started_voter(member) &&
 		rest.started <= rest.voters / 2)
 		return ERR_MEMBER_NOT_ENOUGH_STARTED;
-	return check_witnesses(v, change);
+	return check_active_voters(v, change);
 }
 
 /*
@@ -160,39 +160,39 @@ check_update(const StoreVersion *v, const MemberChangeOp *change,
 		member_count(v, member->id).started == 0 ||
 		urls_overlap(member->peer_urls, change->peer_urls))
 		return ERR_NONE;
-	return check_witnesses(v, change);
+	return check_active_voters(v, change);
 }
 
 /*
- * Do the living voters remain a majority?  A witness that has been removed
- * meanwhile does not count.  A silent voter counts even then, because the
- * leader may take it out of the raft configuration last.
+ * Do the active voters remain a majority?  An active voter that has been
+ * removed meanwhile does not count.  A silent voter counts even then, because
+ * the leader may take it out of the raft configuration last.
  */
 static ErrCode
-check_witnesses(const StoreVersion *v, const MemberChangeOp *change)
+check_active_voters(const StoreVersion *v, const MemberChangeOp *change)
 {
-	uint32_t	nliving = 0;
+	uint32_t	nactive = 0;
 
 	COWTREE_FOREACH(item, &v->members)
 	{
 		const MemberEntry *member = container_of(item, MemberEntry, item);
 
 		if (member->id != change->id && !member->is_learner &&
-			is_witness(change, member->id))
-			nliving++;
+			is_active_voter(change, member->id))
+			nactive++;
 	}
-	return nliving > change->nsilent ? ERR_NONE : ERR_UNHEALTHY;
+	return nactive > change->nsilent ? ERR_NONE : ERR_UNHEALTHY;
 }
 
 static bool
-is_witness(const MemberChangeOp *change, uint64_t id)
+is_active_voter(const MemberChangeOp *change, uint64_t id)
 {
 	Cursor		cur = cursor_make(change->witnesses);
-	uint64_t	witness;
+	uint64_t	voter;
 
-	while (cursor_get_u64(&cur, &witness))
+	while (cursor_get_u64(&cur, &voter))
 	{
-		if (witness == id)
+		if (voter == id)
 			return true;
 	}
 	return false;

@@ -31,8 +31,8 @@
  *   tail once it is cut off, and it is freed at once.
  * - A reader may be looking at the kept tombstone right now.  So a tombstone is
  *   retired, not freed.
- * - Watchers read the version log.  It is trimmed first, once the gate is open
- *   (mvcc_compact_set_gate()).  Only versions from before R are freed, and the
+ * - Watchers read the version log.  It is trimmed first, once the hook agrees
+ *   (mvcc_compact_set_hook()).  Only versions from before R are freed, and the
  *   log of a StoreVersion that can still be read has none of them.
  *
  * This is safe on disk: the rows of a tail are older than a row that stays.
@@ -67,7 +67,7 @@ typedef struct CompactState
 
 static CompactState compact;
 
-static bool (*gate) (int64_t revision);
+static bool (*removal_hook) (int64_t revision);
 
 static bool pass_may_begin(StoreVersion *draft);
 static bool pass_step(StoreVersion *draft, uint32_t budget,
@@ -106,9 +106,9 @@ mvcc_compact_begin(StoreVersion *draft, int64_t revision)
 }
 
 void
-mvcc_compact_set_gate(bool (*is_open) (int64_t revision))
+mvcc_compact_set_hook(bool (*is_open) (int64_t revision))
 {
-	gate = is_open;
+	removal_hook = is_open;
 }
 
 void
@@ -180,7 +180,7 @@ pass_may_begin(StoreVersion *draft)
 		return false;
 	if (draft->log.kept_revision < compact.wanted)
 	{
-		if (gate == NULL || gate(compact.wanted))
+		if (removal_hook == NULL || removal_hook(compact.wanted))
 		{
 			vlog_trim(&draft->log, compact.wanted);
 			compact.wanted_draft = draft->number;

@@ -18,7 +18,7 @@
  *
  * Operations that are logged but not yet applied may enlarge the values that
  * this one will read, and so may its own puts.  The estimate assumes the worst:
- * each key that a range may answer has the largest of these values, but all
+ * each key that a range may return has the largest of these values, but all
  * keys together no more than their sum.
  */
 #include "server.h"
@@ -35,9 +35,9 @@
  */
 #define CHANGE_STEPS 16
 /*
- * This many bytes take a step.  Those of an answer count too, although apply
- * only lends most of them (valueref.c).  The excess delays nobody for long, because
- * the charge ends when the operation is applied.
+ * This many bytes take a step.  Those of a response count too, although apply
+ * passes most of them by reference (valueref.c).  The excess delays nobody for
+ * long, because the charge ends when the operation is applied.
  */
 #define BYTES_PER_STEP 32
 
@@ -127,7 +127,9 @@ mvcc_estimate_steps(const StoreVersion *v, const LogOp *op,
 	}
 }
 
-/* A put of a few bytes may write, or answer, the large value that the key has. */
+/*
+ * A put of a few bytes may write, or return, the large value that the key has.
+ */
 static bool
 copies_old_value(const PutOp *op)
 {
@@ -204,7 +206,7 @@ compare_steps(const Look *look, const CompareOp *op)
 	return n + n * bytes / BYTES_PER_STEP;
 }
 
-/* A put that answers or keeps the old value also reads it. */
+/* A put that returns or keeps the old value also reads it. */
 static uint64_t
 put_steps(Look *look, const PutOp *op)
 {
@@ -219,7 +221,7 @@ static uint64_t
 range_steps(Look *look, const RangeOp *op)
 {
 	uint64_t	max_visits = mvcc_range_max_visits(op);
-	/* the answer, or the sort, reads the values */
+	/* the response, or the sort, reads the values */
 	bool		needs_values = !op->count_only &&
 		(!op->keys_only || op->sort_target == SORT_BY_VALUE);
 	uint64_t	n = 0;

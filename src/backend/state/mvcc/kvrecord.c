@@ -128,7 +128,7 @@ get_revision(Cursor *cur, int64_t *v)
 	return true;
 }
 
-/* Do the fields of a record fit a deleted key, or a living one? */
+/* Do the fields of a record fit a deleted key, or a live one? */
 static bool
 is_valid(const KvRecord *kv, bool is_tombstone)
 {

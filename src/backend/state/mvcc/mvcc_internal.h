@@ -1,6 +1,6 @@
 /*
  * mvcc_internal.h
- *	  What the files of backend/mvcc share; no other directory includes it.
+ *	  What the files of state/mvcc share; no other directory includes it.
  */
 #ifndef STATE_MVCC_MVCC_INTERNAL_H
 #define STATE_MVCC_MVCC_INTERNAL_H
@@ -16,14 +16,14 @@
 #include "utils/errcodes.h"
 
 /*
- * The limit for one answer.  A connection with 256 MB of unsent answers is
- * closed (protocol/grpc/grpcstream.c), so a larger answer could not be sent.
+ * The limit for one response.  A connection with 256 MB of unsent responses is
+ * closed (protocol/grpc/grpcstream.c), so a larger response could not be sent.
  */
 #define MVCC_MAX_RESPONSE_BYTES ((size_t) 255 * 1024 * 1024)
 
 /*
  * How many keys a transaction that writes may look at, and how many bytes it
- * may compare and answer.  The steps take about 30 ms.  Writers wait meanwhile.
+ * may compare and return.  The steps take about 30 ms.  Writers wait meanwhile.
  */
 #define MVCC_TXN_MAX_STEPS 200000
 #define MVCC_TXN_MAX_BYTES (64 * 1024 * 1024)
@@ -98,7 +98,7 @@ mvcc_compacted(const StoreVersion *v)
 	return v->compacted_revision == 0 ? -1 : v->compacted_revision;
 }
 
-/* valueref.c; for any answer, whether it gets loans or not */
+/* valueref.c; for any response, with or without value references */
 extern void valueref_put_field(Buf *out, unsigned field, Bytes bytes);
 extern size_t valueref_bytes_from(const Buf *out, size_t start);
 extern void valueref_shift(const Buf *out, size_t start, size_t inserted);

@@ -2,9 +2,10 @@
  * prefixusage.c
  *	  Counts the bytes that are stored under chosen prefixes, history included.
  *
- * Meters are the items of StoreVersion.meters.  They follow from the keys, so
- * they are not on disk.  All StoreVersions share a meter, and its count changes
- * in place: a put copies nothing for it.
+ * Each such prefix has a counter, which is an item of a tree in the
+ * StoreVersion.  The counters follow from the keys, so they are not on disk.
+ * All StoreVersions share a counter, and its count changes in place: a put
+ * copies nothing for it.
  */
 #include "server.h"
 
@@ -46,9 +47,9 @@ static size_t common_length(Bytes a, Bytes b);
 uint64_t
 prefixusage_read(const StoreVersion *v, Bytes prefix)
 {
-	const PrefixUsage *meter = (const PrefixUsage *) cowtree_get(&v->meters, prefix);
+	const PrefixUsage *usage = (const PrefixUsage *) cowtree_get(&v->meters, prefix);
 
-	return meter == NULL ? 0 : atomic_load(&meter->bytes);
+	return usage == NULL ? 0 : atomic_load(&usage->bytes);
 }
 
 uint64_t
@@ -69,24 +70,26 @@ prefixusage_claim(const StoreVersion *v, const LogOp *op)
 void
 prefixusage_want(StoreVersion *draft, Bytes prefix)
 {
-	PrefixUsage	   *meter = (PrefixUsage *) cowtree_get(&draft->meters, prefix);
+	PrefixUsage	   *usage = (PrefixUsage *) cowtree_get(&draft->meters, prefix);
 
-	if (meter == NULL)
+	if (usage == NULL)
 	{
-		meter = store_alloc(sizeof(*meter) + prefix.len);
-		meter->item = (CowItem) {
+		usage = store_alloc(sizeof(*usage) + prefix.len);
+		usage->item = (CowItem) {
 			.key_len = (uint32_t) prefix.len,
 			.key_offset = offsetof(PrefixUsage, prefix),
 		};
 		if (prefix.len > 0)
-			memcpy(meter->prefix, prefix.data, prefix.len);
-		atomic_init(&meter->bytes, count_prefix(draft, prefix));
-		cowtree_put(&draft->meters, &meter->item);
+			memcpy(usage->prefix, prefix.data, prefix.len);
+		atomic_init(&usage->bytes, count_prefix(draft, prefix));
+		cowtree_put(&draft->meters, &usage->item);
 	}
-	meter->is_wanted = true;
+	usage->is_wanted = true;
 }
 
-/* Drop the meters that prefixusage_want() has not named since the last call. */
+/*
+ * Drop the counters that prefixusage_want() has not named since the last call.
+ */
 void
 prefixusage_drop_unwanted(StoreVersion *draft)
 {
@@ -95,25 +98,26 @@ prefixusage_drop_unwanted(StoreVersion *draft)
 
 	while (item != NULL)
 	{
-		PrefixUsage	   *meter = (PrefixUsage *) item;
+		PrefixUsage	   *usage = (PrefixUsage *) item;
 		Bytes		prefix = cowitem_key(item);
 
-		if (meter->is_wanted)
+		if (usage->is_wanted)
 		{
-			meter->is_wanted = false;
+			usage->is_wanted = false;
 			item = cowtree_next(&cursor);
 			continue;
 		}
 		cowtree_delete(&draft->meters, prefix);
 		item = cowtree_seek(&draft->meters, &cursor, prefix);
-		store_retire(meter, sizeof(*meter) + prefix.len);
+		store_retire(usage, sizeof(*usage) + prefix.len);
 	}
 }
 
 /*
- * Prefixes may be nested, so several meters may count the version.  Each search
- * finds the first meter that begins with len bytes of the key.  Any further
- * meter of the key is longer than the part which that one shares with the key.
+ * Prefixes may be nested, so several counters may count the version.  Each
+ * search finds the first counter that begins with len bytes of the key.  Any
+ * further counter of the key is longer than the part which that one shares with
+ * the key.
  */
 void
 prefixusage_add(StoreVersion *draft, const KvVersion *kv)
@@ -124,16 +128,16 @@ prefixusage_add(StoreVersion *draft, const KvVersion *kv)
 	for (size_t len = 0; len <= key.len; len = common + 1)
 	{
 		CowCursor	cursor;
-		PrefixUsage	   *meter = (PrefixUsage *) cowtree_seek(&draft->meters, &cursor,
+		PrefixUsage	   *usage = (PrefixUsage *) cowtree_seek(&draft->meters, &cursor,
 												   bytes_make(key.data, len));
 
-		if (meter == NULL)
+		if (usage == NULL)
 			return;
-		common = common_length(cowitem_key(&meter->item), key);
+		common = common_length(cowitem_key(&usage->item), key);
 		if (common < len)
 			return;
-		if (common == meter->item.key_len)
-			atomic_fetch_add(&meter->bytes, version_bytes(kv));
+		if (common == usage->item.key_len)
+			atomic_fetch_add(&usage->bytes, version_bytes(kv));
 	}
 }
 

@@ -53,7 +53,7 @@ typedef struct KvArray
 typedef struct RankedKv
 {
 	const KvVersion *kv;
-	int64_t		rank;			/* its place in key order */
+	int64_t		rank;			/* its position in key order */
 } RankedKv;
 
 static ErrCode range_direct(const StoreVersion *v, const RangeOp *op,
@@ -66,7 +66,7 @@ static ErrCode sorted_part(const StoreVersion *v, const RangeOp *op,
 						   ReadBudget *budget, Buf *out);
 static ErrCode collect(const StoreVersion *v, const RangeOp *op,
 					   ReadBudget *budget, KvArray *kvs, int64_t *count);
-static ErrCode answer_kv(const RangeOp *op, const KvVersion *kv,
+static ErrCode append_kv(const RangeOp *op, const KvVersion *kv,
 						 ReadBudget *budget, size_t start, Buf *out);
 static bool in_key_order(const RangeOp *op);
 static bool has_filter(const RangeOp *op);
@@ -101,8 +101,8 @@ mvcc_get(const StoreVersion *v, Bytes key, int64_t revision)
 }
 
 /*
- * Execute a range at op->revision.  Counting, and answering in key order, need
- * no list of the keys; sorting and filtering do.
+ * Execute a range at op->revision.  Counting, and returning keys in key order,
+ * need no list of the keys; sorting and filtering do.
  */
 ErrCode
 mvcc_range(const StoreVersion *v, const RangeOp *op, int64_t deadline_ms,
@@ -126,9 +126,9 @@ mvcc_range(const StoreVersion *v, const RangeOp *op, int64_t deadline_ms,
 }
 
 /*
- * Execute the next part of a range.  The place to continue is kept in part: as
- * a key where keys are answered in their own order, as an index of the sorted
- * array otherwise.
+ * Execute the next part of a range.  The position to continue is kept in part:
+ * as a key where keys are returned in their own order, as an index of the
+ * sorted array otherwise.
  */
 ErrCode
 mvcc_range_part(const StoreVersion *v, const RangeOp *op, RangePart *part,
@@ -269,7 +269,7 @@ mvcc_scan_next(RangeScan *scan)
 	return NULL;
 }
 
-/* Counts with the numbers that the tree keeps about its living items. */
+/* Counts with the numbers that the tree keeps about its live items. */
 uint64_t
 mvcc_scan_count_rest(const RangeScan *scan)
 {
@@ -291,8 +291,8 @@ mvcc_scan_count_rest(const RangeScan *scan)
 }
 
 /*
- * At the newest revision, mvcc_scan_count_rest() counts what need not be
- * answered.  A sort or a filter has to see every key.
+ * At the newest revision, mvcc_scan_count_rest() counts the keys that need not
+ * be returned.  A sort or a filter has to see every key.
  */
 uint64_t
 mvcc_range_max_visits(const RangeOp *op)
@@ -327,8 +327,8 @@ mvcc_budget_check(ReadBudget *budget)
 /* ---- ranges ---- */
 
 /*
- * Answer in key order without a filter: each key is written at once, and keys
- * beyond the limit are only counted.
+ * Return keys in key order without a filter: each key is written at once, and
+ * keys beyond the limit are only counted.
  */
 static ErrCode
 range_direct(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
@@ -346,7 +346,7 @@ range_direct(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
 		   (kv = mvcc_scan_next(&scan)) != NULL)
 	{
 		if (!op->count_only && (op->limit <= 0 || count < op->limit))
-			error = answer_kv(op, kv, budget, start, out);
+			error = append_kv(op, kv, budget, start, out);
 		count++;
 	}
 	if (error != ERR_NONE)
@@ -360,8 +360,8 @@ range_direct(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
 }
 
 /*
- * Filter, then sort, then cut at the limit.  (If the sort target is not KEY
- * and no order is given, etcd cuts first; that answer is of no use.)
+ * Filter, then sort, then cut at the limit.  (If the sort target is not KEY and
+ * no order is given, etcd cuts first; that response is of no use.)
  */
 static ErrCode
 range_collected(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
@@ -383,7 +383,7 @@ range_collected(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
 	{
 		error = mvcc_budget_check(budget);
 		if (error == ERR_NONE)
-			error = answer_kv(op, kvs.items[i], budget, start, out);
+			error = append_kv(op, kvs.items[i], budget, start, out);
 		if (error != ERR_NONE)
 			return error;
 	}
@@ -450,11 +450,11 @@ collect(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
 }
 
 /*
- * Write one key. start is where the answer begins in out, for the limit on its
- * size.
+ * Write one key.  start is where the response begins in out, for the limit on
+ * its size.
  */
 static ErrCode
-answer_kv(const RangeOp *op, const KvVersion *kv, ReadBudget *budget,
+append_kv(const RangeOp *op, const KvVersion *kv, ReadBudget *budget,
 		  size_t start, Buf *out)
 {
 	size_t		before = out->len;
@@ -466,7 +466,7 @@ answer_kv(const RangeOp *op, const KvVersion *kv, ReadBudget *budget,
 		ERR_NONE;
 }
 
-/* True if the answer has the order of the key tree. */
+/* True if the response has the order of the key tree. */
 static bool
 in_key_order(const RangeOp *op)
 {
@@ -497,8 +497,8 @@ passes_filter(const RangeOp *op, const KvVersion *kv)
 
 /*
  * The keys come in key order, which is right for a filter without a sort.  The
- * sort compares their places in that order and not their bytes: keys may share
- * a megabyte, and the budget of a transaction does not count that.
+ * sort compares their positions in that order and not their bytes: keys may
+ * share a megabyte, and the budget of a transaction does not count that.
  */
 static void
 collected_sort(KvArray *kvs, const RangeOp *op)
@@ -518,7 +518,7 @@ collected_sort(KvArray *kvs, const RangeOp *op)
 
 /*
  * A total order: keys with equal targets are in ascending order in both
- * directions.  So every member gives the same answer.
+ * directions.  So every member gives the same response.
  */
 static int
 compare_for_sort(const void *a, const void *b, void *arg)

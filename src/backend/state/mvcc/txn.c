@@ -15,7 +15,7 @@
  *
  * A transaction that writes runs in the apply thread, and all other writers
  * wait for it.  Its ranges may be long.  So the first pass also counts how many
- * keys will be visited and how large the answer will be, and refuses a
+ * keys will be visited and how large the response will be, and refuses a
  * transaction beyond MVCC_TXN_MAX_STEPS or MVCC_TXN_MAX_BYTES.  These bounds
  * are part of the state machine, the same on all members.
  *
@@ -61,7 +61,7 @@ typedef struct TxnRun
 	MvccCounts *counts;
 	ReadBudget	budget;
 	MemContext *scratch;
-	Buf		   *out;			/* NULL: no answer wanted */
+	Buf		   *out;			/* NULL: no response wanted */
 	size_t		out_start;
 
 	/*
@@ -273,9 +273,9 @@ range_check(TxnRun *run, const RangeOp *op)
 }
 
 /*
- * Count the keys that the range will visit and the bytes that it will answer.
+ * Count the keys that the range will visit and the bytes that it will return.
  *
- * If a limit cuts a sorted answer, it is not known which keys remain.  Then
+ * If a limit cuts a sorted response, it is not known which keys remain.  Then
  * the largest size found is counted for each key of the limit.
  */
 static ErrCode

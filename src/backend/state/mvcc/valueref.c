@@ -1,16 +1,16 @@
 /*
  * valueref.c
- *	  Leaves keys and values out of the large answers that apply makes.
+ *	  Leaves keys and values out of the large responses that apply makes.
  *
- * A transaction of a few bytes may answer 64 MB.  All writers would wait while
+ * A transaction of a few bytes may return 64 MB.  All writers would wait while
  * the apply thread copies them, and the copy would take shared memory.  So the
- * answer gets loans instead (common/valueref.h).
+ * response gets value references instead (common/valueref.h).
  *
  * Only a compaction frees a key or a value.  An entry reads nothing that an
  * earlier compaction frees.  The caller holds later ones back until the backend
- * has taken the answer (raftworker/memory.c).
+ * has taken the response (raftworker/memory.c).
  *
- * Thread: apply.  Other processes never begin to lend.
+ * Thread: apply.  Other processes never make value references.
  */
 #include "server.h"
 
@@ -21,7 +21,7 @@
 #include "common/valueref.h"
 #include "mvcc_internal.h"
 
-/* an answer up to this size has no loans */
+/* a response up to this size has no value references */
 #define COPIED_BYTES (16 * 1024)
 #define MIN_VALUEREF_BYTES (2 * sizeof(ValueRef))
 
@@ -61,7 +61,7 @@ valueref_put_field(Buf *out, unsigned field, Bytes bytes)
 	buf_append(refs, &ref, sizeof(ref));
 }
 
-/* The bytes that are left out of the answer from this offset on. */
+/* The bytes that are left out of the response from this offset on. */
 size_t
 valueref_bytes_from(const Buf *out, size_t start)
 {
@@ -74,7 +74,7 @@ valueref_bytes_from(const Buf *out, size_t start)
 	return bytes;
 }
 
-/* The caller has inserted bytes into the answer at this offset. */
+/* The caller has inserted bytes into the response at this offset. */
 void
 valueref_shift(const Buf *out, size_t start, size_t inserted)
 {

@@ -4,8 +4,8 @@
  *
  * A change leaves the existing versions of a key as they are.  It makes a new
  * version, links it to the newest one so far, and puts it into the draft's key
- * tree in the place of that one.  Old versions remain reachable as history
- * until compact.c removes them, so nothing is retired here.
+ * tree instead of that one.  Old versions remain reachable as history until
+ * compact.c removes them, so nothing is retired here.
  *
  * Thread: apply (or the loader before it).
  */
@@ -134,7 +134,7 @@ mvcc_put_checked(MvccWrite *w, const PutOp *op, Buf *out)
 }
 
 /*
- * Delete the living keys of a range, each with a tombstone.  Returns their
+ * Delete the live keys of a range, each with a tombstone.  Returns their
  * number.
  */
 int64_t
@@ -281,7 +281,7 @@ version_link(StoreVersion *draft, KvVersion *kv)
 	return before;
 }
 
-/* Give a version its place in the order of all versions. */
+/* Give a version its position in the order of all versions. */
 static void
 version_stamp(MvccWrite *w, KvVersion *kv)
 {

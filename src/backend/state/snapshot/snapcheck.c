@@ -1,9 +1,9 @@
 /*
  * snapcheck.c
- *	  Judges a record of a snapshot before it is written to the tables.
+ *	  Checks a record of a snapshot before it is written to the tables.
  *
- * A record that is not sound stops the start of the server.  So clav_restore,
- * and a member that fetches a state, decode each record as the loader will.
+ * A record that is not valid stops the start of the server.  So clav_restore,
+ * and a member that fetches a snapshot, decode each record as the loader will.
  */
 #include "server.h"
 

@@ -261,11 +261,11 @@ get_end(SnapReader *r, Bytes payload)
 	uint64_t	nrecords;
 
 	if (!cursor_get_u64(&cur, &nrecords) || cursor_left(&cur) >= SNAPFILE_ALIGN)
-		return refuse_file(r, payload.data, "the last block is not sound");
+		return refuse_file(r, payload.data, "the last block is not valid");
 	for (; cur.pos < cur.end; cur.pos++)
 	{
 		if (*cur.pos != 0)
-			return refuse_file(r, cur.pos, "the last block is not sound");
+			return refuse_file(r, cur.pos, "the last block is not valid");
 	}
 	if (nrecords != r->nrecords)
 		return refuse_file(r, payload.data, "records are missing");
@@ -290,7 +290,7 @@ get_record(SnapReader *r, SnapRecord *record)
 	return true;
 }
 
-/* Set the error and its place in the file.  Returns false. */
+/* Set the error and its offset in the file.  Returns false. */
 static bool
 refuse_file(SnapReader *r, const uint8_t *at, const char *error)
 {

@@ -1,10 +1,10 @@
 /*
  * statelist.c
- *	  The whole state of a member as numbered records, for another member.
+ *	  A snapshot for another member, as numbered records.
  *
- * Beside the records of a snapshot file, a state has members, alarms and logins.
- * The versions of keys come last, in the order of their revisions.  That is the
- * order of their table, so the receiver only appends.
+ * Beside the records of a snapshot file, this snapshot has members, alarms and
+ * simple tokens.  The versions of keys come last, in the order of their
+ * revisions.  That is the order of their table, so the receiver only appends.
  *
  * A held StoreVersion keeps every tree node that later writes replace, which is
  * many times the size of those writes.  So the list needs the version only while
@@ -32,9 +32,9 @@ typedef struct ListedVersion
 	const KvVersion *kv;
 } ListedVersion;
 
-struct StateList
+struct SnapList
 {
-	StateFrame	head;
+	SnapFrame	head;
 	Buf			configuration;
 
 	Buf			copied;			/* all records but the keys, as on the wire */
@@ -47,33 +47,33 @@ struct StateList
 };
 
 static void put_walked(const StoreVersion *v, Buf *out);
-static void put_logins(const StoreVersion *v, Buf *out);
+static void put_tokens(const StoreVersion *v, Buf *out);
 static void put_member_tree(const CowTree *tree, Buf *out);
 static void put_alarms(const StoreVersion *v, Buf *out);
-static void index_copied(StateList *list);
-static void list_versions(StateList *list, const StoreVersion *v);
-static void list_compacted(StateList *list, const StoreVersion *v);
+static void index_copied(SnapList *list);
+static void list_versions(SnapList *list, const StoreVersion *v);
+static void list_compacted(SnapList *list, const StoreVersion *v);
 static int	compare_versions(const void *a, const void *b);
 
 /*
  * Number the records of a version.  Keys and values are not copied: the list
  * points to them in the store.
  */
-StateList *
+SnapList *
 statelist_create(const StoreVersion *v)
 {
-	StateList  *list = xcalloc(1, sizeof(*list));
+	SnapList  *list = xcalloc(1, sizeof(*list));
 
 	buf_append(&list->configuration, v->configuration.data,
 			   v->configuration.len);
 	put_walked(v, &list->copied);
-	put_logins(v, &list->copied);
+	put_tokens(v, &list->copied);
 	statelist_put_members(v, &list->copied);
 	put_alarms(v, &list->copied);
 	index_copied(list);
 	list_versions(list, v);
-	list->head = (StateFrame) {
-		.kind = STATE_HEAD,
+	list->head = (SnapFrame) {
+		.kind = SNAPFRAME_HEAD,
 		.index = v->applied_index,
 		.term = v->applied_term,
 		.revision = (uint64_t) v->kv_revision,
@@ -86,7 +86,7 @@ statelist_create(const StoreVersion *v)
 }
 
 void
-statelist_destroy(StateList *list)
+statelist_destroy(SnapList *list)
 {
 	if (list == NULL)
 		return;
@@ -99,15 +99,15 @@ statelist_destroy(StateList *list)
 	free(list);
 }
 
-const StateFrame *
-statelist_head(const StateList *list)
+const SnapFrame *
+statelist_head(const SnapList *list)
 {
 	return &list->head;
 }
 
 /* Append the record with this number, in the format of statewire.h. */
 void
-statelist_put_record(StateList *list, uint64_t position, Buf *out)
+statelist_put_record(SnapList *list, uint64_t position, Buf *out)
 {
 	uint8_t		key[KVRECORD_KEY_BYTES];
 	SnapRecord	record = {.table = SNAP_KEYS,.key = {key, sizeof(key)}};
@@ -155,7 +155,7 @@ put_walked(const StoreVersion *v, Buf *out)
 }
 
 static void
-put_logins(const StoreVersion *v, Buf *out)
+put_tokens(const StoreVersion *v, Buf *out)
 {
 	LoginWalk	walk = {0};
 	SnapRecord	record = {.table = SNAP_AUTH};
@@ -202,7 +202,7 @@ put_alarms(const StoreVersion *v, Buf *out)
 }
 
 static void
-index_copied(StateList *list)
+index_copied(SnapList *list)
 {
 	Cursor		cur = cursor_make(buf_bytes(&list->copied));
 	SnapRecord	record;
@@ -217,7 +217,7 @@ index_copied(StateList *list)
 
 /* From the compacted revision on, the version log has all versions in order. */
 static void
-list_versions(StateList *list, const StoreVersion *v)
+list_versions(SnapList *list, const StoreVersion *v)
 {
 	uint64_t	first = vlog_seek(&v->log, v->compacted_revision);
 
@@ -231,7 +231,7 @@ list_versions(StateList *list, const StoreVersion *v)
 
 /* The earlier versions that a reader at the compacted revision sees. */
 static void
-list_compacted(StateList *list, const StoreVersion *v)
+list_compacted(SnapList *list, const StoreVersion *v)
 {
 	COWTREE_FOREACH(item, &v->keys)
 	{

@@ -1,9 +1,10 @@
 /*
  * statewire.c
- *	  Encodes and decodes the frames of a state; the format is in the header.
+ *	  Encodes and decodes the frames of InstallSnapshot; the format is in the
+ *	  header.
  *
- * Each frame has a checksum of its own, so that a transfer can resume behind
- * any frame.
+ * Each frame has a checksum of its own, so that a fetch can resume behind any
+ * frame.
  */
 #include "server.h"
 
@@ -17,23 +18,23 @@
 
 /* in their order on the wire */
 static const size_t numbers[] = {
-	offsetof(StateFrame, cluster_id),
-	offsetof(StateFrame, leader_id),
-	offsetof(StateFrame, ticket),
-	offsetof(StateFrame, position),
-	offsetof(StateFrame, index),
-	offsetof(StateFrame, term),
-	offsetof(StateFrame, revision),
-	offsetof(StateFrame, compacted_revision),
-	offsetof(StateFrame, configuration_index),
-	offsetof(StateFrame, nrecords),
+	offsetof(SnapFrame, cluster_id),
+	offsetof(SnapFrame, leader_id),
+	offsetof(SnapFrame, snapshot_id),
+	offsetof(SnapFrame, position),
+	offsetof(SnapFrame, index),
+	offsetof(SnapFrame, term),
+	offsetof(SnapFrame, revision),
+	offsetof(SnapFrame, compacted_revision),
+	offsetof(SnapFrame, configuration_index),
+	offsetof(SnapFrame, nrecords),
 };
 
-static bool head_is_valid(const StateFrame *head);
+static bool head_is_valid(const SnapFrame *head);
 static uint32_t checksum(Bytes bytes);
 
 void
-statewire_begin(const StateFrame *frame, Buf *out)
+statewire_begin(const SnapFrame *frame, Buf *out)
 {
 	out->len = 0;
 	buf_put_u8(out, (uint8_t) frame->kind);
@@ -64,7 +65,7 @@ statewire_end(Buf *out)
 
 /* Verify the checksum and decode a frame.  The body borrows from `encoded`. */
 bool
-statewire_decode(Bytes encoded, StateFrame *frame)
+statewire_decode(Bytes encoded, SnapFrame *frame)
 {
 	Cursor		cur = cursor_make(encoded);
 	Bytes		covered;
@@ -76,10 +77,10 @@ statewire_decode(Bytes encoded, StateFrame *frame)
 		!cursor_get_u32(&cur, &crc) || crc != checksum(covered))
 		return false;
 	cur = cursor_make(covered);
-	if (!cursor_get_u8(&cur, &kind) || kind < STATE_ASK_MEMBERS ||
-		kind > STATE_REFUSED)
+	if (!cursor_get_u8(&cur, &kind) || kind < SNAPFRAME_GET_MEMBERS ||
+		kind > SNAPFRAME_REFUSED)
 		return false;
-	frame->kind = (StateFrameKind) kind;
+	frame->kind = (SnapFrameKind) kind;
 	for (size_t i = 0; i < lengthof(numbers); i++)
 	{
 		uint64_t	number;
@@ -89,7 +90,7 @@ statewire_decode(Bytes encoded, StateFrame *frame)
 		memcpy((char *) frame + numbers[i], &number, sizeof(number));
 	}
 	frame->body = bytes_make(cur.pos, cursor_left(&cur));
-	return kind != STATE_HEAD || head_is_valid(frame);
+	return kind != SNAPFRAME_HEAD || head_is_valid(frame);
 }
 
 bool
@@ -106,7 +107,7 @@ statewire_get_record(Cursor *body, SnapRecord *record)
 
 /* Tables with other numbers in "meta" could not be loaded. */
 static bool
-head_is_valid(const StateFrame *head)
+head_is_valid(const SnapFrame *head)
 {
 	return head->configuration_index >= 1 &&
 		head->configuration_index <= head->index && head->index <= INT64_MAX &&

@@ -187,7 +187,7 @@ put_role(SnapshotWalk *walk, SnapRecord *record)
 
 /*
  * Make the record of the next user; false after the last.  Without a list of
- * password hashes, a checksum stands in for the hash.
+ * password hashes, a checksum replaces the hash.
  */
 static bool
 put_user(SnapshotWalk *walk, SnapRecord *record)

@@ -46,7 +46,7 @@
 /* one call of registry_sweep() frees this much: up to 2000 ranges, a few ms */
 #define SWEEP_BYTES ((size_t) 256 * 1024)
 /* a compaction waits at most this long for late watches */
-#define GATE_MS 1000
+#define REMOVAL_WAIT_MS 1000
 
 typedef struct RangeItem
 {
@@ -75,7 +75,7 @@ typedef struct Search
 	uint64_t	position;
 	uint64_t	match_steps;	/* for each range that holds this key */
 	uint64_t	steps;
-	int			crowded_slot;	/* beyond SLOT_MAX_MATCHES; -1: none */
+	int			overflow_slot;	/* beyond SLOT_MAX_MATCHES; -1: none */
 	bool		is_over;
 } Search;
 
@@ -88,11 +88,11 @@ static struct
 	TAILQ_HEAD(, RangeItem) retired;
 	uint64_t	notified;		/* position */
 	uint64_t	auth_stamp;
-	uint64_t	turn;			/* counts notifications */
+	uint64_t	notification;			/* counts notifications */
 	bool		has_told;
 	int64_t		swept_ms;
-	int64_t		gate_revision;	/* that a compaction waits for; 0: none */
-	int64_t		gate_ms;		/* when it opens anyway */
+	int64_t		removal_revision;	/* that a compaction waits for; 0: none */
+	int64_t		removal_deadline_ms;		/* when the compaction stops waiting */
 } registry;
 
 static bool get_op(Cursor *cur, RegistryOpKind *kind, KeyRange *range);
@@ -206,7 +206,7 @@ registry_notify(const StoreVersion *v)
 	uint64_t	position = registry.notified;
 
 	Assert(position <= v->log.end);
-	registry.turn++;
+	registry.notification++;
 	registry.has_told = false;
 	if (registry.nranges > 0)
 	{
@@ -231,25 +231,25 @@ registry_notify(const StoreVersion *v)
  * not change may not have read for a long time.
  */
 bool
-registry_gate(int64_t revision)
+registry_allows_removal(int64_t revision)
 {
 	const VersionLog *log = &store_draft()->log;
 	uint64_t	position = vlog_seek(log, revision);
 	int64_t		now_ms = clock_monotonic_ms();
 	bool		is_open = true;
 
-	if (revision != registry.gate_revision)
+	if (revision != registry.removal_revision)
 	{
-		registry.gate_revision = revision;
-		registry.gate_ms = now_ms + GATE_MS;
-		registry.turn++;
+		registry.removal_revision = revision;
+		registry.removal_deadline_ms = now_ms + REMOVAL_WAIT_MS;
+		registry.notification++;
 		tell_everybody(log->end);
 		ring_flush_completions();
 	}
 	for (uint32_t i = 0; i < registry.nslots && is_open; i++)
 		is_open = registry.slots[i].n == 0 || !is_alive(i) ||
 			atomic_load(&control_slot((int) i)->watch_read) >= position;
-	return is_open || now_ms >= registry.gate_ms;
+	return is_open || now_ms >= registry.removal_deadline_ms;
 }
 
 bool
@@ -415,7 +415,7 @@ is_alive(uint32_t slot)
 		registry.slots[slot].generation;
 }
 
-/* ---- telling ---- */
+/* ---- notifying ---- */
 
 /*
  * Tell of all versions from this position on.  One client can make each key
@@ -426,7 +426,7 @@ is_alive(uint32_t slot)
 static void
 tell_from(const VersionLog *log, uint64_t position)
 {
-	Search		search = {.crowded_slot = -1};
+	Search		search = {.overflow_slot = -1};
 
 	for (; position < log->end && !search.is_over; position++)
 	{
@@ -439,8 +439,8 @@ tell_from(const VersionLog *log, uint64_t position)
 	}
 	if (search.is_over)
 		tell_everybody(search.position);
-	if (search.crowded_slot >= 0)
-		take_all((uint32_t) search.crowded_slot);
+	if (search.overflow_slot >= 0)
+		take_all((uint32_t) search.overflow_slot);
 }
 
 static void
@@ -460,7 +460,7 @@ tell_item(WatchItem *item, void *arg)
 	ranges->matched = search->position;
 	if (++ranges->nmatches > SLOT_MAX_MATCHES)
 	{
-		search->crowded_slot = (int) slot;
+		search->overflow_slot = (int) slot;
 		search->is_over = true;
 	}
 	tell(slot, search->position);
@@ -477,9 +477,9 @@ tell(uint32_t slot, uint64_t position)
 	uint64_t	nothing = 0;
 
 	Assert(slot < registry.nslots);
-	if (registry.slots[slot].told == registry.turn)
+	if (registry.slots[slot].told == registry.notification)
 		return;
-	registry.slots[slot].told = registry.turn;
+	registry.slots[slot].told = registry.notification;
 	/*
 	 * the slot may have a new owner, which did not ask for this;
 	 * registry_sweep() removes the ranges

@@ -2,17 +2,17 @@
  * watchergroup.c
  *	  The watches of a backend: reads the version log and calls their callbacks.
  *
- * The event loop calls watch_turn().  A turn pins one StoreVersion and has
- * three steps:
+ * The event loop calls watch_work().  An iteration pins one StoreVersion and
+ * has three steps:
  *
- *	check_rights	if permissions have changed, check each watch again
- *	follow			read the new part of the log for the watches that are synced
- *	catch_up		read on for the watches that are behind, a limited part
+ *	check_permissions	if permissions have changed, check each watch again
+ *	follow				read the new part of the log for synced watches
+ *	catch_up			read a limited part for the watches that are behind
  *
- * A synced watch has read everything up to the last turn.  All synced watches
- * share one position (hub.synced), so a watch whose keys do not change costs
- * nothing.  A watch is behind, with a position of its own, while it reads old
- * revisions, or when it could not take more events.
+ * A synced watch has read everything up to the last iteration.  All synced
+ * watches share one position (group.synced), so a watch whose keys do not
+ * change costs nothing.  A watch is behind, with a position of its own, while
+ * it reads old revisions, or when it could not take more events.
  *
  * follow and catch_up both call scan(), which reads a part of the log.  For
  * each version, an interval tree finds the watches of its key, and note() adds
@@ -21,16 +21,17 @@
  *
  * Where follow begins.  `woken` is the position of the first new version that
  * concerns this backend, and `notified` the position up to which the worker has
- * woken all backends (state/watch/registry.h).  If the backend was woken, it can skip
- * what is before woken, else what is before notified.  Everything behind that
- * is read, so after a turn the watches have got all of the pinned StoreVersion.
- * The backend loads notified first, then takes woken, then pins.  If the worker
- * notifies in between, it sets the word again, and another turn follows.
+ * woken all backends (state/watch/registry.h).  If the backend was woken, it
+ * can skip what is before woken, else what is before notified.  Everything
+ * behind that is read, so after an iteration the watches have got all of the
+ * pinned StoreVersion.  The backend loads notified first, then takes woken,
+ * then pins.  If the worker notifies in between, it sets the word again, and
+ * another iteration follows.
  *
  * The worker has to confirm the range of a new watch.  Until then the watch is
  * behind and nothing is read for it.
  *
- * watch/README proves that no watch gets an event that its user may not read.
+ * The README proves that no watch gets an event that its user may not read.
  *
  * Callbacks may stop any watch.  So watches are taken from lists that
  * watch_stop() maintains, and no other pointer to a watch is kept across a
@@ -54,7 +55,7 @@
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
 
-/* versions read in one turn for watches that are behind */
+/* versions read in one iteration for watches that are behind */
 #define CATCH_UP_VERSIONS 20000
 /* if there are more new versions, all watches fall behind */
 #define FOLLOW_VERSIONS 100000
@@ -87,14 +88,13 @@ static struct
 								 * those behind */
 	uint32_t	nscanning;		/* how many watches behind the scan still
 								 * reads for */
-	Watch	   *cursor;			/* next watch of check_rights(); see
-								 * watch_stop() */
-	void		(*turn_end) (const StoreVersion *v);
+	Watch	   *cursor;			/* next watch of check_permissions(); see watch_stop() */
+	void		(*iteration_end) (const StoreVersion *v);
 	MemContext *scratch;		/* batches of a scan */
 	size_t		batch_bytes;
 
 	uint64_t	synced;			/* synced watches have read up to here */
-	int64_t		revision;		/* of the last turn's version */
+	int64_t		revision;		/* of the last iteration's version */
 	uint64_t	auth_stamp;		/* for which permissions were last checked */
 	uint64_t	nperm_changes;	/* the same */
 	bool		is_due;
@@ -112,9 +112,9 @@ static struct
 	uint64_t	confirmed;
 	uint64_t	all_op;			/* of REGISTRY_ALL; 0: none */
 	bool		is_sending;
-} hub = {
-	.behind = TAILQ_HEAD_INITIALIZER(hub.behind),
-	.records = TAILQ_HEAD_INITIALIZER(hub.records),
+} group = {
+	.behind = TAILQ_HEAD_INITIALIZER(group.behind),
+	.records = TAILQ_HEAD_INITIALIZER(group.records),
 	.next_op = 1,
 };
 
@@ -122,7 +122,7 @@ static void follow(const StoreVersion *v, uint64_t woken, uint64_t notified);
 static void catch_up(const StoreVersion *v);
 static bool catch_up_from(const StoreVersion *v, Watch *leader,
 						  uint64_t *budget);
-static void check_rights(const StoreVersion *v);
+static void check_permissions(const StoreVersion *v);
 static void scan(const StoreVersion *v, uint64_t from, uint64_t to);
 static void note(WatchItem *item, void *arg);
 static void flush(const StoreVersion *v);
@@ -147,7 +147,7 @@ typedef struct ScanAt
 
 /*
  * A new watch is behind at the position of its start revision, even if that is
- * the next one.  The next turns bring it forward.
+ * the next one.  The next iterations bring it forward.
  */
 void
 watch_start(Watch *watch, const StoreVersion *v)
@@ -155,12 +155,12 @@ watch_start(Watch *watch, const StoreVersion *v)
 	Assert(!keyrange_is_empty(&watch->range));
 	Assert(watch->ops->events != NULL && watch->ops->ended != NULL);
 	Assert(!watch_is_started(watch));
-	if (watchtree_add(&hub.tree, &watch->range, &watch->item))
+	if (watchtree_add(&group.tree, &watch->range, &watch->item))
 	{
-		watch->item.node->tag = hub.next_op;
+		watch->item.node->tag = group.next_op;
 		add_op(REGISTRY_ADD, &watch->range);
 	}
-	LIST_INSERT_HEAD(&hub.all, watch, link);
+	LIST_INSERT_HEAD(&group.all, watch, link);
 	watch->checked_changes = v->nperm_changes;
 	watch->is_stalled = watch->is_scanning = false;
 	watch->batch = NULL;
@@ -173,10 +173,10 @@ watch_start(Watch *watch, const StoreVersion *v)
 	watch->is_lost = watch->start_revision < v->compacted_revision;
 	fall_behind(watch, vlog_seek(&v->log, watch->start_revision));
 	/*
-	 * if another watch has the same range, no answer from the worker will
-	 * start a turn
+	 * If another watch has the same range, no reply from the worker will start
+	 * an iteration.
 	 */
-	hub.is_due = true;
+	group.is_due = true;
 	(void) INJECTION_POINT("watch-registered");
 	send_ops();
 }
@@ -190,10 +190,10 @@ watch_stop(Watch *watch)
 		return;
 	untouch(watch);
 	leave_behind(watch);
-	if (hub.cursor == watch)
-		hub.cursor = LIST_NEXT(watch, link);
+	if (group.cursor == watch)
+		group.cursor = LIST_NEXT(watch, link);
 	LIST_REMOVE(watch, link);
-	if (watchtree_remove(&hub.tree, &watch->item))
+	if (watchtree_remove(&group.tree, &watch->item))
 		add_op(REGISTRY_REMOVE, &range);
 }
 
@@ -202,12 +202,12 @@ watch_go_on(const void *owner)
 {
 	Watch	   *watch;
 
-	TAILQ_FOREACH(watch, &hub.behind, behind_link)
+	TAILQ_FOREACH(watch, &group.behind, behind_link)
 	{
 		if (watch->owner != owner || !watch->is_stalled)
 			continue;
 		watch->is_stalled = false;
-		hub.is_due = true;
+		group.is_due = true;
 	}
 }
 
@@ -220,25 +220,25 @@ watch_is_synced(const Watch *watch)
 void
 watch_ask_turn(void)
 {
-	hub.is_due = true;
+	group.is_due = true;
 }
 
 void
 watch_set_turn_end(void (*fn) (const StoreVersion *v))
 {
-	Assert(hub.turn_end == NULL || hub.turn_end == fn);
-	hub.turn_end = fn;
+	Assert(group.iteration_end == NULL || group.iteration_end == fn);
+	group.iteration_end = fn;
 }
 
 bool
 watch_is_due(void)
 {
-	return hub.is_due || atomic_load(&control_self()->watch_from) != 0;
+	return group.is_due || atomic_load(&control_self()->watch_from) != 0;
 }
 
 /*
- * One turn works on one pinned version, and checks the rights before it sends
- * events.
+ * One iteration works on one pinned version, and checks the permissions before
+ * it sends events.
  */
 void
 watch_turn(void)
@@ -252,20 +252,20 @@ watch_turn(void)
 	if (!watch_is_due())
 		return;
 	woken = atomic_exchange(&control_self()->watch_from, 0);
-	hub.is_due = false;
-	if (LIST_EMPTY(&hub.all) && hub.turn_end == NULL)
+	group.is_due = false;
+	if (LIST_EMPTY(&group.all) && group.iteration_end == NULL)
 		return;
-	/* a progress request may ask for a turn before the first watch */
-	if (hub.scratch == NULL)
-		hub.scratch = mcx_create(NULL, "watch scan");
+	/* a progress request may need an iteration before the first watch exists */
+	if (group.scratch == NULL)
+		group.scratch = mcx_create(NULL, "watch scan");
 	v = store_pin();
-	hub.revision = v->kv_revision;
-	check_rights(v);
+	group.revision = v->kv_revision;
+	check_permissions(v);
 	(void) INJECTION_POINT("watch-pinned");
 	follow(v, woken, notified);
 	catch_up(v);
-	if (hub.turn_end != NULL)
-		hub.turn_end(v);
+	if (group.iteration_end != NULL)
+		group.iteration_end(v);
 	store_unpin();
 	tell_how_far();
 	send_ops();
@@ -278,52 +278,52 @@ watch_turn(void)
 void
 watch_registered(const Completion *done)
 {
-	Assert(hub.is_sending);
+	Assert(group.is_sending);
 	/*
 	 * the worker refuses only what it cannot decode; the watches would wait
 	 * for ever
 	 */
 	if (done->error != ERR_NONE)
 		elog_fatal("the raft worker does not take what this backend watches");
-	hub.confirmed = hub.sent;
-	hub.is_sending = false;
-	hub.is_due = true;
+	group.confirmed = group.sent;
+	group.is_sending = false;
+	group.is_due = true;
 	send_ops();
 }
 
 void
 watch_forget_all(void)
 {
-	Assert(LIST_EMPTY(&hub.all));
-	while (!TAILQ_EMPTY(&hub.records))
+	Assert(LIST_EMPTY(&group.all));
+	while (!TAILQ_EMPTY(&group.records))
 		drop_first_record();
-	mcx_destroy(hub.scratch);
-	memset(&hub, 0, sizeof(hub));
-	TAILQ_INIT(&hub.behind);
-	TAILQ_INIT(&hub.records);
-	hub.next_op = 1;
+	mcx_destroy(group.scratch);
+	memset(&group, 0, sizeof(group));
+	TAILQ_INIT(&group.behind);
+	TAILQ_INIT(&group.records);
+	group.next_op = 1;
 }
 
-/* ---- a turn ---- */
+/* ---- an iteration ---- */
 
 /*
- * Ask authorize() for every watch if permissions have changed since the last
- * turn, and end the watches that are refused.  The stamp alone would miss that
- * authentication was enabled and disabled again.
+ * Call authorize() for every watch if permissions have changed since the last
+ * iteration, and end the watches that are refused.  The stamp alone would miss
+ * that authentication was enabled and disabled again.
  */
 static void
-check_rights(const StoreVersion *v)
+check_permissions(const StoreVersion *v)
 {
-	if (store_auth_stamp(v) == hub.auth_stamp && v->nperm_changes == hub.nperm_changes)
+	if (store_auth_stamp(v) == group.auth_stamp && v->nperm_changes == group.nperm_changes)
 		return;
-	hub.auth_stamp = store_auth_stamp(v);
-	hub.nperm_changes = v->nperm_changes;
-	for (hub.cursor = LIST_FIRST(&hub.all); hub.cursor != NULL;)
+	group.auth_stamp = store_auth_stamp(v);
+	group.nperm_changes = v->nperm_changes;
+	for (group.cursor = LIST_FIRST(&group.all); group.cursor != NULL;)
 	{
-		Watch	   *watch = hub.cursor;
+		Watch	   *watch = group.cursor;
 		ErrCode		error = ERR_NONE;
 
-		hub.cursor = LIST_NEXT(watch, link);
+		group.cursor = LIST_NEXT(watch, link);
 		if (watch->ops->authorize != NULL)
 			error = watch->ops->authorize(watch, v);
 		watch->checked_changes = v->nperm_changes;
@@ -341,25 +341,25 @@ follow(const StoreVersion *v, uint64_t woken, uint64_t notified)
 {
 	uint64_t	from = woken != 0 ? woken - 1 : notified;
 
-	if (from < hub.synced)
-		from = hub.synced;
+	if (from < group.synced)
+		from = group.synced;
 	if (from > v->log.end)
 		from = v->log.end;
-	hub.synced = v->log.end;
+	group.synced = v->log.end;
 	/* the log was trimmed meanwhile, or there is very much to read */
 	if (from < v->log.first || v->log.end - from > FOLLOW_VERSIONS)
 		all_fall_behind(from);
 	else
 	{
-		hub.is_following = true;
+		group.is_following = true;
 		scan(v, from, v->log.end);
-		hub.is_following = false;
+		group.is_following = false;
 	}
 }
 
 /*
  * Read for the watches that are behind, one after the other, until the budget
- * of the turn is spent.
+ * of the iteration is spent.
  */
 static void
 catch_up(const StoreVersion *v)
@@ -369,14 +369,14 @@ catch_up(const StoreVersion *v)
 
 	for (;;)
 	{
-		TAILQ_FOREACH(leader, &hub.behind, behind_link)
+		TAILQ_FOREACH(leader, &group.behind, behind_link)
 			if (is_eligible(leader))
 				break;
 		if (leader == NULL)
 			return;
 		if (!catch_up_from(v, leader, &budget))
 		{
-			hub.is_due = true;
+			group.is_due = true;
 			return;
 		}
 	}
@@ -419,16 +419,16 @@ catch_up_from(const StoreVersion *v, Watch *leader, uint64_t *budget)
 			to++;
 	}
 	*budget -= to - from < *budget ? to - from : *budget;
-	Assert(hub.nscanning == 0);
-	TAILQ_FOREACH(w, &hub.behind, behind_link)
+	Assert(group.nscanning == 0);
+	TAILQ_FOREACH(w, &group.behind, behind_link)
 	{
 		w->is_scanning = w->position >= from && w->position <= to &&
 			!w->is_lost && is_eligible(w);
-		hub.nscanning += w->is_scanning;
+		group.nscanning += w->is_scanning;
 	}
 	scan(v, from, to);
 	/* no callback runs from here on, so the list changes only here */
-	for (w = TAILQ_FIRST(&hub.behind); w != NULL; w = next)
+	for (w = TAILQ_FIRST(&group.behind); w != NULL; w = next)
 	{
 		next = TAILQ_NEXT(w, behind_link);
 		if (!w->is_scanning)
@@ -453,20 +453,20 @@ scan(const StoreVersion *v, uint64_t from, uint64_t to)
 	int64_t		revision = 0;
 
 	Assert(from <= to && to <= v->log.end);
-	Assert(LIST_EMPTY(&hub.touched));
+	Assert(LIST_EMPTY(&group.touched));
 	for (at.position = from; at.position < to; at.position++)
 	{
 		/* no watch of this scan can take more */
-		if (!hub.is_following && hub.nscanning == 0)
+		if (!group.is_following && group.nscanning == 0)
 			break;
 		at.kv = vlog_get(&v->log, at.position);
 		/*
 		 * only between two revisions: all changes of a revision are one call
 		 */
-		if (at.kv->mod_revision != revision && hub.batch_bytes > BATCH_BYTES)
+		if (at.kv->mod_revision != revision && group.batch_bytes > BATCH_BYTES)
 			flush(v);
 		revision = at.kv->mod_revision;
-		watchtree_find(&hub.tree, kvversion_key(at.kv), note, &at);
+		watchtree_find(&group.tree, kvversion_key(at.kv), note, &at);
 	}
 	flush(v);
 }
@@ -481,7 +481,7 @@ note(WatchItem *item, void *arg)
 	Watch	   *watch = (Watch *) ((char *) item - offsetof(Watch, item));
 	const ScanAt *at = arg;
 
-	if (hub.is_following == watch->is_behind)
+	if (group.is_following == watch->is_behind)
 		return;
 	if (watch->is_behind &&
 		(!watch->is_scanning || at->position < watch->position))
@@ -491,12 +491,12 @@ note(WatchItem *item, void *arg)
 	if (watch->nbatch == 0)
 	{
 		watch->batch_position = at->position;
-		LIST_INSERT_HEAD(&hub.touched, watch, touched_link);
+		LIST_INSERT_HEAD(&group.touched, watch, touched_link);
 	}
-	array_reserve(hub.scratch, watch->batch, watch->batch_cap,
+	array_reserve(group.scratch, watch->batch, watch->batch_cap,
 				  watch->nbatch + 1);
 	watch->batch[watch->nbatch++] = at->kv;
-	hub.batch_bytes += BATCH_EVENT_BYTES + at->kv->item.key_len +
+	group.batch_bytes += BATCH_EVENT_BYTES + at->kv->item.key_len +
 		at->kv->value_len;
 }
 
@@ -507,10 +507,10 @@ note(WatchItem *item, void *arg)
 static void
 flush(const StoreVersion *v)
 {
-	while (!LIST_EMPTY(&hub.touched))
-		tell(LIST_FIRST(&hub.touched), v);
-	hub.batch_bytes = 0;
-	mcx_reset(hub.scratch);
+	while (!LIST_EMPTY(&group.touched))
+		tell(LIST_FIRST(&group.touched), v);
+	group.batch_bytes = 0;
+	mcx_reset(group.scratch);
 }
 
 /* Deliver a batch, or let the watch fall behind if it cannot take it. */
@@ -541,7 +541,7 @@ end(Watch *watch, const StoreVersion *v, ErrCode error)
 	watch->ops->ended(watch, v, error);
 }
 
-/* ---- who stands where ---- */
+/* ---- positions of watches ---- */
 
 /* Can a scan read for this watch, which is behind? */
 static bool
@@ -563,19 +563,19 @@ fall_behind(Watch *watch, uint64_t position)
 	watch->position = position;
 	watch->is_stalled = false;
 	watch->is_behind = true;
-	TAILQ_INSERT_TAIL(&hub.behind, watch, behind_link);
+	TAILQ_INSERT_TAIL(&group.behind, watch, behind_link);
 }
 
 /* Harmless if the watch is not behind. */
 static void
 leave_behind(Watch *watch)
 {
-	Assert(!watch->is_behind || !TAILQ_EMPTY(&hub.behind));
+	Assert(!watch->is_behind || !TAILQ_EMPTY(&group.behind));
 	if (!watch->is_behind)
 		return;
-	TAILQ_REMOVE(&hub.behind, watch, behind_link);
+	TAILQ_REMOVE(&group.behind, watch, behind_link);
 	watch->is_behind = false;
-	hub.nscanning -= watch->is_scanning;
+	group.nscanning -= watch->is_scanning;
 	watch->is_scanning = false;
 }
 
@@ -585,10 +585,10 @@ all_fall_behind(uint64_t position)
 {
 	Watch	   *watch;
 
-	LIST_FOREACH(watch, &hub.all, link)
+	LIST_FOREACH(watch, &group.all, link)
 		if (!watch->is_behind)
 			fall_behind(watch, position);
-	hub.is_due = true;
+	group.is_due = true;
 }
 
 /* Remove the batch of a watch, if it has one. */
@@ -602,14 +602,16 @@ untouch(Watch *watch)
 	watch->nbatch = watch->batch_cap = 0;
 }
 
-/* Tell the worker how far all watches have read, for registry_gate(). */
+/*
+ * Tell the worker how far all watches have read, for registry_allows_removal().
+ */
 static void
 tell_how_far(void)
 {
-	uint64_t	position = hub.synced;
+	uint64_t	position = group.synced;
 	Watch	   *watch;
 
-	TAILQ_FOREACH(watch, &hub.behind, behind_link)
+	TAILQ_FOREACH(watch, &group.behind, behind_link)
 		if (watch->position < position)
 			position = watch->position;
 	atomic_store(&control_self()->watch_read, position);
@@ -621,7 +623,7 @@ tell_how_far(void)
 static bool
 is_registered(const WatchNode *node)
 {
-	return hub.confirmed >= (hub.all_op != 0 ? hub.all_op : node->tag);
+	return group.confirmed >= (group.all_op != 0 ? group.all_op : node->tag);
 }
 
 /*
@@ -631,55 +633,55 @@ is_registered(const WatchNode *node)
 static void
 add_op(RegistryOpKind kind, const KeyRange *range)
 {
-	OpsRecord  *record = TAILQ_LAST(&hub.records, OpsQueue);
+	OpsRecord  *record = TAILQ_LAST(&group.records, OpsQueue);
 
-	hub.next_op++;
-	if (hub.all_op != 0)
+	group.next_op++;
+	if (group.all_op != 0)
 		return;
-	if (hub.nrecords > RECORDS_MAX ||
+	if (group.nrecords > RECORDS_MAX ||
 		range->begin.len + range->end.len > RECORD_BYTES / 2)
 	{
 		/* ranges that are not sent yet are part of all keys */
-		hub.all_op = hub.next_op - 1;
+		group.all_op = group.next_op - 1;
 		kind = REGISTRY_ALL;
 	}
 	if (record == NULL || record->ops.len > RECORD_BYTES / 2)
 	{
 		record = xcalloc(1, sizeof(*record));
-		TAILQ_INSERT_TAIL(&hub.records, record, link);
-		hub.nrecords++;
+		TAILQ_INSERT_TAIL(&group.records, record, link);
+		group.nrecords++;
 	}
 	registry_put_op(&record->ops, kind, range);
-	record->last_op = hub.next_op - 1;
+	record->last_op = group.next_op - 1;
 }
 
 /* Remove a record that has been sent. */
 static void
 drop_first_record(void)
 {
-	OpsRecord  *record = TAILQ_FIRST(&hub.records);
+	OpsRecord  *record = TAILQ_FIRST(&group.records);
 
-	Assert(record != NULL && hub.nrecords > 0);
-	TAILQ_REMOVE(&hub.records, record, link);
-	hub.nrecords--;
+	Assert(record != NULL && group.nrecords > 0);
+	TAILQ_REMOVE(&group.records, record, link);
+	group.nrecords--;
 	buf_free(&record->ops);
 	free(record);
 }
 
 /*
- * Send the next record, one at a time.  If the ring is full, the next turn
- * tries again; the answer to an earlier request brings one.
+ * Send the next record, one at a time.  If the ring is full, the next iteration
+ * tries again; the reply to an earlier request brings one.
  */
 static void
 send_ops(void)
 {
-	OpsRecord  *record = TAILQ_FIRST(&hub.records);
+	OpsRecord  *record = TAILQ_FIRST(&group.records);
 
-	if (hub.is_sending || record == NULL ||
+	if (group.is_sending || record == NULL ||
 		!ring_submit(SUBMIT_WATCH, WATCH_RING_ID, buf_bytes(&record->ops)))
 		return;
 	(void) INJECTION_POINT("watch-submitted");
-	hub.is_sending = true;
-	hub.sent = record->last_op;
+	group.is_sending = true;
+	group.sent = record->last_op;
 	drop_first_record();
 }

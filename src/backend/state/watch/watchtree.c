@@ -251,7 +251,7 @@ merge(WatchNode *left, WatchNode *right)
 	return right;
 }
 
-/* ---- questions ---- */
+/* ---- searches ---- */
 
 /* Recurses to the left only, so the depth is the height of the tree. */
 static void

@@ -23,7 +23,7 @@
 #include "storage/cow/store.h"
 #include "utils/errcodes.h"
 
-/* etcd's numbers; they stand in log and tables */
+/* etcd's numbers; they are stored in log and tables */
 typedef enum AlarmType
 {
 	ALARM_NONE = 0,
@@ -69,7 +69,7 @@ extern void alarm_key(uint64_t member_id, uint32_t type,
 					  uint8_t key[ALARM_KEY_BYTES]);
 /*
  * Thread: loader.  Put a record of the table "alarm" into the draft.  Returns
- * NULL, or why the record is not sound.  Without a draft it is only checked.
+ * NULL, or why the record is not valid.  Without a draft it is only checked.
  */
 extern const char *alarm_load(StoreVersion *draft, Bytes key, Bytes record);
 

@@ -31,7 +31,7 @@ typedef struct ApplyResult
 	void	   *body;
 	size_t		body_len;
 	uint32_t	nloans;			/* at the front of body; see common/valueref.h */
-	bool		is_compared;	/* the caller ends the batch and hashes it */
+	bool		is_corrupt_check;	/* the caller ends the batch and hashes it */
 } ApplyResult;
 
 /*
@@ -50,7 +50,7 @@ extern const ApplyPersist apply_no_tables;
 
 /*
  * Fill the draft from the tables at start, and publish it.  For
- * PersistOptions.load.  FATAL if a record is not sound.
+ * PersistOptions.load.  FATAL if a record is not valid.
  */
 extern void apply_load_tables(const TableReader *reader,
 							  const PersistMeta *meta);

@@ -22,13 +22,13 @@
  *	                                       a revoke goes into the log
  *
  * Both steps are compare-and-swap in the raft worker.  So once a keepalive is
- * answered, the lease lives at least until its new deadline.
+ * acknowledged, the lease lives at least until its new deadline.
  *
  * In a cluster each keepalive is a log entry, and the order of the log decides
  * between it and a revoke (raftworker/leases.c).
  *
  * A lease may point to the KvVersion itself, because it holds only the newest
- * version of a living key.  Compaction frees no version that a pinned reader
+ * version of a live key.  Compaction frees no version that a pinned reader
  * could see as the newest (state/mvcc/compact.c).
  *
  * Rules and errors: doc/reference/etcd-data.md 7.
@@ -173,8 +173,8 @@ extern bool lease_set_remaining(StoreVersion *draft, int64_t id,
 								int64_t remaining_sec);
 
 /*
- * Attach a new version to kv->lease, in the place of an earlier version of its
- * key.  Returns false if there is no such lease.
+ * Attach a new version to kv->lease, replacing an earlier version of its key.
+ * Returns false if there is no such lease.
  */
 extern bool lease_attach(StoreVersion *draft, const KvVersion *kv);
 
@@ -200,7 +200,7 @@ extern bool lease_decode(Bytes key, Bytes record, LeaseRecord *lease);
 
 /*
  * Add a lease without keys to the draft.  Returns false if the record is not
- * sound or the lease exists already.
+ * valid or the lease exists already.
  */
 extern bool lease_load(StoreVersion *draft, Bytes key, Bytes record);
 

@@ -23,7 +23,7 @@ extern MemberCounts member_count(const StoreVersion *v, uint64_t except_id);
 
 /*
  * May LOGOP_MEMBER_ADD, _REMOVE, _UPDATE or _PROMOTE be carried out on this
- * version?  ERR_UNHEALTHY: the operation names too few witnesses.
+ * version?  ERR_UNHEALTHY: the operation names too few active voters.
  */
 extern ErrCode member_check_change(const StoreVersion *v, const LogOp *op);
 

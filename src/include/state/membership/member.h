@@ -75,7 +75,7 @@ extern bool member_decode(Bytes record, MemberInfo *info);
 
 /*
  * Thread: loader.  Put a record of the table "member" into the draft.  Returns
- * NULL, or why the record is not sound.  Without a draft it is only checked.
+ * NULL, or why the record is not valid.  Without a draft it is only checked.
  */
 extern const char *member_load(StoreVersion *draft, Bytes key, Bytes record);
 

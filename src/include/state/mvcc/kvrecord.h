@@ -50,7 +50,7 @@ extern bool kvrecord_decode(Bytes record, KvRecord *kv);
 /*
  * Decode key and record, and check that their numbers fit each other and
  * last_revision, the last of the store.  Returns NULL, or why the record is not
- * sound.  That text is good until the next call, so one thread only.
+ * valid.  That text is good until the next call, so one thread only.
  */
 extern const char *kvrecord_read(Bytes key, Bytes record,
 								 int64_t last_revision, KvRecord *kv);

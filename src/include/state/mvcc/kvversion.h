@@ -5,7 +5,7 @@
  *	keys tree leaf --> newest KvVersion --prev--> older --prev--> ... NULL
  *
  * A deletion is a version too, a tombstone: its `version` is 0.  Its item is
- * marked as well, because the key tree counts only living items.
+ * marked as well, because the key tree counts only live items.
  *
  * Compaction sets prev to NULL, in place, once no pinned reader can need the
  * older versions (state/mvcc/compact.c).

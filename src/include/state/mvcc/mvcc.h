@@ -3,8 +3,8 @@
  *	  The key-value state: reading it at a revision, and changing it.
  *
  * Reading works on any StoreVersion that the caller has pinned (or on the
- * draft, in apply).  Answers are written as protobuf straight into a Buf: the
- * fields of RangeResponse, PutResponse ... without their header, which the
+ * draft, in apply).  Responses are written as protobuf straight into a Buf: the
+ * fields of RangeResponse, PutResponse ...  without their header, which the
  * caller puts in front (protobuf allows fields in any order of writing).
  *
  * Rules: doc/reference/etcd-data.md 1 to 5.
@@ -50,11 +50,11 @@ extern ErrCode mvcc_range(const StoreVersion *v, const RangeOp *op,
 						  int64_t deadline_ms, MemContext *scratch, Buf *out);
 
 /*
- * A range in parts, for a caller that cannot answer all of it at once.  Writes
+ * A range in parts, for a caller that cannot return all of it at once.  Writes
  * at most max_keys live keys as `kvs` to out (NULL: counts only), in the order
- * that op asks for.  op must have no filters; its limit is ignored.
- * Afterwards part->nkeys is the number of keys in this part, and part->is_last
- * says that no key is left.
+ * that op asks for.  op must have no filters; its limit is ignored.  Afterwards
+ * part->nkeys is the number of keys in this part, and part->is_last says that
+ * no key is left.
  *
  * The caller zeroes part before the first call, passes the same version each
  * time, and has checked that op->revision can be read.
@@ -163,10 +163,10 @@ extern void mvcc_write_begin(MvccWrite *w, StoreVersion *draft,
 extern void mvcc_write_end(MvccWrite *w);
 
 /*
- * Change keys, and write the fields of the answer without its header.  An
- * error means that nothing was changed. out may be NULL: then no answer is
- * written, as on the members that no client asked. mvcc_delete_range() returns
- * the number of deleted keys.
+ * Change keys, and write the fields of the response without its header.  An
+ * error means that nothing was changed.  out may be NULL: then no response is
+ * written, as on the members where no client waits.  mvcc_delete_range()
+ * returns the number of deleted keys.
  */
 extern ErrCode mvcc_put(MvccWrite *w, const PutOp *op, Buf *out);
 extern int64_t mvcc_delete_range(MvccWrite *w, const DeleteOp *op, Buf *out);
@@ -216,7 +216,7 @@ extern bool mvcc_compact_awaits_publish(const StoreVersion *draft);
  * a watcher that is a little late need not be cancelled.  It must return true
  * in the end.  NULL: always true.
  */
-extern void mvcc_compact_set_gate(bool (*is_open) (int64_t revision));
+extern void mvcc_compact_set_hook(bool (*is_open) (int64_t revision));
 
 /*
  * Begin a full removal if the draft was ever compacted, because a crash may
@@ -229,11 +229,11 @@ extern void mvcc_compact_resume(StoreVersion *draft);
 /* The epoch for whose readers the removal waits; 0: it waits for none. */
 extern uint64_t mvcc_compact_awaited_epoch(void);
 
-/* ---- large answers of apply ---- */
+/* ---- large responses of apply ---- */
 
 /*
- * Until valueref_end(), long keys and values are left out of this answer.  Each
- * appends a Loan (common/valueref.h) to list.  out may be NULL.
+ * Until valueref_end(), long keys and values are left out of this response.
+ * Each appends a ValueRef (common/valueref.h) to list.  out may be NULL.
  */
 extern void valueref_begin(const Buf *out, Buf *list);
 extern void valueref_end(void);
@@ -246,7 +246,7 @@ extern void mvcc_load_version(StoreVersion *draft, const KvRecord *record);
 /*
  * Thread: loader.  Put a record of the table "key" into the draft, whose
  * kv_revision is that of the tables.  Returns NULL, or why the record is not
- * sound; that text is good until the next call.
+ * valid; that text is good until the next call.
  */
 extern const char *mvcc_load(StoreVersion *draft, Bytes key, Bytes record);
 

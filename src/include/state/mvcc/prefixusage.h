@@ -2,9 +2,9 @@
  * prefixusage.h
  *	  Counts the bytes that are stored under chosen prefixes, history included.
  *
- * A meter counts all versions above the compacted revision, and the keys that
- * lived at that revision.  It leaves out the versions that wait for their
- * removal, so it is equal on all members, and apply may decide by it.
+ * The usage of a prefix counts all versions above the compacted revision, and
+ * the keys that lived at that revision.  It leaves out the versions that wait
+ * for their removal, so it is equal on all members, and apply may decide by it.
  */
 #ifndef STATE_MVCC_PREFIXUSAGE_H
 #define STATE_MVCC_PREFIXUSAGE_H
@@ -16,14 +16,14 @@
 #include "storage/cow/store.h"
 
 /*
- * The count of a prefix; 0 if it has no meter.  Outside the apply thread the
- * count may be newer than v.
+ * The usage of a prefix; 0 if the prefix is not counted.  Outside the apply
+ * thread the count may be newer than v.
  */
 extern uint64_t prefixusage_read(const StoreVersion *v, Bytes prefix);
 
 /*
- * The bytes that the puts of an operation would add under a prefix, which needs
- * no meter.  Of a transaction, the larger branch counts.
+ * The bytes that the puts of an operation would add under a prefix, which need
+ * not be counted.  Of a transaction, the larger branch counts.
  */
 extern uint64_t prefixusage_cost(const StoreVersion *v, const LogOp *op, Bytes prefix);
 
@@ -41,7 +41,8 @@ prefixusage_store_claimed(const StoreVersion *v)
 
 /*
  * To choose the prefixes, call prefixusage_want() for each, then
- * prefixusage_drop_unwanted().  A new meter visits all versions under its prefix.
+ * prefixusage_drop_unwanted().  For a new prefix, all versions under it are
+ * visited.
  */
 extern void prefixusage_want(StoreVersion *draft, Bytes prefix);
 extern void prefixusage_drop_unwanted(StoreVersion *draft);

@@ -1,6 +1,6 @@
 /*
  * snapcheck.h
- *	  Judges a record of a snapshot before it is written to the tables.
+ *	  Checks a record of a snapshot before it is written to the tables.
  */
 #ifndef STATE_SNAPSHOT_SNAPCHECK_H
 #define STATE_SNAPSHOT_SNAPCHECK_H

@@ -1,6 +1,6 @@
 /*
  * statelist.h
- *	  The whole state of a member as numbered records, for another member.
+ *	  A snapshot for another member, as numbered records.
  */
 #ifndef STATE_SNAPSHOT_STATELIST_H
 #define STATE_SNAPSHOT_STATELIST_H
@@ -11,22 +11,23 @@
 #include "state/snapshot/statewire.h"
 #include "storage/cow/store.h"
 
-typedef struct StateList StateList;
+typedef struct SnapList SnapList;
 
 /*
  * In the raft worker, which can read password hashes.  The caller holds the
  * version during this call.  Until statelist_destroy() it must keep compactions
- * beyond v->compacted_revision from removing anything (mvcc_compact_set_gate()).
+ * beyond v->compacted_revision from removing anything
+ * (mvcc_compact_set_hook()).
  */
-extern StateList *statelist_create(const StoreVersion *v);
+extern SnapList *statelist_create(const StoreVersion *v);
 /* harmless with NULL */
-extern void statelist_destroy(StateList *list);
+extern void statelist_destroy(SnapList *list);
 
-/* the frame that describes the state; valid as long as the list */
-extern const StateFrame *statelist_head(const StateList *list);
+/* the frame that describes the snapshot; valid as long as the list */
+extern const SnapFrame *statelist_head(const SnapList *list);
 
 /* Append the record at a position below nrecords.  One thread at a time. */
-extern void statelist_put_record(StateList *list, uint64_t position, Buf *out);
+extern void statelist_put_record(SnapList *list, uint64_t position, Buf *out);
 
 /* Append the records of all members, also of the removed ones. */
 extern void statelist_put_members(const StoreVersion *v, Buf *out);

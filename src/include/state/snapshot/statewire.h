@@ -1,16 +1,17 @@
 /*
  * statewire.h
- *	  The frames in which one member gives its state to another.
+ *	  The frames in which one member sends a snapshot to another
+ *	  (InstallSnapshot).
  *
- *	frame  := kind u8, the numbers of StateFrame (varints), body, CRC32C u32
+ *	frame  := kind u8, the numbers of SnapFrame (varints), body, CRC32C u32
  *	record := table u8, key, value (length varint and bytes each)
  *
- *	ASK_MEMBERS -->
- *	            <-- MEMBERS
+ *	GET_MEMBERS  -->
+ *	             <-- MEMBERS
  *
- *	ASK_STATE   -->
- *	            <-- HEAD, RECORDS ...     or, at any point, WAIT, GONE, REFUSED
- *	DONE        -->
+ *	GET_SNAPSHOT -->
+ *	             <-- HEAD, RECORDS ...     or, at any point, WAIT, GONE, REFUSED
+ *	DONE         -->
  *
  * Every frame has all numbers; those that its kind does not use are 0.
  */
@@ -23,35 +24,35 @@
 #include "lib/buf.h"
 #include "state/snapshot/snapfile.h"
 
-/* these numbers stand on the wire */
-typedef enum StateFrameKind
+/* these numbers are sent on the wire */
+typedef enum SnapFrameKind
 {
-	STATE_ASK_MEMBERS = 1,
-	STATE_MEMBERS = 2,			/* body: records of SNAP_MEMBERS */
-	STATE_ASK_STATE = 3,
-	STATE_HEAD = 4,				/* body: raft's configuration */
-	STATE_RECORDS = 5,			/* body: records; none as a sign of life */
-	STATE_DONE = 6,				/* all records have arrived */
+	SNAPFRAME_GET_MEMBERS = 1,
+	SNAPFRAME_MEMBERS = 2,			/* body: records of SNAP_MEMBERS */
+	SNAPFRAME_GET_SNAPSHOT = 3,
+	SNAPFRAME_HEAD = 4,				/* body: raft's configuration */
+	SNAPFRAME_RECORDS = 5,			/* body: records; none as a sign of life */
+	SNAPFRAME_DONE = 6,				/* all records have arrived */
 
 	/* the body of these is a reason, for the log */
-	STATE_WAIT = 7,				/* ask again soon */
-	STATE_GONE = 8,				/* ask for a new state, with a new ticket */
-	STATE_REFUSED = 9
-} StateFrameKind;
+	SNAPFRAME_WAIT = 7,				/* retry soon */
+	SNAPFRAME_GONE = 8,				/* request a new snapshot, with a new snapshot_id */
+	SNAPFRAME_REFUSED = 9
+} SnapFrameKind;
 
-typedef struct StateFrame
+typedef struct SnapFrame
 {
-	StateFrameKind kind;
+	SnapFrameKind kind;
 
 	/* MEMBERS */
 	uint64_t	cluster_id;
 	uint64_t	leader_id;
 
-	/* ASK_STATE: chosen by the receiver, and the same when it resumes */
-	uint64_t	ticket;
-	/* ASK_STATE, RECORDS: so many records come before */
+	/* GET_SNAPSHOT: chosen by the receiver, and the same when it resumes */
+	uint64_t	snapshot_id;
+	/* GET_SNAPSHOT, RECORDS: so many records come before */
 	uint64_t	position;
-	/* HEAD, RECORDS: the last entry of the state; ASK_STATE: its minimum */
+	/* HEAD, RECORDS: the snapshot's last entry; GET_SNAPSHOT: its minimum */
 	uint64_t	index;
 
 	/* HEAD */
@@ -62,15 +63,15 @@ typedef struct StateFrame
 	uint64_t	nrecords;
 
 	Bytes		body;
-} StateFrame;
+} SnapFrame;
 
 /* Replaces the contents of out.  Records may be appended before the end. */
-extern void statewire_begin(const StateFrame *frame, Buf *out);
+extern void statewire_begin(const SnapFrame *frame, Buf *out);
 extern void statewire_put_record(const SnapRecord *record, Buf *out);
 extern Bytes statewire_end(Buf *out);
 
-/* False if the frame is damaged or makes no sense.  The body is borrowed. */
-extern bool statewire_decode(Bytes encoded, StateFrame *frame);
+/* False if the frame is damaged or malformed.  The body is borrowed. */
+extern bool statewire_decode(Bytes encoded, SnapFrame *frame);
 /* The record is borrowed, and not yet checked (state/snapshot/snapcheck.h). */
 extern bool statewire_get_record(Cursor *body, SnapRecord *record);
 

@@ -61,10 +61,11 @@ extern void snapshot_walk_begin(SnapshotWalk *walk, const StoreVersion *v,
 								int64_t revision, bool keys_only);
 
 /*
- * Backends cannot read the password hashes in the store (authstore/hashcipher.h), so the record of
- * a user has a checksum in the place of the hash.  That is enough to compare members.  For a
- * snapshot the caller passes the hashes of all users in the order of their names, each with
- * its length (buf_put_bytes()).  They must stay until the end of the walk.
+ * Backends cannot read the password hashes in the store
+ * (authstore/hashcipher.h), so the record of a user has a checksum instead of
+ * the hash.  That is enough to compare members.  For a snapshot the caller
+ * passes the hashes of all users in the order of their names, each with its
+ * length (buf_put_bytes()).  They must stay until the end of the walk.
  */
 extern void snapshot_walk_give_hashes(SnapshotWalk *walk, Bytes hashes);
 /* Append that list, in a process that can read the hashes. */

@@ -61,17 +61,17 @@ extern void registry_fini(void);
 extern bool registry_take(uint32_t slot, uint64_t generation, Bytes ops);
 
 /*
- * Wake the backends that the changes in v concern. v is published, and its
- * requests are answered.  Returns true if a backend is to be woken: the caller
- * then calls ring_flush_completions().
+ * Wake the backends that the changes in v concern.  v is published, and its
+ * requests have their responses.  Returns true if a backend is to be woken: the
+ * caller then calls ring_flush_completions().
  */
 extern bool registry_notify(const StoreVersion *v);
 
 /*
- * For mvcc_compact_set_gate(): true once all watches have read the history
+ * For mvcc_compact_set_hook(): true once all watches have read the history
  * before the revision, or after a second.
  */
-extern bool registry_gate(int64_t revision);
+extern bool registry_allows_removal(int64_t revision);
 
 /*
  * Remove the ranges of dead backends.  Looks once a second; may be called more
@@ -79,7 +79,7 @@ extern bool registry_gate(int64_t revision);
  */
 extern bool registry_sweep(void);
 
-/* tests: NULL if the tree is sound, else what is wrong */
+/* tests: NULL if the tree is valid, else what is wrong */
 extern const char *registry_check(void);
 
 #endif							/* STATE_WATCH_REGISTRY_H */

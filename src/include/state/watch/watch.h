@@ -9,7 +9,7 @@
  * callback says so.
  *
  * Only the event loop's thread uses this interface.  Callbacks are called from
- * watch_turn() only, while the StoreVersion that they get is pinned.  They may
+ * watch_work() only, while the StoreVersion that they get is pinned.  They may
  * start and stop watches, end requests, and destroy their own watch.
  *
  * To wait until a key is deleted: start a watch at the revision after the one
@@ -95,8 +95,8 @@ struct Watch
 };
 
 /*
- * Start a watch. v is pinned, and the caller has checked permissions on
- * it.  If the start revision is compacted, `ended` says so in the next turn.
+ * Start a watch.  v is pinned, and the caller has checked permissions on it.
+ * If the start revision is compacted, `ended` says so in the next iteration.
  */
 extern void watch_start(Watch *watch, const StoreVersion *v);
 /* harmless if the watch is not started */
@@ -112,24 +112,24 @@ watch_is_started(const Watch *watch)
 extern void watch_go_on(const void *owner);
 
 /*
- * Has the watch got all changes up to the revision of the last turn?  Within a
- * callback: up to the revision of this turn.
+ * Has the watch got all changes up to the revision of the last iteration?
+ * Within a callback: up to the revision of this iteration.
  */
 extern bool watch_is_synced(const Watch *watch);
 
-/* ask for a turn, even if no key changes */
+/* request an iteration of watch_work(), even if no key changes */
 extern void watch_ask_turn(void);
 
 /*
- * Set the function that is called at the end of each turn, with its version
- * pinned.  Watches that are synced have got all events of that version.  There
- * is one such function in a process; it may do what callbacks may do.
+ * Set the function that is called at the end of each iteration, with its
+ * version pinned.  Watches that are synced have got all events of that version.
+ * There is one such function in a process; it may do what callbacks may do.
  */
 extern void watch_set_turn_end(void (*fn) (const StoreVersion *v));
 
 /* ---- for the backend's loop ---- */
 
-/* true if there is work for watch_turn(), so that the loop must not sleep */
+/* true if there is work for watch_work(), so that the loop must not sleep */
 extern bool watch_is_due(void);
 /*
  * Read new changes and call the callbacks.  Returns at once if there is

@@ -74,7 +74,7 @@ extern void watchtree_find_until(const WatchTree *tree, Bytes key, WatchTreeFn f
 								 void *arg, const bool *is_over);
 
 /*
- * check order, priorities and farthest ranges; NULL if sound, else what is
+ * check order, priorities and farthest ranges; NULL if valid, else what is
  * wrong
  */
 extern const char *watchtree_check(const WatchTree *tree);
