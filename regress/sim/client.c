@@ -170,7 +170,7 @@ client_operation(void)
 	return encode(&op);
 }
 
-/* Grant the right to the guarded key, revoke it, or make use of it. */
+/* Grant the permission for the guarded key, revoke it, or make use of it. */
 static void
 guarded_operation(LogOp *op)
 {

@@ -289,7 +289,7 @@ promote_member(Member *leader, const EngineMember *list, uint32_t n)
 	}
 }
 
-/* who is in nobody's configuration any more, while all others are there */
+/* Forget the members that no configuration lists, while all others are up. */
 static void
 forget_removed(void)
 {

@@ -2,9 +2,10 @@
  * ledger.c
  *	  Each request of a client, and what became of it.
  *
- * A request is answered once, by the member that got it.  It takes effect after
- * everything that was acknowledged before it began.  A write is committed once
- * at most, in the order of its member's writes, and not at all if it was refused.
+ * A request gets one response, from the member that got it.  It takes effect
+ * after everything that was acknowledged before it began.  A write is committed
+ * once at most, in the order of its member's writes, and not at all if it was
+ * refused.
  */
 #include "server.h"
 
@@ -21,8 +22,8 @@ typedef struct Call
 	uint64_t	begun_us;
 	uint64_t	after;			/* acknowledged_last when it began */
 	uint64_t	index;			/* of a write, when it is committed */
-	bool		is_answered;
-	bool		is_refused;		/* the answer says that no log has it */
+	bool		has_response;
+	bool		is_refused;		/* the response says that no log has it */
 	bool		is_abandoned;	/* and the node has been told so */
 	bool		has_succeeded;
 } Call;
@@ -85,7 +86,7 @@ ledger_commit(const LogEntry *entry)
 	if (call->is_refused)
 		violation("write %" PRIu64 " was refused, and is committed", id);
 	if (id < *last && calls[*last].life == call->life)
-		violation("write %" PRIu64 " has overtaken %" PRIu64, *last, id);
+		violation("write %" PRIu64 " was committed before %" PRIu64, *last, id);
 	call->index = entry->index;
 	*last = id;
 }
@@ -108,17 +109,17 @@ ledger_acknowledge(const Member *m, const RaftEntry *entry)
 }
 
 void
-ledger_response(const Member *m, const NodeResponse *answer)
+ledger_response(const Member *m, const NodeResponse *response)
 {
-	Call	   *call = take_response(m, &answer->waiter);
+	Call	   *call = take_response(m, &response->waiter);
 
-	if (answer->outcome == OUTCOME_READ)
+	if (response->outcome == OUTCOME_READ)
 	{
 		succeed(m, call, m->applied);
 		counts.reads++;
 	}
-	else if (answer->outcome != OUTCOME_TIMEOUT)
-		refuse(call, &answer->waiter);
+	else if (response->outcome != OUTCOME_TIMEOUT)
+		refuse(call, &response->waiter);
 }
 
 /* One client of eight gives up, after up to two seconds. */
@@ -140,10 +141,10 @@ ledger_check(const Member *m, uint64_t since_us)
 		bool		may_fail = call->begun_us < since_us || call->is_abandoned;
 
 		if (call->slot == m->slot && call->life == m->life &&
-			!(may_fail ? call->is_answered : call->has_succeeded))
+			!(may_fail ? call->has_response : call->has_succeeded))
 			violation("request %u at member %" PRIu64 " has %s", id, m->id,
-					  call->is_answered ? "failed in a healed cluster" :
-					  "no answer");
+					  call->has_response ? "failed in a healed cluster" :
+					  "no response");
 	}
 }
 
@@ -152,10 +153,10 @@ take_response(const Member *m, const RaftWaiter *waiter)
 {
 	Call	   *call = &calls[waiter->request_id];
 
-	if (call->is_answered || call->slot != m->slot || call->life != m->life)
-		violation("member %" PRIu64 " answers request %" PRIu64 ", which does "
+	if (call->has_response || call->slot != m->slot || call->life != m->life)
+		violation("member %" PRIu64 " responds to request %" PRIu64 ", which does "
 				  "not wait there", m->id, waiter->request_id);
-	call->is_answered = true;
+	call->has_response = true;
 	return call;
 }
 

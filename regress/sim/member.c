@@ -4,10 +4,10 @@
  *
  * The node, the log's segments and the vote file are those of the server.  The
  * files lie in a memory file system; a write is carried out when its virtual
- * time has come.  This file simulates what surrounds the node: the time that
- * the disk takes and what a crash leaves of a write, the clock, the tables (an
- * index to start over from), apply, and the sockets.  An update is carried out
- * in the order that NodeUpdate demands, as by the raft worker.
+ * time has come.  This file simulates the node's driver: the time that the disk
+ * takes and what a crash leaves of a write, the clock, the tables (an index to
+ * start over from), apply, and the sockets.  An update is carried out in the
+ * order that NodeUpdate demands, as by the raft worker.
  */
 #include "server.h"
 
@@ -57,7 +57,7 @@ static int	append(RaftLog *log, const DiskOp *op);
 static void write_entries(Member *m, const DiskOp *op);
 static int64_t torn_pwrite(int fd, const void *data, size_t n, int64_t offset);
 static void write_torn(Member *m, const DiskOp *op);
-static void write_state(Member *m, const DiskOp *op);
+static void write_snapshot(Member *m, const DiskOp *op);
 static void apply_batch(Member *m, NodeEvent *event);
 static void note_removals(Bytes before, const LogEntry *after);
 static void drop_committed(Member *m);
@@ -294,8 +294,8 @@ follow(Member *m, const NodeUpdate *update)
 		send_later(m, update);
 	if (update->committed != NULL)
 		apply_later(m, update);
-	for (uint32_t i = 0; i < update->nanswers; i++)
-		ledger_response(m, &update->answers[i]);
+	for (uint32_t i = 0; i < update->nresponses; i++)
+		ledger_response(m, &update->responses[i]);
 	if (update->first_kept > 0)
 	{
 		m->first_kept = update->first_kept;
@@ -324,9 +324,9 @@ fetch_later(Member *m, const EngineInstall *install)
 {
 	DiskOp	   *op = xcalloc(1, sizeof(*op));
 
-	trace("%" PRIu64 " fetches the state at %" PRIu64, m->id, install->index);
+	trace("%" PRIu64 " fetches a snapshot at %" PRIu64, m->id, install->index);
 	if (install->index > agreed_last)
-		violation("member %" PRIu64 " gets a state that is not committed",
+		violation("member %" PRIu64 " gets a snapshot that is not committed",
 				  m->id);
 	counts.installs++;
 	m->is_installing = true;
@@ -334,7 +334,7 @@ fetch_later(Member *m, const EngineInstall *install)
 	disk_queue(m, op);
 }
 
-/* As in the server, other messages may overtake entries. */
+/* As in the server, other messages may arrive before earlier entries. */
 static void
 send_later(Member *m, const NodeUpdate *update)
 {
@@ -454,7 +454,7 @@ member_receive(Member *m, Bytes bytes)
 	if (message.to == m->id && !knows_as_removed(m, message.from) &&
 		!step(m, &(NodeEvent) {.kind = NODE_MESSAGE,.message = &message}))
 		violation("member %" PRIu64 " gets a message of kind %d from %"
-				  PRIu64 " that makes no sense", m->id, message.kind,
+				  PRIu64 " that is malformed", m->id, message.kind,
 				  message.from);
 	mcx_reset(mcx);
 }
@@ -532,7 +532,7 @@ member_on_disk(Member *m)
 	if (op->n > 0)
 		write_entries(m, op);
 	else
-		write_state(m, op);
+		write_snapshot(m, op);
 	free(op);
 	if (m->is_alive && m->life == life)
 		disk_start(m);
@@ -606,9 +606,9 @@ write_torn(Member *m, const DiskOp *op)
 	log_close(torn);
 }
 
-/* The fetch is over, well or not, and the member starts over. */
+/* The snapshot fetch has succeeded or failed, and the member restarts. */
 static void
-write_state(Member *m, const DiskOp *op)
+write_snapshot(Member *m, const DiskOp *op)
 {
 	const Member *from = member_by_id(op->install.from);
 
@@ -617,7 +617,7 @@ write_state(Member *m, const DiskOp *op)
 		chance(850))
 		member_fetch(m, from);
 	else
-		trace("%" PRIu64 " could not fetch the state", m->id);
+		trace("%" PRIu64 " could not fetch a snapshot", m->id);
 	member_boot(m);
 }
 
@@ -631,7 +631,7 @@ member_fetch(Member *m, const Member *from)
 	if (!log_create(&log, from->applied + 1, error, sizeof(error)) ||
 		(m->term < from->applied_term &&
 		 vote_store(m->dir, from->applied_term, 0) != 0))
-		violation("member %" PRIu64 " cannot take a state: %s", m->id, error);
+		violation("member %" PRIu64 " cannot install a snapshot: %s", m->id, error);
 	m->durable_index = from->applied;
 	m->durable_term = from->applied_term;
 	m->durable_configuration = from->configuration;

@@ -60,7 +60,7 @@ static void note_stop(int signo);
 static void start_seed(Job *job, uint64_t seed);
 static void run_child(const Job *job) NORETURN;
 static Job *wait_for_one(void);
-static const char *verdict_text(int status);
+static const char *result_text(int status);
 
 int
 main(int argc, char **argv)
@@ -204,19 +204,19 @@ take_without(const char *arg)
 	}
 }
 
-/* in memory if there is such a place: the disk's time is virtual */
+/* Prefer a memory file system, because the disk's time is virtual. */
 static void
 make_base_dir(void)
 {
-	static const char *const places[] = {"/dev/shm", "/tmp"};
+	static const char *const parents[] = {"/dev/shm", "/tmp"};
 
-	for (size_t i = 0; i < lengthof(places); i++)
+	for (size_t i = 0; i < lengthof(parents); i++)
 	{
-		snprintf(base_dir, sizeof(base_dir), "%s/raft-sim.XXXXXX", places[i]);
+		snprintf(base_dir, sizeof(base_dir), "%s/raft-sim.XXXXXX", parents[i]);
 		if (mkdtemp(base_dir) != NULL)
 			return;
 	}
-	fprintf(stderr, "raft-sim: no place for logs: %s\n", strerror(errno));
+	fprintf(stderr, "raft-sim: no directory for logs: %s\n", strerror(errno));
 	exit(2);
 }
 
@@ -250,15 +250,15 @@ start_seed(Job *job, uint64_t seed)
 static void
 run_child(const Job *job)
 {
-	AuthReply		reply;
+	SimResult		reply;
 
 	signal(SIGINT, SIG_DFL);
 	signal(SIGTERM, SIG_DFL);
-	/* of the processor: how long that takes is the machine's */
+	/* processor time, because real time depends on the machine's load */
 	setitimer(ITIMER_PROF, &(struct itimerval) {.it_value.tv_sec = alarm_seconds},
 			  NULL);
 	options.dir = job->dir;
-	/* torn writes are what we want; what ends the process is told */
+	/* torn writes are intended; only what ends the process is logged */
 	elog_set_level(options.verbose ? LOG_LEVEL_WARNING : LOG_LEVEL_FATAL);
 	elog_set_process_name("member");
 #ifdef USE_INJECTION
@@ -286,7 +286,7 @@ wait_for_one(void)
 	do
 		pid = wait(&status);
 	while (pid < 0 && errno == EINTR);
-	text = verdict_text(status);
+	text = result_text(status);
 
 	while (job->pid != pid)
 		job++;
@@ -309,9 +309,9 @@ wait_for_one(void)
 	return job;
 }
 
-/* NULL: all was well */
+/* Returns NULL for SIM_OK. */
 static const char *
-verdict_text(int status)
+result_text(int status)
 {
 	static char text[64];
 

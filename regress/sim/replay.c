@@ -4,11 +4,11 @@
  *
  * The store belongs to a process, so members cannot apply side by side.  While
  * a seed runs, each member notes what happened to its state: batches as they
- * were published, checkpoints, restarts, states of others that it installed.
+ * were published, checkpoints, restarts, snapshots that it installed.
  * Afterwards each history is gone through from the beginning, one after the
- * other, with real apply, real loading of tables, and rows in memory in the
- * place of Berkeley DB.  At the end all states must be the same: keys with all
- * their versions, users, roles, members, revisions; and the rows as well.
+ * other, with real apply, real loading of tables, and rows in memory instead of
+ * Berkeley DB.  At the end all states must be the same: keys with all their
+ * versions, users, roles, members, revisions; and the rows as well.
  */
 #include "server.h"
 
@@ -43,7 +43,7 @@ typedef struct Rows
 	size_t		cap;
 } Rows;
 
-/* rows as of an index at which some member installed another's state */
+/* rows as of an index at which some member installed a snapshot */
 typedef struct Image
 {
 	uint64_t	index;
@@ -113,7 +113,7 @@ static const TableOps row_ops = {
 	.text = rows_text,
 };
 
-AuthReply
+SimResult
 replay_check(void)
 {
 	ControlSizes sizes = {
@@ -121,7 +121,7 @@ replay_check(void)
 		.max_request_bytes = 65536,
 	};
 	Buf			want;
-	AuthReply		reply = SIM_OK;
+	SimResult		reply = SIM_OK;
 
 	if (!control_create(&sizes, server_subsystems))
 		violation("no shared memory for the replay");
@@ -149,7 +149,7 @@ replay_check(void)
 	trace("carried out: %" PRIu64 " operations, %" PRIu64 " refused; the "
 		  "state is %zu bytes as text", naccepted, nrefused, want.len);
 	if (naccepted == 0)
-		violation("no operation was accepted: the check is void");
+		violation("no operation was accepted: nothing was checked");
 	return reply;
 }
 
@@ -183,7 +183,7 @@ image_at(uint64_t index)
 	return NULL;
 }
 
-/* the first state: nothing, at index 1 */
+/* the initial state: empty, at index 1 */
 static void
 start_world(void)
 {
@@ -266,7 +266,10 @@ go_through(const Member *m)
 	}
 }
 
-/* without any trouble, and with an image wherever somebody takes one */
+/*
+ * Apply all entries without faults, and keep an image at each index at which a
+ * member installs a snapshot.
+ */
 static void
 go_through_canonical(void)
 {
@@ -316,7 +319,7 @@ apply_batch(uint64_t to)
 	apply_batch_end(apply);
 }
 
-/* Each member would give a client the same answer. */
+/* Each member would give a client the same response. */
 static void
 check_result(uint64_t index, ErrCode error)
 {
@@ -330,8 +333,8 @@ check_result(uint64_t index, ErrCode error)
 }
 
 /*
- * The key is written exactly while the right to it is granted.  ledger.c sees to
- * it that a request stands behind each revocation that was acknowledged before.
+ * The key is written exactly while the permission for it is granted.  ledger.c
+ * checks that a request follows each revocation that was acknowledged before.
  */
 static void
 check_guarded_key(uint64_t index, ErrCode error)

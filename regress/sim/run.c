@@ -1,6 +1,6 @@
 /*
  * run.c
- *	  One seed from the beginning to the verdict.
+ *	  One seed from the beginning to its result.
  *
  *	0 .. seconds		clients, faults, changes
  *	+ 2 s				all healed: progress must be made, and a change of the
@@ -37,14 +37,14 @@ static void heal(void);
 static void run_event(const Event *event);
 static void run_member_event(Member *m, const Event *event);
 static void probe_configuration(void);
-static AuthReply judge(void);
+static SimResult judge(void);
 static void report(uint64_t seed);
 
-AuthReply
+SimResult
 run_seed(uint64_t seed)
 {
 	Event		event;
-	AuthReply		reply;
+	SimResult		reply;
 
 	world_seed(seed);
 	make_cluster();
@@ -192,7 +192,7 @@ probe_configuration(void)
 	phases.probe_term = leader->term;
 }
 
-static AuthReply
+static SimResult
 judge(void)
 {
 	EngineMember list[ENGINE_MAX_MEMBERS];

@@ -20,7 +20,7 @@
 #define SEC 1000000
 
 /* exit codes of one seed's process */
-typedef enum AuthReply
+typedef enum SimResult
 {
 	SIM_OK = 0,
 	SIM_PANIC = 3,				/* ELOG_EXIT_PANIC */
@@ -29,7 +29,7 @@ typedef enum AuthReply
 	SIM_NO_PROGRESS = 12,
 	SIM_CONFIGURATION_STUCK = 13,
 	SIM_STATES_DIFFER = 14
-} AuthReply;
+} SimResult;
 
 typedef struct Options
 {
@@ -94,7 +94,7 @@ typedef struct Agreed
 	Bytes		data;
 } Agreed;
 
-extern uint64_t agreed_last;	/* index; the first state is at 1 */
+extern uint64_t agreed_last;	/* index; the initial state is at 1 */
 
 extern const Agreed *agreed_at(uint64_t index);
 /* committed at a member; violation if another one has it otherwise */
@@ -116,9 +116,12 @@ extern RaftWaiter ledger_read(const struct Member *m);
 extern void ledger_commit(const LogEntry *entry);
 /* a member has applied an entry with a waiter */
 extern void ledger_acknowledge(const struct Member *m, const RaftEntry *entry);
-extern void ledger_response(const struct Member *m, const NodeResponse *answer);
+extern void ledger_response(const struct Member *m, const NodeResponse *response);
 extern bool ledger_is_abandoned(const RaftWaiter *waiter);	/* NodeOps */
-/* Violation unless all have their answer, those from since_us on a good one. */
+/*
+ * Violation unless each request has a response, and those from since_us on have
+ * succeeded.
+ */
 extern void ledger_check(const struct Member *m, uint64_t since_us);
 
 /* ---- member.c ---- */
@@ -129,7 +132,7 @@ typedef enum HistoryKind
 	HISTORY_BATCH,				/* applied up to index, published */
 	HISTORY_CHECKPOINT,			/* durable up to index */
 	HISTORY_RESTART,			/* back to what is durable */
-	HISTORY_INSTALL				/* another member's state at index */
+	HISTORY_INSTALL				/* another member's snapshot at index */
 } HistoryKind;
 
 typedef struct History
@@ -138,7 +141,7 @@ typedef struct History
 	uint64_t	index;
 } History;
 
-/* a write to the log, or the fetch of a state */
+/* a write to the log, or the fetch of a snapshot */
 typedef struct DiskOp
 {
 	struct DiskOp *next;
@@ -221,9 +224,9 @@ typedef struct Counts
 
 extern Counts counts;
 
-/* a place for a member; with the cluster's first state */
+/* Make a member in a free slot, with the cluster's initial state. */
 extern Member *member_make(Bytes configuration);
-/* the applied state of another member replaces that of m, which is down */
+/* A snapshot of another member replaces the state of m, which is down. */
 extern void member_fetch(Member *m, const Member *from);
 extern void member_boot(Member *m);
 extern void member_crash(Member *m);
@@ -268,7 +271,10 @@ extern void network_heal(void);
 extern void client_run(void);
 /* a member has applied an entry that a client waits for */
 extern void client_acknowledge(const Member *m, const RaftEntry *entry);
-/* One role gets and loses the right to one key, and a grant has this role. */
+/*
+ * One role gains and loses the permission for one key, and a module identity
+ * has this role.
+ */
 #define GUARDED_NAME BYTES_LITERAL("guarded")
 extern Bytes client_operation(void);	/* a random log operation */
 extern void fault_run(void);
@@ -278,9 +284,9 @@ extern void fault_change_membership(void);
 /* ---- replay.c: the agreed entries carried out for real ---- */
 
 /* SIM_OK, or SIM_STATES_DIFFER */
-extern AuthReply replay_check(void);
+extern SimResult replay_check(void);
 
 /* ---- run.c: one seed ---- */
-extern AuthReply run_seed(uint64_t seed);
+extern SimResult run_seed(uint64_t seed);
 
 #endif							/* SIM_H */
