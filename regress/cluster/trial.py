@@ -43,7 +43,7 @@ NEW_CELLS_PER_ROUND = 2
 ALARMING_LINE = re.compile(r'PANIC|FATAL|TRAP|[Aa]ssert|signal (?![39]\b)\d+|CORRUPT|differs|frame is not valid')
 FULL_DISK_LINE = re.compile(r'No space left')
 LEADER_LINE = re.compile(r'member (?P<id>\w+) .*leads term (?P<term>\d+)')
-SNAPSHOT_LINE = re.compile(r'fetched the state')
+SNAPSHOT_LINE = re.compile(r'fetched a snapshot')
 # errors after which clients try another member
 PASSING_ERROR = re.compile(r'UNAVAILABLE|DEADLINE_EXCEEDED')
 

@@ -43,7 +43,7 @@ class Points:
         points = ['%s?%s=%s' % (p, self.path(p, a), a) for p, a in self.pairs]
         # the hold stands for a long batch, and the consensus thread applies only short ones
         if ('apply-before-batch', 'hold') in self.pairs:
-            points.append('apply-stand-in=error:16')
+            points.append('apply-inline=error:16')
         return {'CLAVIGER_INJECT': ','.join(points)}
 
     def arm(self, point, action, pid=None):

@@ -16,7 +16,7 @@ static void
 write_again(const WireFrame *frame, Buf *out)
 {
 	WireHello	hello;
-	WireResponse	answer;
+	WireReply	reply;
 
 	buf_init(out, NULL);
 	if (wire_get_hello(frame, &hello))
@@ -25,8 +25,8 @@ write_again(const WireFrame *frame, Buf *out)
 			abort();
 		wire_put_hello(out, &hello);
 	}
-	else if (wire_get_response(frame, &answer))
-		wire_put_response(out, &answer);
+	else if (wire_get_reply(frame, &reply))
+		wire_put_reply(out, &reply);
 	else
 		wire_put_frame(out, frame->kind, frame->body);
 }

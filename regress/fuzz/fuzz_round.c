@@ -27,7 +27,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	buf_init(&relayed, NULL);
 	round_encode(&first, &relayed);
 	if (round_receive(&second, 2, buf_bytes(&relayed)) == ROUND_MALFORMED ||
-		second.verdict != first.verdict)
+		second.result != first.result)
 		abort();
 	buf_free(&relayed);
 	return 0;

@@ -60,7 +60,7 @@ def check_snapshot(cluster):
     forget_log(cluster.running())
     cluster.start()
     cluster.wait_applied()
-    TAP.ok('fetched the state' in away.log_text(), 'a member catches up through a snapshot', away.log_text())
+    TAP.ok('fetched a snapshot' in away.log_text(), 'a member catches up through a snapshot', away.log_text())
     TAP.equal(reads(cluster, token), VALID, 'a token that it has missed is valid there')
     TAP.equal(reads(cluster, granted), VALID, 'so is one whose roles a module has given')
     TAP.equal(reads(cluster, revoked), VOID, 'a revocation that it has missed counts')

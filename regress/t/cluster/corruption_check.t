@@ -19,7 +19,7 @@ from cluster import ROOT_PASSWORD, Cluster, pb, protos
 
 TAP = claviger.Tap()
 CORRUPT = (grpc.StatusCode.DATA_LOSS, 'etcdserver: corrupt cluster')
-POINTS = {'skip': 'apply-skip-entry?%s=error:5', 'slow': 'compare-before-hash?%s=hold',
+POINTS = {'skip': 'apply-skip-entry?%s=error:5', 'slow': 'corrupt-check-before-hash?%s=hold',
           'stay': 'repair-before-fetch?%s=hold', 'full': 'repair-before-mark?%s=error:28'}
 ARGS = ['--corrupt-check-time=200ms', '--heartbeat-interval=50', '--election-timeout=500',
         '--snapshot-catchup-entries=50', '--strict-reconfig-check=false']
@@ -100,7 +100,7 @@ def test_no_false_alarm(cluster):
     TAP.ok(wait_equal(cluster), 'members are equal under writes, leases, logins and compactions')
 
     arm(second, 'slow')
-    cluster.wait(lambda: 'compare-before-hash' in second.log_text(), 'a held version')
+    cluster.wait(lambda: 'corrupt-check-before-hash' in second.log_text(), 'a held version')
     revision = second.put('k', 'later').header.revision
     error_of(lambda: second.call('KV/Compact', revision=revision))
     disarm(second, 'slow')
@@ -118,7 +118,7 @@ def test_no_false_alarm(cluster):
         steady.put('k', str(n))
     lagging.forget_log([steady, second])
     third.start()
-    TAP.ok(wait_equal(cluster) and 'fetched the state' in third.log_text(), 'it is equal after a snapshot')
+    TAP.ok(wait_equal(cluster) and 'fetched a snapshot' in third.log_text(), 'it is equal after a snapshot')
 
     cluster.remove(third)
     third.kill9()
@@ -191,7 +191,7 @@ def test_hindered_repair(cluster):
     open(victim.data + '/tables/differs', 'w').close()
     cluster.isolate(victim)
     victim.launch()
-    cluster.wait(lambda: 'fetching the state' in victim.log_text(), 'a fetch')
+    cluster.wait(lambda: 'fetching a snapshot' in victim.log_text(), 'a fetch')
     TAP.equal(victim.stop(), 0, 'one that waits for a state can be stopped')
     cluster.heal()
     TAP.equal(victim.start().get('hindered'), b'v', 'an operator can mark the tables with an empty file')

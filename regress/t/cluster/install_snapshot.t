@@ -15,7 +15,7 @@ TAP = claviger.Tap()
 cluster = Cluster(3, FLAGS, links=True)
 HOLD = cluster[0].data + '.hold'
 for member in cluster:
-    member.env['CLAVIGER_INJECT'] = ('transfer-before-send@3=error:104,transfer-before-send?%s=hold' % HOLD)
+    member.env['CLAVIGER_INJECT'] = ('snapshot-before-send@3=error:104,snapshot-before-send?%s=hold' % HOLD)
 cluster.start()
 late = cluster.followers()[0]
 rest = cluster.others(late)
@@ -81,25 +81,25 @@ def test_compaction_meanwhile():
     os.remove(HOLD)
     late.wait_ready()
     TAP.ok(are_equal(cluster), 'writes and a compaction go on during a fetch')
-    TAP.equal(late.log_text().count('fetched the state'), 1, 'the log was kept for the member')
+    TAP.equal(late.log_text().count('fetched a snapshot'), 1, 'the log was kept for the member')
 
 
 def test_failures():
     fall_behind()
-    for point in 'transfer-before-write@2', 'swap-before-commit':
+    for point in 'snapshot-before-write@2', 'swap-before-commit':
         launch(late, point + '=kill').wait_exit()
         TAP.equal(table_dirs(late), ['tables', 'tables.part'], 'a crash at %s leaves the old tables' % point)
-    launch(late, 'transfer-before-write@2=error:28,bulk-before-sync=error:28')
+    launch(late, 'snapshot-before-write@2=error:28,bulk-before-sync=error:28')
     wait_log(late, 'starting over')
     TAP.ok(re.search('gave up .* No space left', late.log_text()), 'on a full disk the member gives up')
-    cluster.wait(lambda: late.log_text().count('fetching the state of') > 1, 'the next fetch')
+    cluster.wait(lambda: late.log_text().count('fetching a snapshot from') > 1, 'the next fetch')
     TAP.equal((late.stop(), table_dirs(late)), (0, ['tables']), 'it tries again, and a stop ends that')
 
 
 def test_swap():
     """The others are stopped, so that the member cannot fetch the state again."""
     launch(late, 'swap-step=kill').wait_exit()
-    index = re.search(r'fetched the state at index (\d+)', late.log_text())[1]
+    index = re.search(r'fetched a snapshot at index (\d+)', late.log_text())[1]
     cluster.stop()
     shutil.copytree(late.data, late.data + '.saved', ignore=shutil.ignore_patterns('.s.*'))
     for fault in ['swap-step@%d=kill' % n for n in range(1, 8)] + ['log-before-write=error:28']:

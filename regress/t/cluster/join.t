@@ -25,7 +25,7 @@ def restart_first(*args):
     """It holds the records of each state back until HOLD is removed."""
     first.stop()
     first.args = FLAGS + list(args)
-    launch(first, 'transfer-before-send?%s=hold' % HOLD).wait_ready()
+    launch(first, 'snapshot-before-send?%s=hold' % HOLD).wait_ready()
     open(HOLD, 'w').close()
 
 
@@ -65,7 +65,7 @@ def test_limits():
     new.wait_ready()
     cluster.promote(new)
     TAP.ok('again from record 0' in new.log_text() and are_equal(cluster), 'the receiver begins anew, and joins')
-    TAP.ok(int(re.search(r'fetched the state .* in (\d+) ms', new.log_text())[1]) >= 700, 'at the rate that is set')
+    TAP.ok(int(re.search(r'fetched a snapshot .* in (\d+) ms', new.log_text())[1]) >= 700, 'at the rate that is set')
 
 
 def test_crash():

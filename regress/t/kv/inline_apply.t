@@ -40,7 +40,7 @@ TAP.ok(faults.wait_for(lambda: glob.glob(server.data + '/log/spare-*')), 'the lo
 count, _ = put_all('apply', b'v' * 40000)
 TAP.ok(count > PUTS / 2, 'large puts are left to the apply thread', count)
 server.kill9()
-server.env['CLAVIGER_INJECT'] = 'apply-stand-in=error:16'
+server.env['CLAVIGER_INJECT'] = 'apply-inline=error:16'
 client = claviger.Client(server.start())
 TAP.equal(faults.get(client, b'k').kvs[0].version, 3 * PUTS, 'all survive kill -9')
 count, _ = put_all('apply', b'v')

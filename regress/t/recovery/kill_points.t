@@ -36,7 +36,7 @@ RUNNING = '''log-before-write log-after-write log-before-sync log-after-sync log
     log-after-rename log-before-recycle log-after-recycle log-before-unlink log-before-dir-sync log-spare-step log-spare-before-write
     log-spare-before-sync logthread-before-append logthread-persisted consensus-proposed consensus-committed consensus-before-compact
     consensus-compacted apply-before-batch apply-entry-done apply-before-publish store-root-replaced
-    apply-after-publish apply-answered apply-after-flush apply-after-submit apply-idle compact-step
+    apply-after-publish apply-responded apply-after-flush apply-after-submit apply-idle compact-step
     persist-in-transaction persist-before-commit persist-after-commit persist-before-checkpoint bdb-checkpointed
     persist-after-checkpoint persist-before-durable persist-defragment-step consensus-lease-renewed
     apply-watch-taken apply-watchers-told'''.split()

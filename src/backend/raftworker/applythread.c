@@ -4,12 +4,12 @@
  *	  memory after the start.
  *
  * The thread applies committed entries in batches.  All entries of a batch go
- * into one draft; the thread publishes the draft, then answers the waiting
+ * into one draft; the thread publishes the draft, then responds to the waiting
  * requests, then passes the changes on to the tables.  Because it publishes
- * before it answers, a read of the published version sees every acknowledged
+ * before it responds, a read of the published version sees every acknowledged
  * write.
  *
- * The consensus thread of a sole member may apply a small batch itself (see
+ * The consensus thread of a sole member may apply a small batch inline (see
  * consensus.c).  "Thread: apply" therefore means the holder of role_lock.
  *
  * When there is nothing to apply, the remains of a compaction are removed
@@ -49,7 +49,7 @@
 /* Stop a batch then, so that early requests do not wait for slow ones. */
 #define BATCH_MS 20
 /*
- * The consensus thread applies a batch itself up to this size.  A larger one is
+ * The consensus thread applies a batch inline up to this size.  A larger one is
  * better applied while the next one is being synced.
  */
 #define SMALL_BATCH_ENTRIES 4
@@ -89,11 +89,11 @@ static bool take_entries(RaftEntry **first, WatchJobs *jobs, int64_t idle_ms);
 static void take_watches(WatchJobs *jobs);
 static void apply_batch(RaftEntry *first);
 static void apply_one(RaftEntry *entry, ApplyResult *result);
-static void answer(Applied *a);
+static void respond(Applied *a);
 static void submit_changes(void);
 static int64_t idle_round(uint32_t *quiet);
 static bool may_remove(int64_t revision);
-static void trim_if_asked(void);
+static void trim_if_requested(void);
 static void persist_put_change(void *arg, int table, Bytes key, Bytes value);
 static void persist_remove_change(void *arg, int table, Bytes key);
 
@@ -140,7 +140,7 @@ applythread_start(ApplyState *apply, uint64_t index)
 }
 
 void
-applythread_submit(RaftEntry *first, RaftEntry *last, bool may_stand_in)
+applythread_submit(RaftEntry *first, RaftEntry *last, bool may_inline)
 {
 	RaftLoad	load = {0};
 
@@ -154,7 +154,7 @@ applythread_submit(RaftEntry *first, RaftEntry *last, bool may_stand_in)
 	atomic_fetch_add(&pending_entries, load.entries);
 	atomic_fetch_add(&pending_bytes, load.bytes);
 	atomic_fetch_add(&pending_steps, load.steps);
-	if (may_stand_in && is_small(first, &load) && try_apply(first, &load))
+	if (may_inline && is_small(first, &load) && try_apply(first, &load))
 		return;
 	pthread_mutex_lock(&lock);
 	if (tail == NULL)
@@ -219,8 +219,9 @@ applythread_trim(void)
 }
 
 /*
- * The caller turns wake-ups on before it looks at apply's progress; apply
- * publishes its progress before it looks whether they are on.  So none is lost.
+ * The caller enables wake-ups before it reads apply's progress, and apply
+ * publishes its progress before it checks whether they are enabled.  So no
+ * wake-up is lost.
  */
 void
 applythread_want_wakeups(bool on)
@@ -273,9 +274,10 @@ is_small(const RaftEntry *first, const RaftLoad *load)
 }
 
 /*
- * Thread: consensus.  Apply a batch, unless that means to wait: for earlier
- * entries, for the apply thread, for memory or for the tables.  The spool of the
- * archive may still wait for the disk, as the log does.
+ * Thread: consensus.  Apply a batch inline, unless the thread would have to
+ * wait: for earlier entries, for the apply thread, for memory or for the
+ * tables.  The spool of the archive may still wait for the disk, as the log
+ * does.
  */
 static bool
 try_apply(RaftEntry *first, const RaftLoad *load)
@@ -283,7 +285,7 @@ try_apply(RaftEntry *first, const RaftLoad *load)
 	bool		is_free;
 
 	if (atomic_load(&pending_entries) > load->entries ||
-		INJECTION_POINT("apply-stand-in") != 0 ||
+		INJECTION_POINT("apply-inline") != 0 ||
 		pthread_mutex_trylock(&role_lock) != 0)
 		return false;
 	is_free = !memory_is_short() && persist_keeps_up();
@@ -308,7 +310,7 @@ applythread_main(void *arg)
 	(void) pthread_setname_np(pthread_self(), "clav apply");
 	registry_init(store_draft());
 	memory_init();
-	mvcc_compact_set_gate(may_remove);
+	mvcc_compact_set_hook(may_remove);
 	while (take_entries(&first, &jobs, idle_ms))
 	{
 		pthread_mutex_lock(&role_lock);
@@ -324,7 +326,7 @@ applythread_main(void *arg)
 	}
 	while (!STAILQ_EMPTY(&jobs))
 		take_watches(&jobs);
-	mvcc_compact_set_gate(NULL);
+	mvcc_compact_set_hook(NULL);
 	memory_fini();
 	registry_fini();
 	return NULL;
@@ -356,7 +358,7 @@ take_entries(RaftEntry **first, WatchJobs *jobs, int64_t idle_ms)
 /*
  * Register what backends watch, between two batches.  The registry reports
  * every version that is published from now on.  Earlier changes are in the
- * version that a backend pins after it has its answer.
+ * version that a backend pins after it has its reply.
  *
  * Jobs for which there is no time stay in the list.  A backend sends one job at
  * a time, so the backends take turns.
@@ -387,7 +389,7 @@ take_watches(WatchJobs *jobs)
 }
 
 /*
- * Apply, publish, answer, tell the watchers, store: in this order, batch by
+ * Apply, publish, respond, notify the watchers, store: in this order, batch by
  * batch.
  */
 static void
@@ -402,17 +404,17 @@ apply_batch(RaftEntry *first)
 		uint32_t	n = 0;
 		int64_t		until_ms = clock_coarse_ms() + BATCH_MS;
 		int64_t		begun_us;
-		bool		is_compared = false;
+		bool		is_corrupt_check = false;
 
 		(void) INJECTION_POINT("apply-before-batch");
 		begun_us = clock_monotonic_us();
 		apply_batch_begin(apply_state);
-		while (first != NULL && n < BATCH_ENTRIES && !is_compared &&
+		while (first != NULL && n < BATCH_ENTRIES && !is_corrupt_check &&
 			   (n == 0 || clock_coarse_ms() < until_ms))
 		{
 			applied[n].entry = first;
 			apply_one(first, &applied[n].result);
-			is_compared = applied[n].result.is_compared;
+			is_corrupt_check = applied[n].result.is_corrupt_check;
 			(void) INJECTION_POINT("apply-entry-done");
 			bytes += raft_entry_bytes(first);
 			steps += first->steps;
@@ -425,19 +427,19 @@ apply_batch(RaftEntry *first)
 		histogram_observe(HISTOGRAM_APPLY_BATCH,
 						  clock_monotonic_us() - begun_us);
 		(void) INJECTION_POINT("apply-after-publish");
-		if (is_compared)
+		if (is_corrupt_check)
 			hashthread_submit();
 		atomic_store(&applied_index, applied[n - 1].entry->log.index);
 
 		for (uint32_t i = 0; i < n; i++)
 		{
-			answer(&applied[i]);
+			respond(&applied[i]);
 			renewals_note_applied(applied[i].entry, &applied[i].result);
-			(void) INJECTION_POINT("apply-answered");
+			(void) INJECTION_POINT("apply-responded");
 			free(applied[i].entry);
 		}
 		ring_flush_completions();
-		/* the clients that wait for an answer come before the watchers */
+		/* the clients that wait for a response come before the watchers */
 		if (registry_notify(store_draft()))
 			ring_flush_completions();
 		(void) INJECTION_POINT("apply-watchers-told");
@@ -449,7 +451,7 @@ apply_batch(RaftEntry *first)
 			atomic_store(&has_member_change, true);
 		if (atomic_load(&wants_wakeups) || atomic_load(&has_member_change))
 			consensus_wake();
-		/* may wait for the disk; all answers have been sent */
+		/* may wait for the disk; all responses have been sent */
 		submit_changes();
 		(void) INJECTION_POINT("apply-after-submit");
 		ring_collect_bodies();
@@ -479,7 +481,7 @@ apply_one(RaftEntry *entry, ApplyResult *result)
 }
 
 static void
-answer(Applied *a)
+respond(Applied *a)
 {
 	ApplyResult *result = &a->result;
 
@@ -533,7 +535,7 @@ idle_round(uint32_t *quiet)
 	snapshot_send_sweep();
 	waiting = store_reclaim();
 	memory_look();
-	trim_if_asked();
+	trim_if_requested();
 	if (is_more)
 		return BUSY_IDLE_MS;
 	atomic_store(&raftstatus_get()->removed_revision,
@@ -548,26 +550,28 @@ idle_round(uint32_t *quiet)
 	return LONG_IDLE_MS;
 }
 
-/* Watchers, answers, and members that fetch a state may need old versions. */
+/*
+ * Watchers, responses and snapshots that are being sent may need old versions.
+ */
 static bool
 may_remove(int64_t revision)
 {
-	return registry_gate(revision) && memory_allows_removal(revision) &&
+	return registry_allows_removal(revision) && memory_allows_removal(revision) &&
 		snapshot_send_allows_removal(revision);
 }
 
 /* Give free memory back; takes some milliseconds for gigabytes. */
 static void
-trim_if_asked(void)
+trim_if_requested(void)
 {
-	bool		is_asked;
+	bool		is_requested;
 	size_t		bytes;
 
 	pthread_mutex_lock(&lock);
-	is_asked = wants_trim;
+	is_requested = wants_trim;
 	wants_trim = false;
 	pthread_mutex_unlock(&lock);
-	if (!is_asked)
+	if (!is_requested)
 		return;
 	bytes = store_trim();
 	/* the heap too; the other threads go on meanwhile */

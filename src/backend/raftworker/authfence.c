@@ -3,11 +3,12 @@
  *	  Which user or role a change concerns, and the order of such changes within
  *	  this member.
  *
- * raft/node_fence.c keeps a change from overtaking those of other members.  But
- * within a member a backend may stand still just before it submits a change, while
- * its client gives up and makes a later change through another backend.  All
- * backends have one clock.  So each change says when its client still waited, and
- * is dropped if a change with a later time has been taken for the same object.
+ * raft/node_fence.c keeps a change from undoing later changes of other members.
+ * But within a member a backend may stall just before it submits a change,
+ * while its client gives up and makes a later change through another backend.
+ * All backends have one clock.  So each change says when its client still
+ * waited, and is dropped if a change with a later time has been taken for the
+ * same object.
  *
  * Thread: consensus.
  */

@@ -1,6 +1,7 @@
 /*
  * confchange.c
- *	  Brings the raft configuration and the connections to the member table.
+ *	  Configuration changes: makes raft and the connections follow the member
+ *	  table.
  *
  * Clients change the member table by log operations, like any other state.  The
  * leader then changes the raft configuration, one member at a time:
@@ -36,7 +37,7 @@
 static_assert(STATUS_MAX_MEMBERS >= ENGINE_MAX_MEMBERS,
 			  "RaftStatus must have room for each configuration");
 
-/* a cluster's first state; see raftworker/bootstrap/init.c */
+/* a cluster's initial state; see raftworker/bootstrap/init.c */
 #define FIRST_INDEX 1
 
 typedef struct Configuration
@@ -47,7 +48,7 @@ typedef struct Configuration
 
 static Configuration applied;
 static Configuration newest;	/* in the log, as of the last look */
-static bool has_changed;		/* applied, since the last turn */
+static bool has_changed;		/* applied, since the last iteration */
 static int64_t next_look_ms;
 
 static bool add_or_promote(const StoreVersion *v);
@@ -274,8 +275,9 @@ send_progress(void)
 /* ---- connections ---- */
 
 /*
- * Tell peer/ of all members.  A removed member stays one until a configuration
- * without it is applied, because its vote may be needed until then.
+ * Pass all members to the transport.  A removed member stays one until a
+ * configuration without it is applied, because its vote may be needed until
+ * then.
  */
 static bool
 connect_members(const StoreVersion *v, char *error, size_t error_size)
@@ -380,7 +382,7 @@ show_member(const EngineMember *member)
 		atomic_store(&raftstatus_get()->is_removed, true);
 }
 
-/* With id 0: a free place.  NULL: there is none. */
+/* With id 0, finds a free slot.  Returns NULL if there is none. */
 static MemberStatus *
 find_status(uint64_t id)
 {

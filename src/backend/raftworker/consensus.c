@@ -6,12 +6,13 @@
  * it do what the update demands: write, send, apply and respond.  None of those
  * makes an event, so an update is complete before the next step begins.
  *
- * A sole member has no heartbeats to send.  Its consensus thread stands in for the
- * log thread, and for small batches also for the apply thread.  That saves three
- * wake-ups for each batch (doc/design/speed.md).
+ * A sole member has no heartbeats to send.  Its consensus thread does the work
+ * of the log thread inline, and for small batches also that of the apply
+ * thread.  That saves three wake-ups for each batch (doc/design/speed.md).
  *
- * A member of a cluster begins to serve clients after a linearizable read of its
- * own.  So it never serves with the rights of the time when it was stopped.
+ * A member of a cluster begins to serve clients after a linearizable read of
+ * its own.  So it never serves with the permissions that were in force when it
+ * was stopped.
  */
 #include "server.h"
 
@@ -39,13 +40,13 @@
 /* RaftWaiter.slot of the member's own first read */
 #define OWN_READ UINT32_MAX
 
-/* the steps of a start */
+/* the phases of a start */
 typedef enum StartupPhase
 {
-	ARRIVAL_MUST_READ,
-	ARRIVAL_READING,
-	ARRIVAL_PUBLISHING,			/* its name and client URLs */
-	ARRIVAL_SERVING
+	STARTUP_MUST_READ,
+	STARTUP_READING,
+	STARTUP_PUBLISHING,			/* its name and client URLs */
+	STARTUP_SERVING
 } StartupPhase;
 
 static struct
@@ -54,21 +55,21 @@ static struct
 	int			death_fd;
 
 	bool		has_written;	/* to the log, and the node does not know yet */
-	StartupPhase		arrival;
+	StartupPhase		startup_phase;
 	uint64_t	publish_again_ms;
 } me;
 
 /* atomic: written by this thread */
-static _Atomic bool is_standing_in;
+static _Atomic bool is_inline;
 
 static void *watchdog_main(void *arg);
 static bool publish(void);
 static void follow(const NodeUpdate *update);
 static void pass_to_log(const NodeUpdate *update);
 static void pass_to_apply(const NodeUpdate *update);
-static bool may_stand_in(void);
+static bool may_inline(void);
 static void store_vote(const NodeUpdate *update);
-static void answer(const NodeResponse *a);
+static void respond(const NodeResponse *a);
 static uint64_t now_ms(void);
 
 /* Carry out the node's first update. */
@@ -113,18 +114,18 @@ consensus_take_persisted(void)
 void
 consensus_advance_startup(void)
 {
-	if (me.arrival == ARRIVAL_MUST_READ)
+	if (me.startup_phase == STARTUP_MUST_READ)
 	{
-		me.arrival = ARRIVAL_READING;
+		me.startup_phase = STARTUP_READING;
 		consensus_step(&(NodeEvent) {.kind = NODE_READ,.read.slot = OWN_READ});
 	}
-	if (me.arrival != ARRIVAL_PUBLISHING)
+	if (me.startup_phase != STARTUP_PUBLISHING)
 		return;
 	/* on first: apply publishes its version before it looks */
 	applythread_want_wakeups(true);
 	if (!publish())
 		return;
-	me.arrival = ARRIVAL_SERVING;
+	me.startup_phase = STARTUP_SERVING;
 	elog_info("%s of term %" PRIu64 ", log applied up to index %" PRIu64,
 			  consensus->role == ENGINE_LEADER ? "leader" : "follower",
 			  consensus->term, applythread_applied());
@@ -135,7 +136,7 @@ consensus_advance_startup(void)
 bool
 consensus_awaits_apply(void)
 {
-	return me.arrival == ARRIVAL_PUBLISHING || consensus->wants_applied;
+	return me.startup_phase == STARTUP_PUBLISHING || consensus->wants_applied;
 }
 
 /* Store memory is lost; the log has all acknowledged entries. */
@@ -149,9 +150,10 @@ consensus_end_as_orphan(void)
 /*
  * Thread: watchdog, which touches no file and ends with the process.
  *
- * While the consensus thread stands in, it may wait for the disk or for memory
- * without end.  That must not look like a stopped process (watchdog.c), and the
- * worker must not outlive the postmaster with the lock on the data directory.
+ * While the consensus thread works inline, it may wait for the disk or for
+ * memory without end.  That must not look like a stopped process (watchdog.c),
+ * and the worker must not outlive the postmaster with the lock on the data
+ * directory.
  */
 static void *
 watchdog_main(void *arg)
@@ -160,7 +162,7 @@ watchdog_main(void *arg)
 	for (;;)
 	{
 		(void) poll(NULL, 0, CONSENSUS_MAX_SLEEP_MS);
-		if (!is_standing_in)
+		if (!is_inline)
 			continue;
 		atomic_fetch_add(&raftstatus_get()->consensus_turns, 1);
 		if (poll(&(struct pollfd) {.fd = me.death_fd,.events = POLLIN}, 1, 0) > 0)
@@ -212,8 +214,8 @@ follow(const NodeUpdate *update)
 		replicate_send(&update->messages[i]);
 	if (update->committed != NULL)
 		pass_to_apply(update);
-	for (uint32_t i = 0; i < update->nanswers; i++)
-		answer(&update->answers[i]);
+	for (uint32_t i = 0; i < update->nresponses; i++)
+		respond(&update->responses[i]);
 	if (update->first_kept > 0)
 		logthread_trim(update->first_kept);
 }
@@ -222,12 +224,12 @@ static void
 pass_to_log(const NodeUpdate *update)
 {
 	atomic_store(&raftstatus_get()->last_index, update->last_index);
-	is_standing_in = may_stand_in();
-	/* answers that need no log must not wait for the disk */
-	if (is_standing_in)
+	is_inline = may_inline();
+	/* responses that need no log must not wait for the disk */
+	if (is_inline)
 		ring_flush_completions();
-	me.has_written |= logthread_append(update->entries, update->nentries, is_standing_in);
-	is_standing_in = false;
+	me.has_written |= logthread_append(update->entries, update->nentries, is_inline);
+	is_inline = false;
 }
 
 static void
@@ -235,15 +237,15 @@ pass_to_apply(const NodeUpdate *update)
 {
 	(void) INJECTION_POINT("consensus-committed");
 	atomic_store(&raftstatus_get()->commit_index, update->commit_index);
-	is_standing_in = may_stand_in();
-	applythread_submit(update->committed, update->last_committed, is_standing_in);
-	is_standing_in = false;
+	is_inline = may_inline();
+	applythread_submit(update->committed, update->last_committed, is_inline);
+	is_inline = false;
 }
 
 static bool
-may_stand_in(void)
+may_inline(void)
 {
-	return me.arrival == ARRIVAL_SERVING && consensus_is_alone();
+	return me.startup_phase == STARTUP_SERVING && consensus_is_alone();
 }
 
 static void
@@ -265,7 +267,7 @@ store_vote(const NodeUpdate *update)
  * first read advances its start instead.
  */
 static void
-answer(const NodeResponse *a)
+respond(const NodeResponse *a)
 {
 	/* etcd's errors: doc/reference/etcd-cluster.md */
 	static const ErrCode errors[] = {
@@ -281,8 +283,8 @@ answer(const NodeResponse *a)
 		if (a->outcome != OUTCOME_READ && consensus->leader_id == 0)
 			elog_warning("no leader yet: this member serves clients when it "
 						 "reaches a majority of the members");
-		me.arrival = a->outcome == OUTCOME_READ ? ARRIVAL_PUBLISHING :
-			ARRIVAL_MUST_READ;
+		me.startup_phase = a->outcome == OUTCOME_READ ? STARTUP_PUBLISHING :
+			STARTUP_MUST_READ;
 		consensus_wake();
 		return;
 	}

@@ -64,7 +64,7 @@ static void begin_stop(void);
 static bool may_end(void);
 static void take_results(void);
 static bool may_forget(uint64_t index);
-static void end_turn(void);
+static void end_iteration(void);
 static uint64_t now_ms(void);
 
 /*
@@ -121,7 +121,7 @@ consensus_run(void)
 			begin_stop();
 		if (!repair_is_marked())
 			consensus_advance_startup();
-		end_turn();
+		end_iteration();
 		if (snapshot_receive_is_over() && !consensus->is_stopping)
 		{
 			snapshot_receive_stop();
@@ -298,7 +298,7 @@ take_results(void)
 	}
 }
 
-/* A member that is fetching a state will need all entries behind it. */
+/* A member that is fetching a snapshot will need all entries behind it. */
 static bool
 may_forget(uint64_t index)
 {
@@ -312,7 +312,7 @@ may_forget(uint64_t index)
  * thread as long as anything here depends on its progress.
  */
 static void
-end_turn(void)
+end_iteration(void)
 {
 	if (consensus->wants_applied)
 	{
@@ -323,7 +323,7 @@ end_turn(void)
 			.applied.index = applythread_applied(),
 		});
 	}
-	/* All messages and answers of this turn leave together. */
+	/* All messages and responses of this iteration leave together. */
 	replicate_flush();
 	replicate_pause_if_behind();
 	ring_flush_completions();

@@ -35,7 +35,7 @@ consensus_state_take(const NodeUpdate *update)
 {
 	RaftStatus *status = raftstatus_get();
 
-	/* even a learner could answer a write before it is published here */
+	/* even a learner could acknowledge a write before it is published here */
 	bool		reads_are_local = update->is_ready && consensus_is_alone();
 
 	if (reads_are_local != atomic_load(&status->reads_are_local))

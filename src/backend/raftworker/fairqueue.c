@@ -3,10 +3,10 @@
  *	  Decides whose operation may enter the log next.
  *
  * One thread applies all operations, so each one in the log delays all later
- * ones.  Each user has an account of the work that is logged and not yet applied.
- * While that is over the budget, the user's operations stay in their rings, where
- * they can still be dropped if the client goes away.  Their slots stand in the
- * user's queue, and the queues take turns:
+ * ones.  Each user has an account of the work that is logged and not yet
+ * applied.  While that is over the budget, the user's operations stay in their
+ * rings, where they can still be dropped if the client goes away.  Their slots
+ * wait in the user's queue, and the queues take turns:
  *
  *	turns --> alice: slot 7, slot 3, slot 9
  *	          bob:   slot 4
@@ -28,7 +28,7 @@
 /* this layer and below */
 #include "fairqueue.h"
 
-/* for cleanups: about 250 places in Lock queues */
+/* for cleanups: about 250 waiters in Lock queues */
 #define OVERDRAFT_STEPS (FAIRQUEUE_BUDGET_STEPS / 16)
 
 typedef struct Account

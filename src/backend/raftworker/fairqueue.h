@@ -42,7 +42,10 @@ extern int	fairqueue_next_turn(bool may_be_expensive);
 
 /* The operation of who->slot enters the log; fills in the rest of *who. */
 extern void fairqueue_charge(RaftWaiter *who, uint64_t steps);
-/* The waiter has its answer.  Any thread; consensus must have a turn after it. */
+/*
+ * The waiter has its response.  Any thread; the consensus loop must run an
+ * iteration afterwards.
+ */
 extern void fairqueue_refund(const RaftWaiter *who);
 
 #endif							/* RAFTWORKER_FAIRQUEUE_H */

@@ -7,8 +7,8 @@
  *
  *	log:	... applied | renew L | revoke L
  *
- * The client would be told that L is renewed, and lose it in the next moment.  A
- * checkpoint in the place of the revoke would take the renewal back.  Therefore
+ * The client would be told that L is renewed, and lose it in the next moment.
+ * A checkpoint instead of the revoke would take the renewal back.  Therefore
  * the leader remembers the leases that unapplied entries renew or revoke, and
  * lets no decision about them into the log.  The lessor looks again later.
  * Revokes count because a grant behind them may use the id again.  The deletion

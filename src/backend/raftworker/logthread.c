@@ -6,11 +6,11 @@
  * The log has its own thread because a sync may take long, and the consensus
  * thread must send its heartbeats in time.  While one sync runs, the next batch
  * gathers, so batches grow under load.  A sole member sends no heartbeats, so
- * its consensus thread may write the batch itself (see consensus.c).
+ * its consensus thread may write the batch inline (see consensus.c).
  *
  * An error is a PANIC: after a failed write or sync it is unknown what is on
  * disk, and earlier entries may have been lost as well.  Only a process that
- * has read the log again may answer clients.
+ * has read the log again may respond to clients.
  */
 #include "server.h"
 
@@ -91,7 +91,7 @@ logthread_start(RaftLog *log)
 }
 
 bool
-logthread_append(RaftEntry *const *entries, uint32_t n, bool may_stand_in)
+logthread_append(RaftEntry *const *entries, uint32_t n, bool may_inline)
 {
 	bool		had_spare;
 
@@ -99,7 +99,7 @@ logthread_append(RaftEntry *const *entries, uint32_t n, bool may_stand_in)
 	pthread_mutex_lock(&lock);
 	queue_add(&queued, entries, n);
 	pthread_mutex_unlock(&lock);
-	if (!may_stand_in || pthread_mutex_trylock(&role_lock) != 0)
+	if (!may_inline || pthread_mutex_trylock(&role_lock) != 0)
 	{
 		/* without the lock, or the thread would wake only to wait for it */
 		pthread_cond_signal(&has_work);
@@ -302,7 +302,10 @@ write_batch(void)
 		prepare_spare();
 }
 
-/* For a member that lags.  The log may have been trimmed since it was asked. */
+/*
+ * Read for a member that lags.  The log may have been trimmed since the
+ * request.
+ */
 static void
 read_entries(LogRead *read)
 {

@@ -2,11 +2,11 @@
  * memory.c
  *	  Keeps the store within its memory: decides what gives way, and when.
  *
- *	| data: 3/4 of store_limit_bytes() | old versions | answers | reserve ...
+ *	| data: 3/4 of store_limit_bytes() | old versions | responses | reserve ...
  *
- * 1. Old versions beyond their share are recalled, the oldest first.  So are
- *	  those that hold a compaction up when room is short.  Their readers end with
- *	  an error.  Answers beyond their share are dropped.
+ * 1. Old versions beyond their share are marked as too old, the oldest first.
+ *	  So are those that hold a compaction up when room is short.  Their readers
+ *	  end with an error.  Responses beyond their share are dropped.
  * 2. A process that does not let go is evicted: the postmaster kills it.
  * 3. When data has used its share, this member proposes no more writes.
  * 4. Deletes, and entries that are in the log already, may use the reserve.
@@ -44,9 +44,9 @@
 /* the shares, if an eighth of the limit is more */
 #define OLD_MAX_BYTES (512 * MB)
 #define RESPONSES_MAX_BYTES (128 * MB)
-/* an answer of this size is never dropped; the ring bounds their number */
+/* a response of this size is never dropped; the ring bounds their number */
 #define SMALL_RESPONSE_BYTES 256
-/* nor is one dropped while all answers of its backend are within this size */
+/* nor is one dropped while all responses of its backend are within this size */
 #define OWN_RESPONSES_BYTES (64 * 1024)
 
 /* between two looks at the processes, and two attempts to allocate */
@@ -57,28 +57,28 @@
 #define GRACE_MS 5000
 #define WARNING_INTERVAL_MS 10000
 
-/* a process that reads a recalled version */
-typedef struct Debtor
+/* a process that reads a version that is too old */
+typedef struct OldReader
 {
 	uint64_t	generation;
-	uint64_t	epoch;			/* it must let go of this and earlier ones */
-	int64_t		since_ms;		/* 0: it owes nothing */
-} Debtor;
+	uint64_t	epoch;			/* it must release this and earlier ones */
+	int64_t		since_ms;		/* 0: it holds no such version */
+} OldReader;
 
 typedef struct Memory
 {
 	size_t		old_share;
-	size_t		answers_share;
+	size_t		responses_share;
 
-	Debtor	   *debtors;		/* by slot */
-	bool		has_debtors;
+	OldReader	   *old_readers;		/* by slot */
+	bool		has_old_readers;
 	int64_t		looked_ms;
 	int64_t		quiet_until_ms;
 
-	/* the compaction that waits for answers, and the last entry among them */
-	int64_t		gate_revision;
-	uint64_t	gate_index;
-	bool		is_gate_closed;
+	/* the compaction that waits for responses, and the last entry among them */
+	int64_t		removal_revision;
+	uint64_t	removal_index;
+	bool		is_removal_blocked;
 
 	/* the readers for which a compaction waits (0: none), and since when */
 	uint64_t	awaited_epoch;
@@ -100,7 +100,7 @@ static bool is_full(void);
 static void show_full(bool is_full_now);
 static bool needs_removal(void);
 static uint64_t epoch_before_removal(int64_t now_ms);
-static void recall(uint64_t epoch);
+static void mark_too_old(uint64_t epoch);
 static void look_at_processes(bool wants_responses, int64_t now_ms);
 static bool keeps_version(uint32_t slot, uint64_t generation, int64_t now_ms);
 static bool reads_up_to(uint32_t slot, uint64_t epoch);
@@ -141,8 +141,8 @@ memory_init(void)
 
 	me = (Memory) {
 		.old_share = wanted > 0 ? wanted : size_min(eighth, OLD_MAX_BYTES),
-		.answers_share = size_min(eighth, RESPONSES_MAX_BYTES),
-		.debtors = xcalloc(control_sizes()->nslots, sizeof(Debtor)),
+		.responses_share = size_min(eighth, RESPONSES_MAX_BYTES),
+		.old_readers = xcalloc(control_sizes()->nslots, sizeof(OldReader)),
 	};
 	atomic_store(&raftstatus_get()->store_data_limit_bytes, data_limit_bytes());
 	store_set_waiter(wait_for_memory);
@@ -153,7 +153,7 @@ void
 memory_fini(void)
 {
 	store_set_waiter(NULL);
-	free(me.debtors);
+	free(me.old_readers);
 }
 
 /* After each batch, and at least once a second.  Cheap while there is room. */
@@ -161,7 +161,7 @@ void
 memory_look(void)
 {
 	int64_t		now_ms = clock_coarse_ms();
-	size_t		answers = ring_unread_bytes();
+	size_t		responses = ring_unread_bytes();
 	size_t		limit = store_limit_bytes();
 	size_t		share;
 
@@ -169,22 +169,22 @@ memory_look(void)
 	if (now_ms < me.looked_ms + LOOK_MS)
 		return;
 	me.looked_ms = now_ms;
-	atomic_store(&raftstatus_get()->store_response_bytes, answers);
+	atomic_store(&raftstatus_get()->store_response_bytes, responses);
 
 	/* whatever the setting says, old versions give way before writes do */
 	share = size_min(me.old_share,
 					 limit / 8 * 7 - size_min(data_bytes(), limit / 4 * 3));
 	if (store_bytes_retired() > share && store_reclaim() > share)
-		recall(store_epoch_to_expire(share / 2));
-	recall(epoch_before_removal(now_ms));
-	if (me.has_debtors || me.is_gate_closed || answers > me.answers_share)
-		look_at_processes(answers > me.answers_share, now_ms);
+		mark_too_old(store_epoch_to_expire(share / 2));
+	mark_too_old(epoch_before_removal(now_ms));
+	if (me.has_old_readers || me.is_removal_blocked || responses > me.responses_share)
+		look_at_processes(responses > me.responses_share, now_ms);
 }
 
 /*
- * Replace the body of a result with an error if too many answers are unread.
- * First this hits the backends that do not take theirs.  From twice the share on
- * it hits every large answer.
+ * Replace the body of a result with an error if too many responses are unread.
+ * At first this affects only backends that do not take their responses.  From
+ * twice the share on it affects every large response.
  */
 void
 memory_check_response(uint32_t slot, ApplyResult *result)
@@ -192,41 +192,41 @@ memory_check_response(uint32_t slot, ApplyResult *result)
 	size_t		own;
 
 	if (result->body_len <= SMALL_RESPONSE_BYTES ||
-		ring_unread_bytes() <= me.answers_share)
+		ring_unread_bytes() <= me.responses_share)
 		return;
-	/* answers that the backend has taken count until they are collected */
+	/* responses that the backend has taken count until they are collected */
 	ring_collect_bodies();
 	own = ring_unread(slot).bytes;
 	if (own + result->body_len <= OWN_RESPONSES_BYTES ||
-		(own == 0 && ring_unread_bytes() <= 2 * me.answers_share))
+		(own == 0 && ring_unread_bytes() <= 2 * me.responses_share))
 		return;
 	store_free(result->body, result->body_len);
 	*result = (ApplyResult) {.error = ERR_RESPONSE_DROPPED};
 	if (may_warn())
-		elog_warning("dropping answers: backends have not taken %zu bytes",
+		elog_warning("dropping responses: backends have not taken %zu bytes",
 					 ring_unread_bytes());
 }
 
 /*
- * For mvcc_compact_set_gate(): have the backends taken all answers that point
+ * For mvcc_compact_set_hook(): have the backends taken all responses that point
  * to values from before this compaction?
  */
 bool
 memory_allows_removal(int64_t revision)
 {
-	if (revision != me.gate_revision)
+	if (revision != me.removal_revision)
 	{
-		me.gate_revision = revision;
-		me.gate_index = store_draft()->applied_index;
+		me.removal_revision = revision;
+		me.removal_index = store_draft()->applied_index;
 	}
-	me.is_gate_closed = false;
+	me.is_removal_blocked = false;
 	for (uint32_t slot = 0; slot < control_sizes()->nslots; slot++)
 	{
 		uint64_t	index = ring_unread(slot).lent_index;
 
-		me.is_gate_closed |= index != 0 && index <= me.gate_index;
+		me.is_removal_blocked |= index != 0 && index <= me.removal_index;
 	}
-	return !me.is_gate_closed;
+	return !me.is_removal_blocked;
 }
 
 /* Will writes soon be refused for lack of memory? */
@@ -249,7 +249,7 @@ wait_for_memory(void)
 		elog_write(LOG_LEVEL_ERROR, "Reads go on.", "Give the server more "
 				   "memory or address space.", "apply waits for memory");
 	show_full(true);
-	recall(store_epoch_to_expire(0));
+	mark_too_old(store_epoch_to_expire(0));
 	look_at_processes(true, clock_coarse_ms());
 	(void) INJECTION_POINT("apply-awaits-memory");
 	usleep(LOOK_MS * 1000);
@@ -258,7 +258,7 @@ wait_for_memory(void)
 	return true;
 }
 
-/* While the consensus thread stands in for apply, no thread reads signals. */
+/* While the consensus thread applies inline, no thread reads signals. */
 static bool
 is_told_to_stop(void)
 {
@@ -344,12 +344,15 @@ epoch_before_removal(int64_t now_ms)
 		me.awaited_epoch : 0;
 }
 
-/* Harmless if the epoch is 0, or was recalled before. */
+/*
+ * Mark the versions up to this epoch as too old.  Harmless if the epoch is 0,
+ * or was marked before.
+ */
 static void
-recall(uint64_t epoch)
+mark_too_old(uint64_t epoch)
 {
 	/* a backend that was taken over can claim an old epoch at any time */
-	me.has_debtors |= epoch != 0;
+	me.has_old_readers |= epoch != 0;
 	if (epoch <= atomic_load(&store_status()->too_old_epoch) ||
 		store_epoch_passed(epoch))
 		return;
@@ -368,7 +371,7 @@ look_at_processes(bool wants_responses, int64_t now_ms)
 	Eviction   *evictions = raftstatus_get()->evictions;
 	uint32_t	n = 0;
 
-	me.has_debtors = false;
+	me.has_old_readers = false;
 	for (uint32_t slot = 0; slot < control_sizes()->nslots; slot++)
 	{
 		uint64_t	generation = control_generation((int) slot);
@@ -387,26 +390,26 @@ look_at_processes(bool wants_responses, int64_t now_ms)
 }
 
 /*
- * Has the process ignored a recall for too long?  The time is kept here, because
- * a process can write anything into its slot.
+ * Has the process kept a version that is too old beyond the grace time?  The
+ * time is kept here, because a process can write anything into its slot.
  */
 static bool
 keeps_version(uint32_t slot, uint64_t generation, int64_t now_ms)
 {
-	uint64_t	recalled = atomic_load(&store_status()->too_old_epoch);
-	Debtor	   *debtor = &me.debtors[slot];
+	uint64_t	too_old = atomic_load(&store_status()->too_old_epoch);
+	OldReader	   *reader = &me.old_readers[slot];
 
-	if (debtor->generation != generation || !reads_up_to(slot, debtor->epoch))
-		debtor->since_ms = 0;
-	if (debtor->since_ms == 0)
+	if (reader->generation != generation || !reads_up_to(slot, reader->epoch))
+		reader->since_ms = 0;
+	if (reader->since_ms == 0)
 	{
-		if (!reads_up_to(slot, recalled))
+		if (!reads_up_to(slot, too_old))
 			return false;
-		*debtor = (Debtor) {generation, recalled, now_ms};
+		*reader = (OldReader) {generation, too_old, now_ms};
 		wakeup_send((int) slot);
 	}
-	me.has_debtors = true;
-	return now_ms >= debtor->since_ms + GRACE_MS;
+	me.has_old_readers = true;
+	return now_ms >= reader->since_ms + GRACE_MS;
 }
 
 /* Does the process pin or hold this epoch or an earlier one? */
@@ -419,7 +422,9 @@ reads_up_to(uint32_t slot, uint64_t epoch)
 	return (pinned != 0 && pinned <= epoch) || (held != 0 && held <= epoch);
 }
 
-/* Has the process left answers for too long that are in the way of others? */
+/*
+ * Has the process kept responses unread for too long, while they block others?
+ */
 static bool
 keeps_responses(uint32_t slot, bool wants_all, int64_t now_ms)
 {
@@ -428,7 +433,7 @@ keeps_responses(uint32_t slot, bool wants_all, int64_t now_ms)
 	if (unread.since_ms == 0 || now_ms < unread.since_ms + GRACE_MS)
 		return false;
 	return (wants_all && unread.bytes > OWN_RESPONSES_BYTES) ||
-		(me.is_gate_closed && unread.lent_index != 0 && needs_removal());
+		(me.is_removal_blocked && unread.lent_index != 0 && needs_removal());
 }
 
 /* Clients cause these lines, and must not fill the disk with them. */

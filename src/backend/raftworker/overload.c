@@ -2,11 +2,11 @@
  * overload.c
  *	  Makes a leader hand over if its own log or apply cannot keep up.
  *
- * The followers can be a majority without the leader's disk, and they answer
- * their clients from their own apply.  So nothing slows them down when the leader
- * falls behind.  The leader would gather their entries until its memory is full.
- * It would also let no lease expire, because it judges leases by its own state.
- * As a follower the same member harms only its own clients
+ * The followers can be a majority without the leader's disk, and they respond
+ * to their clients from their own apply.  So nothing slows them down when the
+ * leader falls behind.  The leader would gather their entries until its memory
+ * is full.  It would also let no lease expire, because it judges leases by its
+ * own state.  As a follower the same member harms only its own clients
  * (replicate_receive.c).
  *
  * Thread: consensus.
@@ -32,7 +32,7 @@ static int64_t next_attempt_ms;
 
 static bool log_is_late(void);
 
-/* A transfer that fails holds writes up, so attempts are rare. */
+/* A failed leadership transfer holds writes up, so attempts are rare. */
 void
 overload_work(void)
 {

@@ -2,11 +2,12 @@
  * renewals.c
  *	  The leader tells a follower the results of its clients' keepalives.
  *
- * A member applies only entries that are on its own disk.  While that disk hangs,
- * its clients would get no answers and give their leases up, although the leader
- * has renewed them.  So the leader's apply notes the result of each forwarded
- * renewal, and the consensus thread sends it unless the follower has stored the
- * entry by then.  If the message is lost, the follower's own apply answers.
+ * A member applies only entries that are on its own disk.  While that disk
+ * hangs, its clients would get no responses and give their leases up, although
+ * the leader has renewed them.  So the leader's apply notes the result of each
+ * forwarded renewal, and the consensus thread sends it unless the follower has
+ * stored the entry by then.  If the message is lost, the follower's own apply
+ * responds.
  *
  * A refusal is not sent, because no lease depends on it.
  */
@@ -44,7 +45,7 @@ renewals_note_applied(const RaftEntry *entry, const ApplyResult *result)
 	if (entry->forwarded_by == 0 ||
 		logop_peek_kind(raft_entry_command(&entry->log)) != LOGOP_LEASE_RENEW ||
 		(result->error != ERR_NONE && result->error != ERR_LEASE_NOT_FOUND) ||
-		!raft_entry_is_forwarded(&entry->log, &renewal.result.origin, &renewal.result.ticket))
+		!raft_entry_is_forwarded(&entry->log, &renewal.result.origin, &renewal.result.seq))
 		return;
 	/* the granted time, or 0 */
 	renewal.result.count = (uint64_t) result->count;

@@ -128,7 +128,7 @@ add_to_backlog(const EngineMessage *m)
 		send_piece(backlog, NULL, 0);
 }
 
-/* A member has the place that it has in the configuration. */
+/* A member's backlog has the member's position in the configuration. */
 static Backlog *
 find_backlog(uint64_t id)
 {

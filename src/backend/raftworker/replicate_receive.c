@@ -33,7 +33,7 @@ static void on_connected(uint64_t id);
 static bool take_message(uint64_t from, Bytes frame);
 static bool commands_are_valid(const EngineMessage *m);
 
-/* Give the peer station its callbacks. */
+/* Give the transport its callbacks. */
 void
 replicate_init(void)
 {
@@ -112,7 +112,7 @@ take_message(uint64_t from, Bytes frame)
 		if (consensus_step(&(NodeEvent) {.kind = NODE_MESSAGE,.message = &m}))
 			return true;
 	}
-	elog_error("member %" PRIx64 " has sent a message that makes no sense: "
+	elog_error("member %" PRIx64 " has sent a malformed message: "
 			   "kind %d, %zu bytes", from, (int) m.kind, frame.len);
 	return false;
 }

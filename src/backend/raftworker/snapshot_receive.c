@@ -1,10 +1,10 @@
 /*
  * snapshot_receive.c
- *	  Fetches the state of another member, and writes it as new tables.
+ *	  Fetches a snapshot from another member, and writes it as new tables.
  *
- * A fetch is a series of calls.  If a call breaks, the next one asks for the same
- * state from the first record that is missing.  If the sender has dropped that
- * state, or a record could not be taken, the fetch begins anew.
+ * A fetch is a series of calls.  If a call breaks, the next one requests the
+ * same snapshot from the first record that is missing.  If the sender has
+ * dropped that snapshot, or a record could not be taken, the fetch begins anew.
  *
  * The fetch gives up soon if it makes no progress, because the sender may be a
  * leader that has died, and the next leader may need this member's vote.  The old
@@ -42,7 +42,7 @@
 #define FAILURE_PAUSE_MS 300
 /* a full disk does not pass quickly, and each attempt costs the sender too */
 #define DISK_PAUSE_MS 2000
-/* while the sender answers STATE_WAIT: for a minute */
+/* while the sender replies SNAPFRAME_WAIT: for a minute */
 #define WAIT_PAUSE_MS 50
 #define MAX_WAIT_MS 60000
 /* for each step of a call, in addition to election_timeout */
@@ -69,9 +69,9 @@ typedef struct Fetch
 	Buf			frame;
 	char		error[1024];
 
-	/* the state that is being written */
-	uint64_t	ticket;
-	StateFrame	head;			/* without its body */
+	/* the snapshot that is being written */
+	uint64_t	snapshot_id;
+	SnapFrame	head;			/* without its body */
 	BulkTables *tables;
 	uint64_t	position;
 	uint64_t	nbytes;
@@ -93,11 +93,11 @@ static void find_urls(const StoreVersion *v, uint64_t from, Buf *out);
 static bool may_try_again(Fetch *f, Outcome outcome);
 static void begin_anew(Fetch *f);
 static Outcome call_once(Fetch *f);
-static Outcome converse(Fetch *f, PeerCall *call);
-static Outcome receive(Fetch *f, PeerCall *call, StateFrameKind kind,
-					   StateFrame *frame);
-static Outcome open_tables(Fetch *f, const StateFrame *head);
-static Outcome take_records(Fetch *f, const StateFrame *frame);
+static Outcome fetch_records(Fetch *f, PeerCall *call);
+static Outcome receive(Fetch *f, PeerCall *call, SnapFrameKind kind,
+					   SnapFrame *frame);
+static Outcome open_tables(Fetch *f, const SnapFrame *head);
+static Outcome take_records(Fetch *f, const SnapFrame *frame);
 static Outcome take_record(Fetch *f, const SnapRecord *record);
 static Outcome finish_tables(Fetch *f);
 static bool pause_for(const Fetch *f, int ms);
@@ -133,7 +133,10 @@ snapshot_receive_stop(void)
 	has_thread = false;
 }
 
-/* The log may not reach back to a state that is older than the own one. */
+/*
+ * The log may not reach back to a snapshot that is older than this member's
+ * tables.
+ */
 bool
 snapshot_receive_now(uint64_t from, uint64_t min_index)
 {
@@ -150,7 +153,7 @@ snapshot_receive_now(uint64_t from, uint64_t min_index)
 	find_urls(v, from, &urls);
 	store_release_in_worker(&hold);
 	source.urls = buf_bytes(&urls);
-	elog_info("fetching the state of member %" PRIx64 ", at index %" PRIu64
+	elog_info("fetching a snapshot from member %" PRIx64 ", at index %" PRIu64
 			  " or later", from, source.min_index);
 	is_fetched = snapshot_receive_from(guc_data_dir, &source);
 	buf_free(&urls);
@@ -158,7 +161,7 @@ snapshot_receive_now(uint64_t from, uint64_t min_index)
 }
 
 /*
- * Fetch a state into new tables, with retries.  Blocks.  After a failure the
+ * Fetch a snapshot into new tables, with retries.  Blocks.  After a failure the
  * partial tables are removed.
  */
 bool
@@ -179,11 +182,11 @@ snapshot_receive_from(const char *data_dir, const SnapshotSource *source)
 	while (outcome != FETCH_OK && may_try_again(&f, outcome));
 
 	if (outcome == FETCH_OK)
-		elog_info("fetched the state at index %" PRIu64 " in %" PRId64 " ms: %"
+		elog_info("fetched a snapshot at index %" PRIu64 " in %" PRId64 " ms: %"
 				  PRIu64 " records, %" PRIu64 " bytes", f.head.index,
 				  clock_monotonic_ms() - begun_ms, f.position, f.nbytes);
 	else if (!is_cancelled(&f))
-		elog_warning("gave up fetching the state: %s", f.error);
+		elog_warning("gave up fetching the snapshot: %s", f.error);
 	bulk_close(f.tables);
 	snapshot_install_abandon(data_dir);
 	buf_free(&f.frame);
@@ -236,7 +239,7 @@ may_try_again(Fetch *f, Outcome outcome)
 	}
 	if (f->nbroken == MAX_FAILURES || f->nspoiled == MAX_FAILURES)
 		return false;
-	elog_warning("fetching the state again from record %" PRIu64 ": %s",
+	elog_warning("fetching the snapshot again from record %" PRIu64 ": %s",
 				 f->position, f->error);
 	return pause_for(f, outcome == FETCH_DISK_FAILED ? DISK_PAUSE_MS :
 					 FAILURE_PAUSE_MS);
@@ -250,7 +253,7 @@ begin_anew(Fetch *f)
 	f->tables = NULL;
 	f->position = f->nbytes = 0;
 	f->nauth = 0;
-	if (getrandom(&f->ticket, sizeof(f->ticket), 0) != sizeof(f->ticket))
+	if (getrandom(&f->snapshot_id, sizeof(f->snapshot_id), 0) != sizeof(f->snapshot_id))
 		elog_fatal("could not get random bytes: %s", strerror(errno));
 }
 
@@ -265,18 +268,18 @@ call_once(Fetch *f)
 
 	if (call == NULL)
 		return FETCH_BROKEN;
-	outcome = converse(f, call);
+	outcome = fetch_records(f, call);
 	peercall_close(call);
 	return outcome == FETCH_OK ? finish_tables(f) : outcome;
 }
 
-/* Ask for the records that are missing, and write them. */
+/* Request the records that are missing, and write them. */
 static Outcome
-converse(Fetch *f, PeerCall *call)
+fetch_records(Fetch *f, PeerCall *call)
 {
-	StateFrame	frame = {
-		.kind = STATE_ASK_STATE,
-		.ticket = f->ticket,
+	SnapFrame	frame = {
+		.kind = SNAPFRAME_GET_SNAPSHOT,
+		.snapshot_id = f->snapshot_id,
 		.position = f->position,
 		.index = f->source->min_index,
 	};
@@ -285,26 +288,26 @@ converse(Fetch *f, PeerCall *call)
 	statewire_begin(&frame, &f->frame);
 	if (!peercall_send(call, statewire_end(&f->frame)))
 		return fail(f, FETCH_BROKEN, "%s", peercall_error(call));
-	outcome = receive(f, call, STATE_HEAD, &frame);
+	outcome = receive(f, call, SNAPFRAME_HEAD, &frame);
 	if (outcome == FETCH_OK && f->position == 0)
 		outcome = open_tables(f, &frame);
 	while (outcome == FETCH_OK && f->position < f->head.nrecords)
 	{
-		outcome = receive(f, call, STATE_RECORDS, &frame);
+		outcome = receive(f, call, SNAPFRAME_RECORDS, &frame);
 		if (outcome == FETCH_OK)
 			outcome = take_records(f, &frame);
 	}
 	if (outcome != FETCH_OK)
 		return outcome;
-	/* if this frame is lost, the sender drops the state a little later */
-	statewire_begin(&(StateFrame) {.kind = STATE_DONE}, &f->frame);
+	/* if this frame is lost, the sender drops the snapshot a little later */
+	statewire_begin(&(SnapFrame) {.kind = SNAPFRAME_DONE}, &f->frame);
 	(void) peercall_send(call, statewire_end(&f->frame));
 	return FETCH_OK;
 }
 
 /* The next frame, which has to be of this kind. */
 static Outcome
-receive(Fetch *f, PeerCall *call, StateFrameKind kind, StateFrame *frame)
+receive(Fetch *f, PeerCall *call, SnapFrameKind kind, SnapFrame *frame)
 {
 	if (is_cancelled(f))
 		return fail(f, FETCH_BROKEN, "the server stops");
@@ -314,15 +317,15 @@ receive(Fetch *f, PeerCall *call, StateFrameKind kind, StateFrame *frame)
 		return fail(f, FETCH_BROKEN, "a frame is damaged");
 	if (frame->kind == kind)
 		return FETCH_OK;
-	if (frame->kind < STATE_WAIT)
-		return fail(f, FETCH_SPOILED, "a frame is out of place");
-	return fail(f, frame->kind == STATE_WAIT ? FETCH_WAIT : FETCH_SPOILED,
+	if (frame->kind < SNAPFRAME_WAIT)
+		return fail(f, FETCH_SPOILED, "a frame is out of order");
+	return fail(f, frame->kind == SNAPFRAME_WAIT ? FETCH_WAIT : FETCH_SPOILED,
 				"%.*s", (int) size_min(frame->body.len, 200), frame->body.data);
 }
 
 /* An earlier call may have opened tables, and broken before the first record. */
 static Outcome
-open_tables(Fetch *f, const StateFrame *head)
+open_tables(Fetch *f, const SnapFrame *head)
 {
 	EngineMember members[ENGINE_MAX_MEMBERS];
 	PersistMeta meta = {
@@ -338,9 +341,9 @@ open_tables(Fetch *f, const StateFrame *head)
 	int			rc;
 
 	if (head->index < f->source->min_index)
-		return fail(f, FETCH_SPOILED, "the state is too old");
+		return fail(f, FETCH_SPOILED, "the snapshot is too old");
 	if (engine_configuration_decode(head->body, members, lengthof(members)) == 0)
-		return fail(f, FETCH_SPOILED, "the state has no configuration");
+		return fail(f, FETCH_SPOILED, "the snapshot has no configuration");
 	f->head = *head;
 	f->head.body = BYTES_EMPTY;
 	bulk_close(f->tables);
@@ -358,17 +361,17 @@ open_tables(Fetch *f, const StateFrame *head)
  * frame ended.
  */
 static Outcome
-take_records(Fetch *f, const StateFrame *frame)
+take_records(Fetch *f, const SnapFrame *frame)
 {
 	Cursor		body = cursor_make(frame->body);
 	SnapRecord	record;
 	Outcome		outcome;
 
 	if (frame->index != f->head.index || frame->position != f->position)
-		return fail(f, FETCH_SPOILED, "records are out of place");
+		return fail(f, FETCH_SPOILED, "records are out of order");
 	if (frame->body.len == 0)
 		return FETCH_OK;
-	outcome = disk_outcome(f, INJECTION_POINT("transfer-before-write"));
+	outcome = disk_outcome(f, INJECTION_POINT("snapshot-before-write"));
 	while (outcome == FETCH_OK && cursor_left(&body) > 0)
 	{
 		if (f->position == f->head.nrecords ||
@@ -411,7 +414,7 @@ finish_tables(Fetch *f)
 	int			rc;
 
 	if (f->nauth != 2)
-		return fail(f, FETCH_SPOILED, "the state does not say whether "
+		return fail(f, FETCH_SPOILED, "the snapshot does not say whether "
 					"authentication is on");
 	rc = bulk_finish(f->tables);
 	bulk_close(f->tables);

@@ -1,11 +1,11 @@
 /*
  * snapshot_send.c
- *	  Gives the list of members, or the whole state, to a member that calls.
+ *	  Sends the list of members, or a snapshot, to a member that calls.
  *
- * A state that a member has asked for is an offer.  It outlasts the call, so
+ * A snapshot that a member has requested is an offer.  It outlasts the call, so
  * that the receiver can resume when the call breaks.
  *
- *	FREE --asked--> LISTING --> OPEN --all has arrived--> SENT --caught up--> FREE
+ *	FREE --start--> LISTING --> OPEN --received--> SENT --caught up--> FREE
  *	                              '--too slow, or memory is short--> FREE
  *
  * An open offer points to versions of keys (state/snapshot/statelist.h), so later
@@ -41,9 +41,9 @@
 #define FRAME_BYTES (128 * 1024)
 /* a throttled call shows a sign of life so often */
 #define PAUSE_STEP_MS 100
-/* an offer is dropped if no frame of it was asked for in this time */
+/* an offer is dropped if no frame of it was requested in this time */
 #define MAX_IDLE_MS 60000
-/* time for a receiver to load its state: so long, and more for each byte */
+/* time for a receiver to load its snapshot: so long, and more for each byte */
 #define LOAD_MS 30000
 #define LOAD_BYTES_PER_MS 10000
 
@@ -59,9 +59,9 @@ typedef struct Offer
 {
 	OfferState	state;
 	uint64_t	to;
-	uint64_t	ticket;
-	uint64_t	index;			/* while listing: not above the state's */
-	StateList  *list;			/* while open */
+	uint64_t	snapshot_id;
+	uint64_t	index;			/* while listing: not above the snapshot's */
+	SnapList  *list;			/* while open */
 	uint64_t	live_bytes;		/* of the store, when it was listed */
 	uint64_t	position;		/* the furthest that was sent */
 	uint64_t	sent_bytes;		/* up to there */
@@ -73,7 +73,7 @@ typedef struct Sender
 {
 	PeerCall   *call;
 	uint64_t	to;
-	StateFrame	ask;			/* its position moves on */
+	SnapFrame	request;			/* its position moves on */
 	uint64_t	nrecords;
 	Buf			frame;
 } Sender;
@@ -92,8 +92,8 @@ static _Atomic int64_t max_age_ms;
 static _Atomic int64_t quota_bytes;
 
 static void send_members(Sender *s);
-static void send_state(Sender *s);
-static bool may_have_state(Sender *s, uint64_t *index);
+static void send_snapshot(Sender *s);
+static bool may_have_snapshot(Sender *s, uint64_t *index);
 static bool is_configured(const StoreVersion *v, uint64_t id);
 static bool make_offer(Sender *s, uint64_t index);
 static Offer *claim_offer(const Sender *s, uint64_t index);
@@ -104,7 +104,7 @@ static void fill_head(Sender *s, Offer *offer);
 static void fill_records(Sender *s, Offer *offer);
 static void fill_nothing(Sender *s, Offer *offer);
 static void note_sent(const Sender *s);
-static bool decline(Sender *s, StateFrameKind kind, const char *reason);
+static bool decline(Sender *s, SnapFrameKind kind, const char *reason);
 static Offer *find_open(const Sender *s);
 static bool is_too_slow(const Offer *offer, int64_t now_ms);
 static bool is_loaded(const Offer *offer, int64_t now_ms);
@@ -119,14 +119,14 @@ snapshot_send_serve(PeerCall *call, uint64_t from)
 
 	if (peercall_receive(call, &s.frame))
 	{
-		bool		is_valid = statewire_decode(buf_bytes(&s.frame), &s.ask);
+		bool		is_valid = statewire_decode(buf_bytes(&s.frame), &s.request);
 
-		if (is_valid && s.ask.kind == STATE_ASK_MEMBERS)
+		if (is_valid && s.request.kind == SNAPFRAME_GET_MEMBERS)
 			send_members(&s);
-		else if (is_valid && s.ask.kind == STATE_ASK_STATE)
-			send_state(&s);
+		else if (is_valid && s.request.kind == SNAPFRAME_GET_SNAPSHOT)
+			send_snapshot(&s);
 		else
-			(void) decline(&s, STATE_REFUSED, "the question makes no sense");
+			(void) decline(&s, SNAPFRAME_REFUSED, "the request is malformed");
 	}
 	buf_free(&s.frame);
 }
@@ -187,7 +187,7 @@ snapshot_send_allows_removal(int64_t revision)
 	}
 	pthread_mutex_unlock(&lock);
 	if (dropped != 0)
-		elog_warning("dropped the state for member %" PRIx64 ": a compaction "
+		elog_warning("dropped the snapshot for member %" PRIx64 ": a compaction "
 					 "has to free its memory", dropped);
 	return is_allowed;
 }
@@ -218,7 +218,7 @@ snapshot_send_sweep(void)
 	pthread_mutex_unlock(&lock);
 	if (dropped != 0)
 		elog_write(LOG_LEVEL_WARNING, NULL, "For a slow network, lower "
-				   "snapshot_min_rate.", "dropped the state for member %" PRIx64
+				   "snapshot_min_rate.", "dropped the snapshot for member %" PRIx64
 				   ": the member takes it too slowly", dropped);
 }
 
@@ -227,8 +227,8 @@ snapshot_send_sweep(void)
 static void
 send_members(Sender *s)
 {
-	StateFrame	frame = {
-		.kind = STATE_MEMBERS,
+	SnapFrame	frame = {
+		.kind = SNAPFRAME_MEMBERS,
 		.cluster_id = atomic_load(&raftstatus_get()->cluster_id),
 		.leader_id = atomic_load(&raftstatus_get()->leader_id),
 	};
@@ -245,26 +245,26 @@ send_members(Sender *s)
  * the receiver's confirmation.
  */
 static void
-send_state(Sender *s)
+send_snapshot(Sender *s)
 {
-	StateFrame	answer;
+	SnapFrame	reply;
 	uint64_t	index;
 
-	if (!may_have_state(s, &index) ||
-		(s->ask.position == 0 && !make_offer(s, index)) ||
+	if (!may_have_snapshot(s, &index) ||
+		(s->request.position == 0 && !make_offer(s, index)) ||
 		!send_from_offer(s, fill_head))
 		return;
-	elog_info("sending the state to member %" PRIx64 " from record %" PRIu64
-			  " of %" PRIu64, s->to, s->ask.position, s->nrecords);
+	elog_info("sending a snapshot to member %" PRIx64 " from record %" PRIu64
+			  " of %" PRIu64, s->to, s->request.position, s->nrecords);
 	if (send_records(s) && peercall_receive(s->call, &s->frame) &&
-		statewire_decode(buf_bytes(&s->frame), &answer) &&
-		answer.kind == STATE_DONE)
+		statewire_decode(buf_bytes(&s->frame), &reply) &&
+		reply.kind == SNAPFRAME_DONE)
 		note_sent(s);
 }
 
-/* A new member cannot run with a state whose configuration lacks it. */
+/* A new member cannot run with a snapshot whose configuration lacks it. */
 static bool
-may_have_state(Sender *s, uint64_t *index)
+may_have_snapshot(Sender *s, uint64_t *index)
 {
 	StoreHold	hold;
 	const StoreVersion *v = store_hold_in_worker(&hold);
@@ -274,11 +274,11 @@ may_have_state(Sender *s, uint64_t *index)
 	*index = v->applied_index;
 	store_release_in_worker(&hold);
 	if (!is_member)
-		return decline(s, STATE_REFUSED, "the caller is not a member");
+		return decline(s, SNAPFRAME_REFUSED, "the caller is not a member");
 	if (!is_in_raft)
-		return decline(s, STATE_WAIT, "no leader has taken the caller in yet");
-	if (*index < s->ask.index)
-		return decline(s, STATE_WAIT, "the sender has not come so far yet");
+		return decline(s, SNAPFRAME_WAIT, "no leader has taken the caller in yet");
+	if (*index < s->request.index)
+		return decline(s, SNAPFRAME_WAIT, "the sender has not come so far yet");
 	return true;
 }
 
@@ -312,7 +312,7 @@ make_offer(Sender *s, uint64_t index)
 	if (is_open)
 		return true;
 	if (offer == NULL)
-		return decline(s, STATE_WAIT, "the sender is busy with other states");
+		return decline(s, SNAPFRAME_WAIT, "the sender is busy with other snapshots");
 	open_offer(offer);
 	return true;
 }
@@ -321,7 +321,7 @@ make_offer(Sender *s, uint64_t index)
 static Offer *
 claim_offer(const Sender *s, uint64_t index)
 {
-	Offer	   *place = NULL;
+	Offer	   *slot = NULL;
 	int			nactive = 0;
 
 	for (Offer *offer = offers; offer < offers + lengthof(offers); offer++)
@@ -331,20 +331,20 @@ claim_offer(const Sender *s, uint64_t index)
 		if (offer->to == s->to)
 			close_offer(offer, OFFER_FREE);
 		if (offer->state == OFFER_FREE)
-			place = offer;
+			slot = offer;
 		else if (offer->state != OFFER_SENT)
 			nactive++;
 	}
-	if (place == NULL || nactive >= MAX_ACTIVE)
+	if (slot == NULL || nactive >= MAX_ACTIVE)
 		return NULL;
-	*place = (Offer) {
+	*slot = (Offer) {
 		.state = OFFER_LISTING,
 		.to = s->to,
-		.ticket = s->ask.ticket,
+		.snapshot_id = s->request.snapshot_id,
 		.index = index,
 	};
 	atomic_store(&has_offers, true);
-	return place;
+	return slot;
 }
 
 /*
@@ -356,7 +356,7 @@ open_offer(Offer *offer)
 {
 	StoreHold	hold;
 	const StoreVersion *v = store_hold_in_worker(&hold);
-	StateList  *list = statelist_create(v);
+	SnapList  *list = statelist_create(v);
 
 	pthread_mutex_lock(&lock);
 	Assert(offer->state == OFFER_LISTING);
@@ -376,7 +376,7 @@ send_records(Sender *s)
 	const int64_t step_us = PAUSE_STEP_MS * 1000;
 	int64_t		due_us = clock_monotonic_us();
 
-	while (s->ask.position < s->nrecords)
+	while (s->request.position < s->nrecords)
 	{
 		int64_t		pause_us = due_us - clock_monotonic_us();
 
@@ -384,7 +384,7 @@ send_records(Sender *s)
 			usleep((useconds_t) (pause_us < step_us ? pause_us : step_us));
 		if (pause_us < -step_us)
 			due_us += -pause_us - step_us;
-		if (INJECTION_POINT("transfer-before-send") != 0 ||
+		if (INJECTION_POINT("snapshot-before-send") != 0 ||
 			!send_from_offer(s, pause_us > step_us ? fill_nothing : fill_records))
 			return false;
 		due_us += (int64_t) s->frame.len * 1000000 / atomic_load(&send_rate);
@@ -399,7 +399,7 @@ send_from_offer(Sender *s, void (*fill) (Sender *, Offer *))
 	Offer	   *offer;
 
 	if (repair_is_marked())
-		return decline(s, STATE_REFUSED, "the sender differs from the majority");
+		return decline(s, SNAPFRAME_REFUSED, "the sender differs from the majority");
 	pthread_mutex_lock(&lock);
 	offer = find_open(s);
 	if (offer != NULL)
@@ -409,7 +409,7 @@ send_from_offer(Sender *s, void (*fill) (Sender *, Offer *))
 	}
 	pthread_mutex_unlock(&lock);
 	if (offer == NULL)
-		return decline(s, STATE_GONE, "the sender has dropped this state");
+		return decline(s, SNAPFRAME_GONE, "the sender has dropped this snapshot");
 	return peercall_send(s->call, statewire_end(&s->frame));
 }
 
@@ -427,11 +427,11 @@ fill_records(Sender *s, Offer *offer)
 	/* a second call of the member may have made the offer anew */
 	s->nrecords = statelist_head(offer->list)->nrecords;
 	fill_nothing(s, offer);
-	while (s->ask.position < s->nrecords && s->frame.len < FRAME_BYTES)
-		statelist_put_record(offer->list, s->ask.position++, &s->frame);
-	if (s->ask.position > offer->position)
+	while (s->request.position < s->nrecords && s->frame.len < FRAME_BYTES)
+		statelist_put_record(offer->list, s->request.position++, &s->frame);
+	if (s->request.position > offer->position)
 	{
-		offer->position = s->ask.position;
+		offer->position = s->request.position;
 		offer->sent_bytes += s->frame.len;
 	}
 }
@@ -439,9 +439,9 @@ fill_records(Sender *s, Offer *offer)
 static void
 fill_nothing(Sender *s, Offer *offer)
 {
-	StateFrame	frame = {
-		.kind = STATE_RECORDS,
-		.position = s->ask.position,
+	SnapFrame	frame = {
+		.kind = SNAPFRAME_RECORDS,
+		.position = s->request.position,
 		.index = offer->index,
 	};
 
@@ -458,13 +458,13 @@ note_sent(const Sender *s)
 	if (offer != NULL)
 		close_offer(offer, OFFER_SENT);
 	pthread_mutex_unlock(&lock);
-	elog_info("member %" PRIx64 " has received the state", s->to);
+	elog_info("member %" PRIx64 " has received the snapshot", s->to);
 }
 
 static bool
-decline(Sender *s, StateFrameKind kind, const char *reason)
+decline(Sender *s, SnapFrameKind kind, const char *reason)
 {
-	StateFrame	frame = {.kind = kind,.body = bytes_from_cstr(reason)};
+	SnapFrame	frame = {.kind = kind,.body = bytes_from_cstr(reason)};
 
 	statewire_begin(&frame, &s->frame);
 	(void) peercall_send(s->call, statewire_end(&s->frame));
@@ -479,7 +479,7 @@ find_open(const Sender *s)
 	for (Offer *offer = offers; offer < offers + lengthof(offers); offer++)
 	{
 		if (offer->state == OFFER_OPEN && offer->to == s->to &&
-			offer->ticket == s->ask.ticket)
+			offer->snapshot_id == s->request.snapshot_id)
 			return offer;
 	}
 	return NULL;

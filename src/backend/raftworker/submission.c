@@ -104,7 +104,7 @@ static bool next_submission(RaftWaiter *who, Submission *s);
 static RingFilterResult may_leave_ring(uint32_t slot, const Submission *s);
 static bool cleanup_may_pass(uint32_t slot, const Submission *s);
 static uint64_t charge_of(const Submission *s);
-static RingFilterResult put_off(uint32_t slot, bool is_expensive);
+static RingFilterResult throttle(uint32_t slot, bool is_expensive);
 static uint64_t estimate(const Submission *s);
 static void forget_largest(void);
 static bool may_take_expensive(void);
@@ -123,7 +123,7 @@ static ErrCode authorize_sender(const RaftWaiter *who, const Identity *identity,
 								const StoreVersion *v, const AccessList *needs);
 static ErrCode authorize_lease(const RaftWaiter *who, const Identity *identity,
 							   const StoreVersion *v, int64_t id);
-static ErrCode check_lease_rights(const RaftWaiter *who);
+static ErrCode check_lease_permissions(const RaftWaiter *who);
 static ErrCode open_peer_port(const RaftWaiter *who);
 static RaftEntry *make_entry(const Submission *s);
 static void renew_lease(const Submission *s, const RaftWaiter *who);
@@ -217,7 +217,7 @@ submission_take(bool *has_more)
 	}
 }
 
-/* From the slot whose turn it is; when there is none, from any slot. */
+/* Take from the slot that is next in the fair queue, or else from any slot. */
 static bool
 next_submission(RaftWaiter *who, Submission *s)
 {
@@ -236,11 +236,12 @@ next_submission(RaftWaiter *who, Submission *s)
 }
 
 /*
- * The gate of the rings.  It decodes the operation for take_one(), which follows
- * at once unless the operation is put off.
+ * The filter of the rings.  It decodes the operation for take_one(), which
+ * follows at once unless the operation is throttled.
  *
- * An operation that waits is estimated again only when it has its turn: each
- * estimate may take 2 ms, and a thousand backends may have one waiting.
+ * An operation that waits is estimated again only when it is next in the fair
+ * queue: each estimate may take 2 ms, and a thousand backends may have one
+ * waiting.
  */
 static RingFilterResult
 may_leave_ring(uint32_t slot, const Submission *s)
@@ -259,14 +260,14 @@ may_leave_ring(uint32_t slot, const Submission *s)
 		return RING_FILTER_TAKE;
 	if (!fairqueue_begin(slot, &me.op.identity))
 		return cleanup_may_pass(slot, s) ? RING_FILTER_TAKE :
-			put_off(slot, !mvcc_is_small(&me.op));
+			throttle(slot, !mvcc_is_small(&me.op));
 	if (!mvcc_is_small(&me.op))
 		me.op_steps = estimate(s);
 	if (me.op_steps <= CHEAP_STEPS)
 		return RING_FILTER_TAKE;
 	if (may_take_expensive() && (me.serves_queues || !fairqueue_has_queues()))
 		return RING_FILTER_TAKE_ONE;
-	return put_off(slot, true);
+	return throttle(slot, true);
 }
 
 /*
@@ -297,7 +298,7 @@ charge_of(const Submission *s)
 }
 
 static RingFilterResult
-put_off(uint32_t slot, bool is_expensive)
+throttle(uint32_t slot, bool is_expensive)
 {
 	counter_add(COUNTER_PROPOSALS_PUT_OFF, 1);
 	fairqueue_enqueue(slot, is_expensive);
@@ -382,7 +383,10 @@ may_take(void)
 	return !me.is_throttled;
 }
 
-/* True if it became an entry of the batch; else it is answered or waits. */
+/*
+ * True if the submission became an entry of the batch.  Otherwise it has its
+ * response, or waits.
+ */
 static bool
 take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 		 uint32_t *n)
@@ -390,7 +394,7 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 	RaftEntry  *entry;
 	ErrCode		error;
 
-	/* The backend has given the request up, and only counts the answer. */
+	/* The backend has given the request up, and only counts the reply. */
 	if (s->kind == SUBMIT_WITHDRAWN)
 	{
 		counter_add(COUNTER_PROPOSALS_WITHDRAWN, 1);
@@ -415,7 +419,7 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 	else if ((error = check_logop(who)) != ERR_NONE)
 	{
 		if (error == ERR_INTERNAL)
-			elog_error("a backend submitted an operation that makes no sense: "
+			elog_error("a backend submitted a malformed operation: "
 					   "slot %u, request %" PRIu64 ", %zu bytes", who->slot,
 					   who->request_id, s->payload.len);
 		submission_response(who, error);
@@ -494,10 +498,11 @@ move_leader(const Submission *s, const RaftWaiter *who)
 }
 
 /*
- * What apply could not decode would end the worker now and after each
- * restart.  Only the auxiliary processes, whose slots the postmaster has marked, act
- * as the server itself and may log a user in.  Other processes act as users that
- * their clients have proved to be.  ERR_INTERNAL: no backend in order sends this.
+ * What apply could not decode would end the worker now and after each restart.
+ * Only the auxiliary processes, whose slots the postmaster has marked, act as
+ * the server itself and may log a user in.  Other processes act as the users
+ * that their clients have authenticated as.  ERR_INTERNAL: no correct backend
+ * sends this.
  */
 static ErrCode
 check_logop(const RaftWaiter *who)
@@ -511,7 +516,7 @@ check_logop(const RaftWaiter *who)
 	if (me.op.kind == LOGOP_MEMBER_ADD)
 		return open_peer_port(who);
 	if (leases_are_touched_by(me.op.kind))
-		return check_lease_rights(who);
+		return check_lease_permissions(who);
 	error = check_sender(who, &me.op.identity);
 	if (error != ERR_NONE)
 		return error;
@@ -601,8 +606,8 @@ quota_is_near(void)
 }
 
 /*
- * The backend has checked the rights of its client, and this checks them again, because the
- * backend may have been taken over.
+ * The backend has checked the permissions of its client, and this checks them
+ * again, because the backend may have been taken over.
  */
 static ErrCode
 authorize_sender(const RaftWaiter *who, const Identity *identity, const StoreVersion *v,
@@ -617,8 +622,8 @@ authorize_sender(const RaftWaiter *who, const Identity *identity, const StoreVer
 }
 
 /*
- * If the lease has many keys, the check of rights would take too long here, and
- * the backend's counts.
+ * If the lease has many keys, checking the permissions would take too long
+ * here, so the backend's check counts.
  */
 static ErrCode
 authorize_lease(const RaftWaiter *who, const Identity *identity,
@@ -638,7 +643,7 @@ authorize_lease(const RaftWaiter *who, const Identity *identity,
 
 /* A flood of entries that apply refuses could keep a lease from expiring. */
 static ErrCode
-check_lease_rights(const RaftWaiter *who)
+check_lease_permissions(const RaftWaiter *who)
 {
 	ErrCode		error = authorize_lease(who, &me.op.identity, store_pin(),
 										me.op.lease.id);

@@ -44,7 +44,10 @@
 #include "storage/ipc/ring.h"
 
 #define NICE_VALUE (-5)
-/* The node knows why a request times out, so it answers before the backend. */
+/*
+ * The node knows why a request times out, so it responds before the backend's
+ * own timeout.
+ */
 #define RESPONSE_AHEAD_MS 250
 #define EXIT_AT_ONCE 2
 
@@ -56,7 +59,7 @@ static void set_signals(void);
 static void exit_at_once(int signo);
 static void load_tables(PersistMeta *meta);
 static void on_durable(void *arg, uint64_t index, uint64_t term);
-static void on_defragmented(void *arg, uint64_t ticket);
+static void on_defragmented(void *arg, uint64_t seq);
 static LogOptions log_options(const PersistMeta *meta);
 static RaftLog *load_log(const PersistMeta *meta, RaftNode *node);
 static void take_entry(void *arg, const LogEntry *entry);
@@ -102,7 +105,7 @@ RaftWorkerMain(int slot)
 	options = log_options(&meta);
 	snapshot_install_fit_log(guc_data_dir, &options, &meta);
 	archiver_start(&meta);
-	force_if_asked(&options, &meta);
+	force_if_requested(&options, &meta);
 	repair_if_marked();
 	corrupt_status_init();
 	node = node_create(meta.applied_index);
@@ -122,7 +125,9 @@ RaftWorkerMain(int slot)
 	_exit(0);
 }
 
-/* What the engine needs of tables and vote file.  FATAL without a sound vote. */
+/*
+ * What the engine needs of tables and vote file.  FATAL without a valid vote.
+ */
 EngineStart
 worker_engine_start(const char *vote_dir, const PersistMeta *meta,
 					uint64_t last_index)
@@ -214,12 +219,12 @@ on_durable(void *arg, uint64_t index, uint64_t term)
 
 /* Thread: persist. */
 static void
-on_defragmented(void *arg, uint64_t ticket)
+on_defragmented(void *arg, uint64_t seq)
 {
 	RaftStatus *status = raftstatus_get();
 
 	atomic_store(&status->db_size_bytes, persist_size_bytes());
-	atomic_store(&status->defragmented, ticket);
+	atomic_store(&status->defragmented, seq);
 }
 
 static LogOptions

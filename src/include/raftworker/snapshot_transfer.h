@@ -1,10 +1,10 @@
 /*
  * snapshot_transfer.h
- *	  Moves the whole state from one member to another.
+ *	  InstallSnapshot: sends a snapshot from one member to another.
  *
- * The receiver calls the sender (state/snapshot/statewire.h), and writes new tables
- * beside its own.  They take their place at the next start of the raft worker
- * (raftworker/bootstrap/snapshot_install.h).
+ * The receiver calls the sender (state/snapshot/statewire.h), and writes new
+ * tables beside its own.  The new tables replace the old ones at the next start
+ * of the raft worker (raftworker/bootstrap/snapshot_install.h).
  */
 #ifndef RAFTWORKER_SNAPSHOT_TRANSFER_H
 #define RAFTWORKER_SNAPSHOT_TRANSFER_H
@@ -17,12 +17,12 @@
 
 /* ---- snapshot_send.c ---- */
 
-/* PeerOps.on_call: the list of members, or the state */
+/* PeerOps.on_call: the list of members, or a snapshot */
 extern void snapshot_send_serve(PeerCall *call, uint64_t from);
 
 /*
- * The lowest index of a state that is being sent, or that its receiver may still
- * be loading; 0: none.  The log has to be kept from there.  Any thread.
+ * The lowest index of a snapshot that is being sent, or that its receiver may
+ * still be loading; 0: none.  The log has to be kept from there.  Any thread.
  */
 extern uint64_t snapshot_send_oldest_index(void);
 
@@ -31,14 +31,14 @@ extern void snapshot_send_take_settings(void);
 
 /* Thread: apply.  May versions from before this revision be removed? */
 extern bool snapshot_send_allows_removal(int64_t revision);
-/* Thread: apply, once a second at least.  Drop states that took too long. */
+/* Thread: apply, once a second at least.  Drop snapshots that took too long. */
 extern void snapshot_send_sweep(void);
 
 /* ---- snapshot_receive.c ---- */
 
 /*
- * Thread: consensus.  Start a thread that fetches a state of at least min_index
- * from that member, unless one has been started.
+ * Thread: consensus.  Start a thread that fetches a snapshot of at least
+ * min_index from that member, unless one has been started.
  */
 extern void snapshot_receive_start(uint64_t from, uint64_t min_index);
 

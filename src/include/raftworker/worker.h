@@ -3,8 +3,9 @@
  *	  The raft worker process: the only writer of store, log and tables.
  *
  * Threads: consensus (the process's main thread: engine, rings, timers), log
- * (write + fdatasync), apply (store memory, publish, answers), persist
- * (Berkeley DB).  src/backend/raft/README draws what they pass to each other.
+ * (write + fdatasync), apply (store memory, publish, responses), persist
+ * (Berkeley DB).  src/backend/raftworker/README draws what they pass to each
+ * other.
  */
 #ifndef RAFTWORKER_WORKER_H
 #define RAFTWORKER_WORKER_H
@@ -16,8 +17,8 @@
 
 /*
  * In the child, before RaftWorkerMain(): a descriptor at whose end of file the
- * postmaster is gone.  (The postmaster passes it, because raft/ may not call
- * it.)
+ * postmaster is gone.  (The postmaster passes it, because raftworker/ may not
+ * call it.)
  */
 extern void raftworker_set_death_fd(int fd);
 
@@ -73,8 +74,9 @@ typedef struct RaftFirstState
 	int64_t		compacted_revision;
 
 	/*
-	 * Tells this state from all others.  It enters the id of a cluster of
-	 * several members, so that members with different data cannot join.
+	 * Distinguishes this initial state from all others.  It enters the id of a
+	 * cluster of several members, so that members with different data cannot
+	 * join.
 	 */
 	Bytes		origin;
 	PersistFillFn fill;

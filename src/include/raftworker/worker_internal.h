@@ -74,7 +74,7 @@ extern void consensus_end_as_orphan(void) NORETURN;
 /* as of the node's last update; see NodeUpdate */
 typedef struct ConsensusState
 {
-	RaftNode   *node;			/* for questions; events: consensus_step() */
+	RaftNode   *node;			/* for reading; events: consensus_step() */
 	uint64_t	own_id;
 	EngineRole	role;
 	uint64_t	term;
@@ -151,7 +151,7 @@ extern bool replicate_is_paused(void);
 
 /* a message of the node's last update */
 extern void replicate_send(const EngineMessage *message);
-/* at the end of each turn */
+/* at the end of each iteration */
 extern void replicate_flush(void);
 /* NodeEvent.checkpoint.keep; to be called once for each checkpoint */
 extern uint32_t replicate_entries_to_keep(uint64_t index);
@@ -205,10 +205,10 @@ typedef struct LogRead
 
 extern void logthread_start(RaftLog *log);
 /*
- * The entries must stay until they are reported persisted.  may_stand_in: the
- * call may write them itself; it then returns true, and no wake-up follows.
+ * The entries must stay until they are reported persisted.  may_inline: the
+ * call may write them inline; it then returns true, and no wake-up follows.
  */
-extern bool logthread_append(RaftEntry *const *entries, uint32_t n, bool may_stand_in);
+extern bool logthread_append(RaftEntry *const *entries, uint32_t n, bool may_inline);
 extern void logthread_trim(uint64_t first_kept);
 /* One at a time.  *read is the log thread's until it sets is_done. */
 extern void logthread_read(LogRead *read);
@@ -222,11 +222,11 @@ extern void logthread_stop(void);	/* finishes what is queued */
 
 extern void applythread_start(ApplyState *apply, uint64_t applied_index);
 /*
- * A list in order, all committed; taken over.  may_stand_in: the call may apply
- * it itself.
+ * A list in order, all committed; taken over.  may_inline: the call may apply
+ * it inline.
  */
-extern void applythread_submit(RaftEntry *first, RaftEntry *last, bool may_stand_in);
-/* what a backend watches (SUBMIT_WATCH); copied, and answered */
+extern void applythread_submit(RaftEntry *first, RaftEntry *last, bool may_inline);
+/* what a backend watches (SUBMIT_WATCH); copied, and apply replies */
 extern void applythread_watch(uint32_t slot, uint64_t generation,
 							  uint64_t request_id, Bytes ops);
 /* the index up to which entries are published */
@@ -267,7 +267,7 @@ extern EngineStart worker_engine_start(const char *vote_dir,
 /* ---- raftworker/bootstrap/force_new_cluster.c ---- */
 
 /* Carry bootstrap_force_new_cluster() out, after the tables were loaded. */
-extern void force_if_asked(const LogOptions *options, const PersistMeta *meta);
+extern void force_if_requested(const LogOptions *options, const PersistMeta *meta);
 
 /* ---- rusage.c ---- */
 

@@ -47,7 +47,7 @@ standings(const Round *round)
 	static char text[STATUS_MAX_MEMBERS + 1];
 
 	for (uint32_t i = 0; i < round->nmembers; i++)
-		text[i] = "-o?=!"[round->members[i].standing];
+		text[i] = "-o?=!"[round->members[i].status];
 	text[round->nmembers] = '\0';
 	return text;
 }
@@ -69,31 +69,31 @@ test_verdicts(void **state)
 	static const struct
 	{
 		const char *cluster;
-		CheckResult		verdict;
+		CheckResult		result;
 		const char *standings;
 	}			cases[] = {
-		{"a-", VERDICT_OPEN, "?-"},
-		{"aa", VERDICT_EQUAL, "=="},
-		{"ab", VERDICT_SPLIT, "??"},
-		{"a--", VERDICT_OPEN, "?--"},
-		{"a-a", VERDICT_EQUAL, "=-="},
-		{"aab", VERDICT_MINORITY, "==!"},
-		{"baa", VERDICT_MINORITY, "!=="},
-		{"a-b", VERDICT_DISPUTED, "?-?"},
-		{"abc", VERDICT_SPLIT, "???"},
-		{"aabb", VERDICT_SPLIT, "????"},
-		{"-aab", VERDICT_DISPUTED, "-???"},
-		{"-abc", VERDICT_SPLIT, "-???"},
-		{"---aa", VERDICT_OPEN, "---??"},
-		{"--aab", VERDICT_DISPUTED, "--???"},
-		{"bbaaa", VERDICT_MINORITY, "!!==="},
-		{"abaca", VERDICT_MINORITY, "=!=!="},
-		{"aabbc", VERDICT_SPLIT, "?????"},
+		{"a-", CHECK_RESULT_OPEN, "?-"},
+		{"aa", CHECK_RESULT_EQUAL, "=="},
+		{"ab", CHECK_RESULT_SPLIT, "??"},
+		{"a--", CHECK_RESULT_OPEN, "?--"},
+		{"a-a", CHECK_RESULT_EQUAL, "=-="},
+		{"aab", CHECK_RESULT_MINORITY, "==!"},
+		{"baa", CHECK_RESULT_MINORITY, "!=="},
+		{"a-b", CHECK_RESULT_DISPUTED, "?-?"},
+		{"abc", CHECK_RESULT_SPLIT, "???"},
+		{"aabb", CHECK_RESULT_SPLIT, "????"},
+		{"-aab", CHECK_RESULT_DISPUTED, "-???"},
+		{"-abc", CHECK_RESULT_SPLIT, "-???"},
+		{"---aa", CHECK_RESULT_OPEN, "---??"},
+		{"--aab", CHECK_RESULT_DISPUTED, "--???"},
+		{"bbaaa", CHECK_RESULT_MINORITY, "!!==="},
+		{"abaca", CHECK_RESULT_MINORITY, "=!=!="},
+		{"aabbc", CHECK_RESULT_SPLIT, "?????"},
 		/* learners neither make a majority nor dispute one */
-		{"BBa", VERDICT_MINORITY, "!!="},
-		{"abA", VERDICT_SPLIT, "???"},
-		{"a--B", VERDICT_OPEN, "?--?"},
-		{"-B", VERDICT_OPEN, "-?"},
+		{"BBa", CHECK_RESULT_MINORITY, "!!="},
+		{"abA", CHECK_RESULT_SPLIT, "???"},
+		{"a--B", CHECK_RESULT_OPEN, "?--?"},
+		{"-B", CHECK_RESULT_OPEN, "-?"},
 	};
 
 	for (size_t i = 0; i < lengthof(cases); i++)
@@ -101,7 +101,7 @@ test_verdicts(void **state)
 		Round		round = round_of(cases[i].cluster);
 
 		assert_string_equal(standings(&round), cases[i].standings);
-		assert_int_equal(round.verdict, cases[i].verdict);
+		assert_int_equal(round.result, cases[i].result);
 	}
 }
 
@@ -120,10 +120,10 @@ test_decisions_are_final(void **state)
 		before = round_of(cluster);
 		cluster[0] = 'a';
 		after = round_of(cluster);
-		if (before.verdict == VERDICT_SPLIT)
-			assert_int_equal(after.verdict, VERDICT_SPLIT);
+		if (before.result == CHECK_RESULT_SPLIT)
+			assert_int_equal(after.result, CHECK_RESULT_SPLIT);
 		for (int i = 1; i < 6 && round_majority(&before) != NULL; i++)
-			assert_int_equal(before.members[i].standing, after.members[i].standing);
+			assert_int_equal(before.members[i].status, after.members[i].status);
 	}
 }
 
@@ -174,7 +174,7 @@ test_frames_that_do_not_count(void **state)
 	assert_int_equal(round_receive(&round, 2, buf_bytes(&frame)), ROUND_CHANGED);
 	assert_int_equal(round_receive(&round, 2, buf_bytes(&frame)), ROUND_NOTHING_NEW);
 	assert_string_equal(standings(&round), "oo?");
-	assert_int_equal(round.verdict, VERDICT_OPEN);
+	assert_int_equal(round.result, CHECK_RESULT_OPEN);
 	buf_free(&frame);
 }
 

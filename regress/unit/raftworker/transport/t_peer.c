@@ -181,7 +181,7 @@ stop(void **state)
 }
 
 static Channel *
-dial_expecting(uint64_t cluster, uint64_t from, uint64_t to, WireVerdict verdict)
+dial_expecting(uint64_t cluster, uint64_t from, uint64_t to, WireHelloResult result)
 {
 	Dial		dial = {
 		.hello = {.cluster_id = cluster, .from = from, .to = to, .is_call = to == 0},
@@ -192,8 +192,8 @@ dial_expecting(uint64_t cluster, uint64_t from, uint64_t to, WireVerdict verdict
 
 	snprintf(dial.urls, sizeof(dial.urls), "nonsense,unix://gone:1,%s", urls[1]);
 	channel = dial_run(&dial);
-	assert_int_equal(dial.answer.verdict, verdict);
-	assert_int_equal(channel != NULL, verdict == WIRE_ACCEPTED);
+	assert_int_equal(dial.reply.result, result);
+	assert_int_equal(channel != NULL, result == WIRE_ACCEPTED);
 	return channel;
 }
 

@@ -56,7 +56,7 @@ corruption_checks_next(RowScan *scan, RowValue *row)
 {
 	ComparisonScan *s = scan->state;
 	const Round *latest = &s->findings.latest;
-	const Round *difference = &s->findings.difference;
+	const Round *difference = &s->findings.mismatch;
 	uint32_t	i = s->i++;
 
 	if (!row_access_server(scan->view))

@@ -188,7 +188,7 @@ move_file(const ArchiveFile *file)
 	return ok;
 }
 
-/* Archive the sound records of a partial file.  A crash may have left none. */
+/* Archive the valid records of a partial file.  A crash may have left none. */
 static bool
 copy_records(ArchiveName name, Bytes contents)
 {
@@ -228,7 +228,7 @@ note_archived(const ArchiveName *name)
 	if (name->first_index > expected)
 	{
 		status->gap_ms = clock_realtime_ms();
-		elog_write(LOG_LEVEL_ERROR, "The member has fetched a state, has run without "
+		elog_write(LOG_LEVEL_ERROR, "The member has fetched a snapshot, has run without "
 				   "archiving, or could not keep the entries.", SPOOL_GAP_HINT,
 				   "the archive lacks entries %" PRIu64 " to %" PRIu64, expected,
 				   name->first_index - 1);

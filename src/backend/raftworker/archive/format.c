@@ -67,7 +67,10 @@ archive_put_record(uint64_t timeline, const ArchiveRecord *record, Buf *out)
 	frame_end(out, start, timeline);
 }
 
-/* False unless the file begins with a sound header.  The reader borrows the file. */
+/*
+ * False unless the file begins with a valid header.  The reader borrows the
+ * file.
+ */
 bool
 archive_reader_open(ArchiveReader *reader, Bytes file)
 {
@@ -87,7 +90,10 @@ archive_reader_open(ArchiveReader *reader, Bytes file)
 	return cursor_left(&body) == 0 && h->first_index > 0 && h->first_index <= INT64_MAX;
 }
 
-/* False at the end, and at a record that is not sound; reader->rest tells which. */
+/*
+ * False at the end, and at a record that is not valid; reader->rest tells
+ * which.
+ */
 bool
 archive_reader_next(ArchiveReader *reader, ArchiveRecord *record)
 {

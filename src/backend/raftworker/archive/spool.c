@@ -2,9 +2,10 @@
  * spool.c
  *	  Keeps applied entries in <data>/archive until the archive has them.
  *
- * Each batch is written before it is answered, so the times of entries survive a
- * killed process.  The file is synced before the tables get the batch.  So an
- * entry that a power cut takes from the spool is applied and spooled again.
+ * Each batch is written before its responses are sent, so the times of entries
+ * survive a killed process.  The file is synced before the tables get the
+ * batch.  So an entry that a power cut takes from the spool is applied and
+ * spooled again.
  *
  * The spool never stops the server.  If it is full or cannot be written, new
  * entries are left out, with an error in the log and in the metrics.  The old

@@ -22,7 +22,7 @@
 
 typedef struct Replay
 {
-	DryRun  *rehearsal;
+	DryRun  *dryrun;
 	RaftNode   *node;
 	ApplyState *apply;
 	MemContext *scratch;
@@ -34,7 +34,7 @@ static bool is_decodable(const LogEntry *entry, MemContext *scratch);
 static void start_engine(const char *log_dir, const Replay *replay);
 
 void
-dryrun_load_tables(const char *data_dir, DryRun *rehearsal)
+dryrun_load_tables(const char *data_dir, DryRun *dryrun)
 {
 	char		dir[PATH_MAX];
 	PersistOptions options = {
@@ -45,18 +45,18 @@ dryrun_load_tables(const char *data_dir, DryRun *rehearsal)
 
 	datadir_path(dir, data_dir, "tables");
 	snapshot_install_tables(data_dir);
-	*rehearsal = (DryRun) {
-		.has_differed = datadir_has(dir, DIFFERS_FILE),
+	*dryrun = (DryRun) {
+		.has_differed = datadir_has(dir, MISMATCH_FILE),
 		.is_forced = datadir_has(data_dir, FORCE_FILE),
 	};
-	persist_open_and_load(&options, &rehearsal->meta);
+	persist_open_and_load(&options, &dryrun->meta);
 	persist_stop();
 }
 
 void
-dryrun_replay_log(const char *data_dir, DryRun *rehearsal)
+dryrun_replay_log(const char *data_dir, DryRun *dryrun)
 {
-	const PersistMeta *meta = &rehearsal->meta;
+	const PersistMeta *meta = &dryrun->meta;
 	char		dir[PATH_MAX];
 	char		error[2048];
 	LogOptions	options = {
@@ -65,10 +65,10 @@ dryrun_replay_log(const char *data_dir, DryRun *rehearsal)
 		.cluster_id = meta->cluster_id,
 	};
 	Replay		replay = {
-		.rehearsal = rehearsal,
+		.dryrun = dryrun,
 		.node = node_create(meta->applied_index),
 		.apply = apply_create(&apply_no_tables, UINT64_MAX),
-		.scratch = mcx_create(NULL, "rehearsal"),
+		.scratch = mcx_create(NULL, "dry run"),
 	};
 	RaftLog    *log;
 
@@ -78,8 +78,8 @@ dryrun_replay_log(const char *data_dir, DryRun *rehearsal)
 				   sizeof(error));
 	if (log == NULL)
 		elog_fatal("%s", error);
-	rehearsal->first_index = log_first_index(log);
-	rehearsal->last_index = log_last_index(log);
+	dryrun->first_index = log_first_index(log);
+	dryrun->last_index = log_last_index(log);
 	log_close(log);
 	start_engine(dir, &replay);
 	mcx_destroy(replay.scratch);
@@ -96,9 +96,9 @@ take_entry(void *arg, const LogEntry *entry)
 	node_load(replay->node, entry);
 	if (entry->index > store_draft()->applied_index)
 		apply_next(replay->apply, entry);
-	else if (replay->rehearsal->undecodable_index == 0 &&
+	else if (replay->dryrun->undecodable_index == 0 &&
 			 !is_decodable(entry, replay->scratch))
-		replay->rehearsal->undecodable_index = entry->index;
+		replay->dryrun->undecodable_index = entry->index;
 }
 
 static void
@@ -132,16 +132,16 @@ is_decodable(const LogEntry *entry, MemContext *scratch)
 static void
 start_engine(const char *log_dir, const Replay *replay)
 {
-	DryRun  *rehearsal = replay->rehearsal;
+	DryRun  *dryrun = replay->dryrun;
 	NodeStart	start = {
-		.engine = worker_engine_start(log_dir, &rehearsal->meta,
-									  rehearsal->last_index),
+		.engine = worker_engine_start(log_dir, &dryrun->meta,
+									  dryrun->last_index),
 	};
 	NodeUpdate	update;
 	char		error[1024];
 
-	rehearsal->term = start.engine.term;
-	rehearsal->voted_for = start.engine.voted_for;
+	dryrun->term = start.engine.term;
+	dryrun->voted_for = start.engine.voted_for;
 	if (!node_start(replay->node, &start, 0, &update, error, sizeof(error)))
 		elog_fatal("could not start the raft engine: %s", error);
 }

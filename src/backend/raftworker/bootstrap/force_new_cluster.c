@@ -3,9 +3,9 @@
  *	  Makes this member the only one of its cluster (force_new_cluster).
  *
  * The lost members may have committed any entry of this member's log, so all
- * entries are applied.  Then the other members are marked as removed, and raft's
- * configuration is replaced.  These two changes have no log entry; every later
- * member gets them with its first state.
+ * entries are applied.  Then the other members are marked as removed, and
+ * raft's configuration is replaced.  These two changes have no log entry; every
+ * later member gets them with its first snapshot.
  *
  * Tables with entries that were never committed must not return to the old
  * cluster.  So the file claviger.force is written first, and stays until a worker
@@ -51,7 +51,7 @@ bootstrap_force_new_cluster(const char *data_dir)
 
 /* Before any other thread writes.  Starts over if it has changed the tables. */
 void
-force_if_asked(const LogOptions *options, const PersistMeta *meta)
+force_if_requested(const LogOptions *options, const PersistMeta *meta)
 {
 	uint64_t	last_index;
 

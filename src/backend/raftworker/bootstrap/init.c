@@ -9,12 +9,13 @@
  * began anew there would show an empty store to clients that expect the
  * restored keys.
  *
- * The first state of a cluster is the same on every member.  Index 1 is the
+ * The initial state of a cluster is the same on every member.  Index 1 is the
  * first configuration and is in the tables from the beginning; the log begins
  * at index 2.  initial_cluster.c computes the ids.
  *
- * A member that joins gets the same empty log, and fetches a state (join.c).  Its
- * raft worker puts that state in place like any later one (snapshot_install.c).
+ * A member that joins gets the same empty log, and fetches a snapshot (join.c).
+ * Its raft worker installs that snapshot like any later one
+ * (snapshot_install.c).
  */
 #include "server.h"
 
@@ -57,15 +58,15 @@ static void sync_dir(const char *dir);
 static void make_empty_dir(const char *data_dir, const char *name);
 static void begin_data_dir(const char *data_dir, const char *progress_file);
 static void end_data_dir(const char *data_dir, const char *progress_file);
-static void make_first_state(const char *data_dir, NewCluster *cluster);
+static void make_initial_state(const char *data_dir, NewCluster *cluster);
 static int	fill_tables(void *arg, const TableOps *ops, TableEnv *env);
 static int	put_member(const InitialMember *member, const TableOps *ops,
 					   TableEnv *env);
 static void make_log(const char *data_dir, uint64_t cluster_id);
 
 /*
- * Fill an empty directory: with the first state of a new cluster, or by joining
- * an existing one.
+ * Fill an empty directory: with the initial state of a new cluster, or by
+ * joining an existing one.
  */
 void
 bootstrap_initialise(const char *data_dir)
@@ -79,7 +80,7 @@ bootstrap_initialise(const char *data_dir)
 		join_check_new(cluster.members, mcx);
 	begin_data_dir(data_dir, PROGRESS_FILE);
 	if (is_new)
-		make_first_state(data_dir, &cluster);
+		make_initial_state(data_dir, &cluster);
 	else
 		make_log(data_dir, join_existing(data_dir, cluster.members, mcx));
 	end_data_dir(data_dir, PROGRESS_FILE);
@@ -93,7 +94,7 @@ bootstrap_restore(const char *data_dir, const RaftFirstState *first)
 	NewCluster	cluster = {initial_cluster_read(mcx), first};
 
 	begin_data_dir(data_dir, RESTORE_FILE);
-	make_first_state(data_dir, &cluster);
+	make_initial_state(data_dir, &cluster);
 	end_data_dir(data_dir, RESTORE_FILE);
 	mcx_destroy(mcx);
 }
@@ -108,7 +109,7 @@ begin_data_dir(const char *data_dir, const char *progress_file)
 	write_file(data_dir, progress_file, "this directory is being made\n");
 	sync_dir(data_dir);
 	(void) INJECTION_POINT("init-announced");
-	/* a state that an interrupted join has left goes with the tables */
+	/* a snapshot that an interrupted join has left goes with the tables */
 	snapshot_install_tables(data_dir);
 	make_empty_dir(data_dir, "tables");
 	make_empty_dir(data_dir, "log");
@@ -190,7 +191,7 @@ make_empty_dir(const char *data_dir, const char *name)
 
 /* Tables, log and vote of a new cluster. */
 static void
-make_first_state(const char *data_dir, NewCluster *cluster)
+make_initial_state(const char *data_dir, NewCluster *cluster)
 {
 	const InitialCluster *first = cluster->members;
 	EngineMember voters[ENGINE_MAX_MEMBERS] = {0};
@@ -263,7 +264,7 @@ put_member(const InitialMember *member, const TableOps *ops, TableEnv *env)
 	return rc;
 }
 
-/* An empty log that begins behind the first state, and the vote file. */
+/* An empty log that begins behind the initial state, and the vote file. */
 static void
 make_log(const char *data_dir, uint64_t cluster_id)
 {

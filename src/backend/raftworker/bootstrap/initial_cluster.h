@@ -28,7 +28,7 @@ typedef struct InitialCluster
 /* FATAL with etcd's texts if the settings do not agree. */
 extern const InitialCluster *initial_cluster_read(MemContext *mcx);
 
-/* etcd's id if origin is empty; see RaftFirstState */
+/* etcd's id if origin is empty; see RaftInitialState */
 extern uint64_t initial_cluster_cluster_id(const InitialCluster *first,
 										Bytes origin);
 

@@ -1,6 +1,6 @@
 /*
  * join.c
- *	  What a member with an empty data directory asks the other members.
+ *	  Queries the other members when this member's data directory is empty.
  *
  * A member that joins gets its id from the list of members, where the entry with
  * its peer URLs is its own.  As in etcd, that list has to have the URLs of
@@ -10,8 +10,8 @@
  * its votes and the entries that it has acknowledged, so the cluster could get two
  * leaders or lose writes.  A member has run if it has published client URLs.
  *
- * XXX A member of a new cluster cannot wait for answers, because it may be the
- * first.  So the loss of its data is not noticed while no other member answers.
+ * XXX A member of a new cluster cannot wait for replies, because it may be the
+ * first.  So the loss of its data is not noticed while no other member replies.
  */
 #include "server.h"
 
@@ -33,14 +33,17 @@
 
 /* for each step of a call, in addition to election_timeout */
 #define CALL_TIMEOUT_MS 1000
-/* The members that answer may lag behind the add; ask for so many timeouts. */
+/*
+ * A member that replies may lag behind the add, so retry for this many election
+ * timeouts.
+ */
 #define PATIENCE_ELECTIONS 3
 #define PAUSE_MS 250
 
 #define REPLACE_HINT "Remove the member (etcdctl member remove), add it again " \
 	"(etcdctl member add), and start it with initial-cluster-state \"existing\"."
 
-/* the answer of one member */
+/* the reply of one member */
 typedef struct View
 {
 	const char *urls;			/* of that member */
@@ -67,8 +70,8 @@ static void refuse_if_used(const Survey *survey, uint64_t id);
 static bool is_from_leader(const View *view);
 static const MemberInfo *find_by_urls(const View *view, const char *urls);
 static bool has_urls(const MemberInfo *member, const char *urls);
-static void ask_all(const InitialCluster *first, MemContext *mcx, Survey *survey);
-static void ask(const char *urls, MemContext *mcx, Survey *survey);
+static void query_all(const InitialCluster *first, MemContext *mcx, Survey *survey);
+static void query_member(const char *urls, MemContext *mcx, Survey *survey);
 static bool read_view(Bytes encoded, MemContext *mcx, View *view);
 
 void
@@ -76,11 +79,14 @@ join_check_new(const InitialCluster *first, MemContext *mcx)
 {
 	Survey		survey;
 
-	ask_all(first, mcx, &survey);
+	query_all(first, mcx, &survey);
 	refuse_if_used(&survey, first->own->id);
 }
 
-/* The leader comes first, because it keeps its log for the state that it sends. */
+/*
+ * The leader comes first, because it keeps its log for the snapshot that it
+ * sends.
+ */
 uint64_t
 join_existing(const char *data_dir, const InitialCluster *first, MemContext *mcx)
 {
@@ -102,12 +108,13 @@ join_existing(const char *data_dir, const InitialCluster *first, MemContext *mcx
 		if (&survey.views[i] != view && snapshot_receive_from(data_dir, &source))
 			return source.cluster_id;
 	}
-	elog_fatal("could not fetch the state from any member");
+	elog_fatal("could not fetch a snapshot from any member");
 }
 
 /*
- * Ask until an answer agrees with initial_cluster and has an unused id for this
- * member.  A member that lags may still list an earlier one with these URLs.
+ * Query the members until a reply agrees with initial_cluster and has an unused
+ * id for this member.  A member that lags may still list an earlier one with
+ * these URLs.
  */
 static const View *
 find_view(const InitialCluster *first, MemContext *mcx, Survey *survey)
@@ -120,7 +127,7 @@ find_view(const InitialCluster *first, MemContext *mcx, Survey *survey)
 
 	do
 	{
-		ask_all(first, mcx, survey);
+		query_all(first, mcx, survey);
 		for (view = survey->views; view < survey->views + survey->n; view++)
 		{
 			if (mismatch(first, view, mcx) == NULL &&
@@ -174,7 +181,7 @@ mismatch(const InitialCluster *first, const View *view, MemContext *mcx)
 		"no member has the URLs of this one";
 }
 
-/* NULL if no answer says that a member has used this id. */
+/* NULL if no reply says that a member has used this id. */
 static const char *
 why_not_new(const Survey *survey, uint64_t id)
 {
@@ -235,15 +242,15 @@ has_urls(const MemberInfo *member, const char *urls)
 	return is_equal;
 }
 
-/* If the leader has answered, its view is the first. */
+/* Query all members.  If the leader has replied, its view is the first. */
 static void
-ask_all(const InitialCluster *first, MemContext *mcx, Survey *survey)
+query_all(const InitialCluster *first, MemContext *mcx, Survey *survey)
 {
 	*survey = (Survey) {.error = "initial-cluster lists no other member"};
 	for (uint32_t i = 0; i < first->n; i++)
 	{
 		if (&first->members[i] != first->own)
-			ask(first->members[i].peer_urls, mcx, survey);
+			query_member(first->members[i].peer_urls, mcx, survey);
 	}
 	for (uint32_t i = 1; i < survey->n; i++)
 	{
@@ -257,11 +264,11 @@ ask_all(const InitialCluster *first, MemContext *mcx, Survey *survey)
 }
 
 /*
- * Ask one member for its list of members.  Adds a view to the survey, or sets
- * survey->error.
+ * Request the list of members from one member.  Adds a view to the survey, or
+ * sets survey->error.
  */
 static void
-ask(const char *urls, MemContext *mcx, Survey *survey)
+query_member(const char *urls, MemContext *mcx, Survey *survey)
 {
 	PeerCall   *call = peercall_open(bytes_from_cstr(urls), 0, 0,
 									  CALL_TIMEOUT_MS + (int) guc_election_timeout,
@@ -271,14 +278,14 @@ ask(const char *urls, MemContext *mcx, Survey *survey)
 
 	if (call == NULL)
 		return;
-	statewire_begin(&(StateFrame) {.kind = STATE_ASK_MEMBERS}, &frame);
+	statewire_begin(&(SnapFrame) {.kind = SNAPFRAME_GET_MEMBERS}, &frame);
 	if (!peercall_send(call, statewire_end(&frame)) ||
 		!peercall_receive(call, &frame))
 		snprintf(survey->error, sizeof(survey->error), "%s: %s", urls,
 				 peercall_error(call));
 	else if (!read_view(mcx_bytes_dup(mcx, buf_bytes(&frame)), mcx, &view))
 		snprintf(survey->error, sizeof(survey->error),
-				 "%s: the answer makes no sense", urls);
+				 "%s: the reply is malformed", urls);
 	else
 		survey->views[survey->n++] = view;
 	buf_free(&frame);
@@ -289,11 +296,11 @@ ask(const char *urls, MemContext *mcx, Survey *survey)
 static bool
 read_view(Bytes encoded, MemContext *mcx, View *view)
 {
-	StateFrame	frame;
+	SnapFrame	frame;
 	SnapRecord	record;
 	Cursor		body;
 
-	if (!statewire_decode(encoded, &frame) || frame.kind != STATE_MEMBERS ||
+	if (!statewire_decode(encoded, &frame) || frame.kind != SNAPFRAME_MEMBERS ||
 		frame.cluster_id == 0)
 		return false;
 	view->cluster_id = frame.cluster_id;

@@ -1,6 +1,6 @@
 /*
  * join.h
- *	  What a member with an empty data directory asks the other members.
+ *	  Queries the other members when this member's data directory is empty.
  *
  * All functions end with FATAL if the member must not start.
  */
@@ -15,8 +15,8 @@
 extern void join_check_new(const InitialCluster *first, MemContext *mcx);
 
 /*
- * For an existing cluster: find this member's id, and fetch its first state, for
- * snapshot_install_tables().  Returns the id of the cluster.
+ * For an existing cluster: find this member's id, and fetch its first snapshot,
+ * for snapshot_install_tables().  Returns the id of the cluster.
  */
 extern uint64_t join_existing(const char *data_dir, const InitialCluster *first,
 							  MemContext *mcx);

@@ -1,9 +1,9 @@
 /*
  * snapshot_install.c
- *	  Puts fetched tables in the place of a member's own.
+ *	  Installs a fetched snapshot: its tables replace the member's own.
  *
- * The names in the data directory tell how far a swap has come, and each start of
- * the raft worker goes on from there.
+ * The names in the data directory tell how far an installation has come, and
+ * each start of the raft worker goes on from there.
  *
  *	tables.part/		is being written; a start removes it
  *	tables.new/			is whole and durable; from here on there is no way back
@@ -13,8 +13,8 @@
  *	tables/drop-log		they have, and the log has to begin anew
  *
  * The vote file always stays, because a member must never vote twice in a term.
- * The log stays if it has the last entry of the state, because this member may
- * have acknowledged entries behind it (section 7 of the Raft paper).
+ * The log stays if it has the last entry of the snapshot, because this member
+ * may have acknowledged entries behind it (section 7 of the Raft paper).
  */
 #include "server.h"
 
@@ -33,7 +33,7 @@
 #define PART_DIR "tables.part"
 #define NEW_DIR "tables.new"
 #define OLD_DIR "tables.old"
-#define DIFFERED_DIR "tables.differed"
+#define MISMATCHED_DIR "tables.differed"
 #define FIT_FILE "fit-log"
 #define DROP_FILE "drop-log"
 
@@ -79,8 +79,9 @@ snapshot_install_abandon(const char *data_dir)
 }
 
 /*
- * Install a completely fetched state, if there is one.  Runs before the tables
- * are opened, and completes a swap that a crash has interrupted.
+ * Install a completely fetched snapshot, if there is one.  Runs before the
+ * tables are opened, and completes an installation that a crash has
+ * interrupted.
  */
 void
 snapshot_install_tables(const char *data_dir)
@@ -88,17 +89,17 @@ snapshot_install_tables(const char *data_dir)
 	snapshot_install_abandon(data_dir);
 	if (datadir_has(data_dir, NEW_DIR))
 	{
-		elog_info("replacing the tables with the state that was fetched");
+		elog_info("replacing the tables with the snapshot that was fetched");
 		if (datadir_has(data_dir, "tables"))
 			step(datadir_rename(data_dir, "tables", OLD_DIR), data_dir);
 		step(datadir_rename(data_dir, NEW_DIR, "tables"), data_dir);
 	}
-	if (datadir_has(data_dir, OLD_DIR "/" DIFFERS_FILE))
+	if (datadir_has(data_dir, OLD_DIR "/" MISMATCH_FILE))
 	{
-		step(remove_dir(data_dir, DIFFERED_DIR), data_dir);
-		step(datadir_rename(data_dir, OLD_DIR, DIFFERED_DIR), data_dir);
+		step(remove_dir(data_dir, MISMATCHED_DIR), data_dir);
+		step(datadir_rename(data_dir, OLD_DIR, MISMATCHED_DIR), data_dir);
 		elog_info("the tables that differed are kept in \"%s/%s\"", data_dir,
-				  DIFFERED_DIR);
+				  MISMATCHED_DIR);
 	}
 	else if (datadir_has(data_dir, OLD_DIR))
 		step(remove_dir(data_dir, OLD_DIR), data_dir);
@@ -188,7 +189,7 @@ remove_dir(const char *data_dir, const char *name)
 	return rc != 0 ? rc : datadir_remove(data_dir, name);
 }
 
-/* A step of the swap has ended with this errno, or 0. */
+/* A step of the installation has ended with this errno, or 0. */
 static void
 step(int rc, const char *dir)
 {
@@ -196,6 +197,6 @@ step(int rc, const char *dir)
 		rc = INJECTION_POINT("swap-step");
 	if (rc != 0)
 		elog_fatal_hint("The next start goes on with it.", elog_errno_hint(rc),
-						"could not put the fetched state in place in \"%s\": %s",
+						"could not install the fetched snapshot in \"%s\": %s",
 						dir, strerror(rc));
 }

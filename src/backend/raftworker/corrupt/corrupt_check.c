@@ -1,15 +1,15 @@
 /*
  * corrupt_check.c
- *	  Asks for comparisons of the members, and acts on their verdicts.
+ *	  Starts corruption checks, and acts on their results.
  *
- * The leader proposes a "compare" entry every corrupt_check_time, and each
+ * The leader proposes a LOGOP_COMPARE entry every corrupt_check_time, and each
  * member proposes one after its start.  A member's round begins when it has
- * hashed its own state at that entry.  From then on it sends all digests that it
- * knows to all members whenever it has learnt one, or a stream is new.  Frames
- * that come earlier are dropped: the member's own digest is news to their
- * senders, so they send again.
+ * hashed its own state at that entry.  From then on it sends all digests that
+ * it knows to all members whenever it has learnt one, or a stream is new.
+ * Frames that come earlier are dropped: the member's own digest is news to
+ * their senders, so they send again.
  *
- * Each member judges for itself (raftworker/corrupt/round.c):
+ * Each member computes the result itself (raftworker/corrupt/round.c):
  *
  *	MINORITY	all log it; a member that differs is repaired (repair.c)
  *	SPLIT		the leader raises the alarm CORRUPT
@@ -41,18 +41,18 @@
 #define DISPUTE_TIMEOUTS 5
 
 /* this member's newest round, and what has been done about it */
-typedef struct Comparison
+typedef struct CorruptCheck
 {
 	Round		round;
 	int64_t		begun_ms;
 	int64_t		hashing_ms;
 	bool		is_counted;
-	bool		is_counted_different;
+	bool		is_mismatch_counted;
 	bool		has_seen_alarm;
-	Standing	logged[STATUS_MAX_MEMBERS];
-} Comparison;
+	RoundMemberStatus	logged[STATUS_MAX_MEMBERS];
+} CorruptCheck;
 
-static Comparison current;
+static CorruptCheck current;
 
 /* the applied index when this member first served; 0: it has not yet */
 static uint64_t start_index;
@@ -60,20 +60,20 @@ static uint64_t start_index;
 static int64_t retry_ms;
 
 static void take_round(int64_t now_ms);
-static void spread_news(void);
+static void announce_round(void);
 static void send_round(void);
 static void count_round(void);
-static void log_members(Standing standing);
+static void log_members(RoundMemberStatus status);
 static bool lacks_alarm(void);
 static bool alarm_is_due(int64_t now_ms);
-static bool comparison_is_due(int64_t now_ms);
+static bool check_is_due(int64_t now_ms);
 static bool awaits_report(int64_t now_ms);
 static void raise_alarm(int64_t now_ms);
 static void propose(LogOp *op, int64_t now_ms);
 
 /*
- * Take a finished hash, and propose an alarm or a comparison if one is due.
- * Thread: consensus.
+ * Take a finished hash, and propose an alarm or a check if one is due.  Thread:
+ * consensus.
  */
 void
 corrupt_check_work(void)
@@ -94,7 +94,7 @@ corrupt_check_work(void)
 		return;
 	if (needs_alarm && alarm_is_due(now_ms))
 		raise_alarm(now_ms);
-	else if (!needs_alarm && comparison_is_due(now_ms))
+	else if (!needs_alarm && check_is_due(now_ms))
 		propose(&(LogOp) {.kind = LOGOP_COMPARE}, now_ms);
 }
 
@@ -104,7 +104,7 @@ corrupt_check_on_frame(uint64_t from, Bytes frame)
 	RoundNews	news = round_receive(&current.round, from, frame);
 
 	if (news == ROUND_CHANGED)
-		spread_news();
+		announce_round();
 	return news != ROUND_MALFORMED;
 }
 
@@ -128,20 +128,23 @@ take_round(int64_t now_ms)
 	Assert(round.index > current.round.index);
 	elog_debug("hashed the state at index %" PRIu64 " in %" PRId64 " ms",
 			   round.index, took_ms);
-	current = (Comparison) {
+	current = (CorruptCheck) {
 		.round = round,
 		.begun_ms = now_ms,
 		.hashing_ms = took_ms,
 	};
 	retry_ms = 0;
-	spread_news();
+	announce_round();
 }
 
-/* The round has changed: tell members and operator, and obey the verdict. */
+/*
+ * The round has changed: tell the members and the operator, and act on the
+ * result.
+ */
 static void
-spread_news(void)
+announce_round(void)
 {
-	if (round_member(&current.round, consensus->own_id)->standing == STANDING_DIFFERS)
+	if (round_member(&current.round, consensus->own_id)->status == STANDING_DIFFERS)
 		repair_mark(&current.round);
 	send_round();
 	log_members(STANDING_DIFFERS);
@@ -170,33 +173,33 @@ send_round(void)
 static void
 count_round(void)
 {
-	if (!current.is_counted && current.round.verdict != VERDICT_OPEN)
+	if (!current.is_counted && current.round.result != CHECK_RESULT_OPEN)
 	{
 		current.is_counted = true;
 		counter_add(COUNTER_COMPARISONS, 1);
 	}
-	if (!current.is_counted_different && round_has_difference(&current.round))
+	if (!current.is_mismatch_counted && round_has_mismatch(&current.round))
 	{
-		current.is_counted_different = true;
+		current.is_mismatch_counted = true;
 		counter_add(COUNTER_DIFFERENCES, 1);
 	}
 }
 
 /*
- * Name each member once that has this standing.  Members without a majority are
+ * Log each member that has this status, once.  Members without a majority are
  * named only with the alarm, because the next report ends most disputes.
  */
 static void
-log_members(Standing standing)
+log_members(RoundMemberStatus status)
 {
 	const Round *round = &current.round;
 
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{
-		if (round->members[i].standing != standing || current.logged[i] == standing)
+		if (round->members[i].status != status || current.logged[i] == status)
 			continue;
-		current.logged[i] = standing;
-		corrupt_report_difference(store_pin(), round, &round->members[i]);
+		current.logged[i] = status;
+		corrupt_report_mismatch(store_pin(), round, &round->members[i]);
 		store_unpin();
 	}
 }
@@ -210,9 +213,9 @@ log_members(Standing standing)
 static bool
 lacks_alarm(void)
 {
-	CheckResult		verdict = current.round.verdict;
+	CheckResult		result = current.round.result;
 
-	if ((verdict != VERDICT_DISPUTED && verdict != VERDICT_SPLIT) || current.has_seen_alarm)
+	if ((result != CHECK_RESULT_DISPUTED && result != CHECK_RESULT_SPLIT) || current.has_seen_alarm)
 		return false;
 	current.has_seen_alarm = alarm_is_on(store_pin(), ALARM_CORRUPT);
 	store_unpin();
@@ -224,13 +227,13 @@ lacks_alarm(void)
 static bool
 alarm_is_due(int64_t now_ms)
 {
-	return current.round.verdict == VERDICT_SPLIT ||
+	return current.round.result == CHECK_RESULT_SPLIT ||
 		(now_ms >= current.begun_ms + DISPUTE_TIMEOUTS * guc_election_timeout &&
 		 !awaits_report(now_ms));
 }
 
 static bool
-comparison_is_due(int64_t now_ms)
+check_is_due(int64_t now_ms)
 {
 	if (guc_corrupt_check_time == 0)
 		return false;
@@ -252,7 +255,7 @@ awaits_report(int64_t now_ms)
 		return false;
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{
-		if (round->members[i].standing == STANDING_MISSING &&
+		if (round->members[i].status == STANDING_MISSING &&
 			peer_state(round->members[i].id) == PEER_CONNECTED)
 			return true;
 	}
@@ -268,7 +271,7 @@ raise_alarm(int64_t now_ms)
 		.alarm = {.is_on = true,.type = ALARM_CORRUPT},
 	};
 
-	elog_write(LOG_LEVEL_ERROR, NULL, COMPARISON_HINT,
+	elog_write(LOG_LEVEL_ERROR, NULL, CORRUPT_CHECK_HINT,
 			   "members differ at index %" PRIu64 " and no majority agrees: "
 			   "raising the alarm CORRUPT", current.round.index);
 	propose(&op, now_ms);

@@ -1,6 +1,6 @@
 /*
  * corrupt_report.c
- *	  Log lines that name a difference between members.
+ *	  Log lines that describe a mismatch between members.
  *
  * The lines have no hashes, because readers of the log could test guesses of
  * the data with them.
@@ -15,7 +15,7 @@
 #include "state/membership/member.h"
 
 void
-corrupt_report_difference(const StoreVersion *v, const Round *round,
+corrupt_report_mismatch(const StoreVersion *v, const Round *round,
 				   const RoundMember *member)
 {
 	const Digest *majority = round_majority(round);
@@ -23,7 +23,7 @@ corrupt_report_difference(const StoreVersion *v, const Round *round,
 	Bytes		name = entry != NULL ? member_info(entry).name : BYTES_LITERAL("removed");
 	Buf			tables;
 
-	Assert(round_has_difference(round) && round_has_digest(member));
+	Assert(round_has_mismatch(round) && round_has_digest(member));
 	buf_init(&tables, NULL);
 	for (DigestTable t = 0; t < DIGEST_TABLES; t++)
 	{

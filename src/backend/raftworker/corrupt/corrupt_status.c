@@ -1,6 +1,6 @@
 /*
  * corrupt_status.c
- *	  The comparisons that the raft worker shows to the other processes.
+ *	  The results of corruption checks, for the other processes.
  *
  * They lie in store memory, so no backend can forge them.  The writer fills the
  * copy that is not current and then switches.  So a reader never waits for a
@@ -36,8 +36,8 @@ corrupt_status_publish(const Round *round)
 	CorruptStatus   *next = &shared->copies[(generation + 1) % 2];
 
 	next->latest = *round;
-	next->difference = round_has_difference(round) ?
-		*round : shared->copies[generation % 2].difference;
+	next->mismatch = round_has_mismatch(round) ?
+		*round : shared->copies[generation % 2].mismatch;
 	atomic_store(&shared->generation, generation + 1);
 }
 

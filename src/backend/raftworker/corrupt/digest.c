@@ -1,6 +1,6 @@
 /*
  * digest.c
- *	  A hash of each table of the replicated state, to compare members.
+ *	  A hash of each table of the replicated state, for corruption checks.
  *
  * The hashes cover the records that a snapshot would have.  So they depend
  * neither on the shape of the trees, nor on the progress of a compaction, nor
@@ -24,13 +24,13 @@
 #include "state/membership/member.h"
 #include "state/snapshot/walk.h"
 
-/* Work between two questions to go_on; a record counts as so many more bytes. */
+/* Work between two calls of go_on; a record counts as so many more bytes. */
 #define SLICE_BYTES ((size_t) 1024 * 1024)
 #define RECORD_COST_BYTES 256
 
 static bool add_snapshot(Digest *digest, const StoreVersion *v, bool (*go_on) (void));
 static DigestTable table_of(const SnapRecord *record);
-static void add_logins(uint64_t *hash, const StoreVersion *v);
+static void add_tokens(uint64_t *hash, const StoreVersion *v);
 static void add_members(uint64_t *hash, const CowTree *members);
 static void add_alarms(uint64_t *hash, const CowTree *alarms);
 static void add_record(uint64_t *hash, Bytes key, Bytes value);
@@ -44,7 +44,7 @@ digest_compute(const StoreVersion *v, bool (*go_on) (void), Digest *digest)
 	memset(digest, 0, sizeof(*digest));
 	add_numbers(&hashes[DIGEST_KEYS], (uint64_t) v->kv_revision,
 				(uint64_t) v->compacted_revision);
-	add_logins(&hashes[DIGEST_LOGINS], v);
+	add_tokens(&hashes[DIGEST_SIMPLE_TOKENS], v);
 	add_members(&hashes[DIGEST_MEMBERS], &v->members);
 	add_members(&hashes[DIGEST_MEMBERS], &v->removed_members);
 	add_alarms(&hashes[DIGEST_ALARMS], &v->alarms);
@@ -95,7 +95,7 @@ table_of(const SnapRecord *record)
 }
 
 static void
-add_logins(uint64_t *hash, const StoreVersion *v)
+add_tokens(uint64_t *hash, const StoreVersion *v)
 {
 	LoginWalk	walk = {0};
 	Bytes		key;

@@ -1,14 +1,15 @@
 /*
  * hashthread.c
- *	  The thread that hashes this member's state for a comparison.
+ *	  The thread that hashes this member's state for a corruption check.
  *
- * The apply thread holds the version of a "compare" entry and goes on.  A newer
- * version replaces one that waits or is being hashed, because the other members
- * have moved on to it too.  The thread starts with the first comparison, so a
- * single member never has it.
+ * The apply thread holds the version of a LOGOP_COMPARE entry and goes on.  A
+ * newer version replaces one that waits or is being hashed, because the other
+ * members have moved on to it too.  The thread starts with the first check, so
+ * a single member never has it.
  *
  * While a version is held, no retired memory is freed.  So the thread runs only
- * a little below the backends, and gives up when the version is recalled.
+ * a little below the backends, and gives up when the version is marked as too
+ * old.
  */
 #include "server.h"
 
@@ -154,7 +155,7 @@ hash_version(const StoreVersion *v)
 	Digest		digest;
 	Round		round;
 
-	(void) INJECTION_POINT("compare-before-hash");
+	(void) INJECTION_POINT("corrupt-check-before-hash");
 	if (!digest_compute(v, may_go_on, &digest))
 		return;
 	begin_round(&round, v);
@@ -169,7 +170,9 @@ hash_version(const StoreVersion *v)
 	consensus_wake();
 }
 
-/* All members count the same voters: those of raft at the compared index. */
+/*
+ * All members count the same voters: those of raft at the index of the check.
+ */
 static void
 begin_round(Round *round, const StoreVersion *v)
 {
@@ -194,7 +197,7 @@ may_go_on(void)
 
 	if (store_hold_is_too_old(hashed))
 	{
-		elog_warning("this member leaves out a comparison: %" PRIu64
+		elog_warning("this member skips a corruption check: %" PRIu64
 					 " bytes of memory wait to be freed", retired);
 		return false;
 	}

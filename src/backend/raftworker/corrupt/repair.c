@@ -1,16 +1,17 @@
 /*
  * repair.c
- *	  Takes a member that differs out of service, and gets it another state.
+ *	  Takes a member with a mismatch out of service, and fetches a snapshot.
  *
- *	serving --verdict--> marked --start over--> fetching --start over--> serving
+ *	serving --mismatch--> marked --restart--> fetching --restart--> serving
  *
  * The mark is the file tables/differs.  It lies among the tables, so the rename
  * that replaces them also removes the mark (raftworker/bootstrap/snapshot_install.c).  It lists the members to
  * fetch from, by their ids in hexadecimal; an empty file means any other member.
  *
- * The first start over ends all connections of clients and peers.  A worker that
- * finds the mark starts neither raft nor its listener, so the member cannot lead
- * or give its state away.  Log and vote stay, as for any fetched state.
+ * The first restart of the worker ends all connections of clients and peers.  A
+ * worker that finds the mark starts neither raft nor its listener, so the
+ * member cannot lead or send a snapshot.  Log and vote stay, as for any fetched
+ * snapshot.
  */
 #include "server.h"
 
@@ -56,8 +57,8 @@ static void add_other_members(Mark *mark);
 static bool pause_unless_stopped(void);
 
 /*
- * If the tables are marked as different, fetch another member's state and start
- * the worker over.  Returns only if there is no mark.
+ * If the tables are marked with a mismatch, fetch another member's snapshot and
+ * restart the worker.  Returns only if there is no mark.
  */
 void
 repair_if_marked(void)
@@ -67,15 +68,18 @@ repair_if_marked(void)
 
 	postmaster = getppid();
 	datadir_path(tables_dir, guc_data_dir, "tables");
-	datadir_path(mark_path, tables_dir, DIFFERS_FILE);
+	datadir_path(mark_path, tables_dir, MISMATCH_FILE);
 	if (access(mark_path, F_OK) != 0 && errno == ENOENT)
 		return;
 	mark = read_mark();
-	elog_write(LOG_LEVEL_WARNING, NULL, COMPARISON_HINT,
+	elog_write(LOG_LEVEL_WARNING, NULL, CORRUPT_CHECK_HINT,
 			   "this member has differed from the majority: it serves again "
-			   "when it has fetched the state of another member");
+			   "when it has fetched a snapshot from another member");
 	(void) INJECTION_POINT("repair-before-fetch");
-	/* the state is never older than the tables, so the log reaches back to it */
+	/*
+	 * The snapshot is never older than the tables, so the log reaches back to
+	 * it.
+	 */
 	while (!snapshot_receive_now(mark.sources[attempt % mark.nsources], 0) &&
 		   pause_unless_stopped())
 		attempt++;
@@ -88,7 +92,7 @@ repair_mark(const Round *round)
 {
 	int			rc;
 
-	Assert(round->verdict == VERDICT_MINORITY);
+	Assert(round->result == CHECK_RESULT_MINORITY);
 	if (atomic_exchange(&is_marked, true))
 		return;
 	atomic_store(&raftstatus_get()->is_ready, false);
@@ -115,12 +119,12 @@ write_mark(const Round *round)
 	Buf			ids;
 	int			fd;
 
-	if (rc != 0 || (rc = datadir_touch(tables_dir, DIFFERS_FILE)) != 0)
+	if (rc != 0 || (rc = datadir_touch(tables_dir, MISMATCH_FILE)) != 0)
 		return rc;
 	buf_init(&ids, NULL);
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{
-		if (round->members[i].standing == STANDING_EQUAL)
+		if (round->members[i].status == STANDING_EQUAL)
 			buf_printf(&ids, "%" PRIx64 "\n", round->members[i].id);
 	}
 	fd = open(mark_path, O_WRONLY | O_SYNC | O_CLOEXEC);
@@ -146,13 +150,13 @@ read_mark(void)
 		   fscanf(file, "%16" SCNx64 " ", &mark.sources[mark.nsources]) == 1)
 		mark.nsources++;
 	if (!feof(file))
-		elog_fatal_hint(NULL, COMPARISON_HINT, "file \"%s\" is not a list of member ids",
+		elog_fatal_hint(NULL, CORRUPT_CHECK_HINT, "file \"%s\" is not a list of member ids",
 						mark_path);
 	fclose(file);
 	if (mark.nsources == 0)
 		add_other_members(&mark);
 	if (mark.nsources == 0)
-		elog_fatal_hint(NULL, COMPARISON_HINT, "file \"%s\" asks for the state of "
+		elog_fatal_hint(NULL, CORRUPT_CHECK_HINT, "file \"%s\" asks for a snapshot from "
 						"another member, but there is none", mark_path);
 	return mark;
 }

@@ -1,6 +1,6 @@
 /*
  * round.c
- *	  One comparison: the digests of the members at one index, and the verdict.
+ *	  One corruption check: the members' digests at one index, and the result.
  *
  * A majority is more than half of all voters, whether they have reported or
  * not, with the same hash in every table.  So there is at most one majority,
@@ -10,8 +10,8 @@
  *	report := member id u64, hash u64 for each table
  *
  * A frame has all reports that its sender knows.  So a member that reaches only
- * the leader comes to the same verdict as the others.  Definition and index
- * keep their places in all releases.
+ * the leader comes to the same result as the others.  Definition and index keep
+ * their positions in all releases.
  */
 #include "server.h"
 
@@ -32,7 +32,7 @@ void
 round_begin(Round *round, uint64_t index, int64_t at_ms)
 {
 	Assert(index > 0);
-	*round = (Round) {.index = index,.at_ms = at_ms,.verdict = VERDICT_OPEN};
+	*round = (Round) {.index = index,.at_ms = at_ms,.result = CHECK_RESULT_OPEN};
 }
 
 void
@@ -43,7 +43,7 @@ round_add_member(Round *round, uint64_t id, bool is_voter)
 	round->members[round->nmembers++] = (RoundMember) {
 		.id = id,
 		.is_voter = is_voter,
-		.standing = STANDING_MISSING,
+		.status = STANDING_MISSING,
 	};
 }
 
@@ -56,8 +56,8 @@ round_report(Round *round, uint64_t id, const Digest *digest)
 	if (member == NULL || round_has_digest(member))
 		return false;
 	member->digest = *digest;
-	member->standing = STANDING_UNDECIDED;
-	round->verdict = judge(round);
+	member->status = STANDING_UNDECIDED;
+	round->result = judge(round);
 	return true;
 }
 
@@ -113,18 +113,18 @@ round_member(const Round *round, uint64_t id)
 }
 
 /*
- * The standing of a member in one table.  If voters differ without a majority,
- * a table is EQUAL if all reports have the same hash for it.
+ * The status of a member in one table.  If voters differ without a majority, a
+ * table is EQUAL if all reports have the same hash for it.
  */
-Standing
+RoundMemberStatus
 round_table_standing(const Round *round, const RoundMember *member,
 					 DigestTable table)
 {
 	const Digest *majority = round_majority(round);
 	uint64_t	hash = member->digest.hashes[table];
 
-	if (!round_has_digest(member) || !round_has_difference(round))
-		return member->standing;
+	if (!round_has_digest(member) || !round_has_mismatch(round))
+		return member->status;
 	if (majority != NULL)
 		return hash == majority->hashes[table] ? STANDING_EQUAL : STANDING_DIFFERS;
 	for (uint32_t i = 0; i < round->nmembers; i++)
@@ -142,7 +142,7 @@ round_majority(const Round *round)
 {
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{
-		if (round->members[i].standing == STANDING_EQUAL)
+		if (round->members[i].status == STANDING_EQUAL)
 			return &round->members[i].digest;
 	}
 	return NULL;
@@ -173,19 +173,19 @@ take_reports(Round *round, Cursor *cur)
 	return has_changed;
 }
 
-/* For the verdict the member stays a missing one.  True if this was new. */
+/* For the result, the member still counts as missing.  True if this was new. */
 static bool
 note_other_release(Round *round, uint64_t id)
 {
 	RoundMember *member = find(round, id);
 
-	if (member == NULL || member->standing != STANDING_MISSING)
+	if (member == NULL || member->status != STANDING_MISSING)
 		return false;
-	member->standing = STANDING_OTHER_RELEASE;
+	member->status = STANDING_OTHER_RELEASE;
 	return true;
 }
 
-/* Also sets the standings, if there is a majority. */
+/* Compute the result, and each member's status if there is a majority. */
 static CheckResult
 judge(Round *round)
 {
@@ -213,14 +213,14 @@ judge(Round *round)
 	if (nbest > nvoters / 2)
 		return hold_against(round, best);
 	if (nbest + nmissing == nvoters)
-		return VERDICT_OPEN;
-	return nbest + nmissing > nvoters / 2 ? VERDICT_DISPUTED : VERDICT_SPLIT;
+		return CHECK_RESULT_OPEN;
+	return nbest + nmissing > nvoters / 2 ? CHECK_RESULT_DISPUTED : CHECK_RESULT_SPLIT;
 }
 
 static CheckResult
 hold_against(Round *round, const Digest *majority)
 {
-	CheckResult		verdict = VERDICT_EQUAL;
+	CheckResult		result = CHECK_RESULT_EQUAL;
 
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{
@@ -229,14 +229,14 @@ hold_against(Round *round, const Digest *majority)
 		if (!round_has_digest(member))
 			continue;
 		if (is_same(&member->digest, majority))
-			member->standing = STANDING_EQUAL;
+			member->status = STANDING_EQUAL;
 		else
 		{
-			member->standing = STANDING_DIFFERS;
-			verdict = VERDICT_MINORITY;
+			member->status = STANDING_DIFFERS;
+			result = CHECK_RESULT_MINORITY;
 		}
 	}
-	return verdict;
+	return result;
 }
 
 /* The number of voters that have reported this digest. */

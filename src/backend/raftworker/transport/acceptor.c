@@ -2,10 +2,11 @@
  * acceptor.c
  *	  The thread that accepts connections and reads their hellos.
  *
- * All handshakes share this thread and never block it.  So strangers get one
- * processor at most, and MAX_VISITORS descriptors for a limited time.  When all
- * places are taken, the host with the most visitors loses its oldest one.  A
- * flood from one host therefore does not displace a member on another.
+ * All handshakes share this thread and never block it.  So non-members get one
+ * processor at most, and MAX_INCOMING descriptors for a limited time.  When all
+ * slots are taken, the oldest connection of the host with the most connections
+ * is evicted.  A flood from one host therefore does not displace a member on
+ * another.
  *
  * The thread also looks for changed certificates.
  */
@@ -25,24 +26,24 @@
 #include "storage/ipc/raftstatus.h"
 #include "task.h"
 
-#define MAX_VISITORS 64
+#define MAX_INCOMING 64
 #define LOOK_MS 500
 /* a listener stays readable while the process has no descriptor left */
 #define ACCEPT_PAUSE_MS 50
 
-typedef struct Place
+typedef struct Slot
 {
-	Visitor    *visitor;		/* NULL: free */
+	IncomingConn    *incoming;		/* NULL: free */
 	short		events;			/* that its handshake waits for */
 	char		host[INET6_ADDRSTRLEN];
-} Place;
+} Slot;
 
 /* belongs to the thread */
 static struct
 {
 	const Listener *listeners;
 	int			nlisteners;
-	Place		places[MAX_VISITORS];
+	Slot		slots[MAX_INCOMING];
 	uint64_t	last_serial;
 } me;
 
@@ -50,9 +51,9 @@ static void run(void *arg);
 static void publish_rules(void);
 static bool serve_events(void);
 static void accept_one(const Listener *listener);
-static Place *make_place(void);
-static void read_hello(Place *place);
-static void dismiss(Place *place, const char *reason);
+static Slot *make_slot(void);
+static void read_hello(Slot *slot);
+static void close_slot(Slot *slot, const char *reason);
 
 bool
 acceptor_start(const Listener *listeners, int nlisteners)
@@ -65,8 +66,8 @@ acceptor_start(const Listener *listeners, int nlisteners)
 }
 
 /*
- * The acceptor's main loop.  Every LOOK_MS it drops late visitors and refreshes
- * the credentials.
+ * The acceptor's main loop.  Every LOOK_MS it closes connections that have
+ * timed out and refreshes the credentials.
  */
 static void
 run(void *arg)
@@ -80,19 +81,19 @@ run(void *arg)
 		if (now_ms < next_look_ms)
 			continue;
 		next_look_ms = now_ms + LOOK_MS;
-		for (Place *place = me.places; place < me.places + MAX_VISITORS; place++)
+		for (Slot *slot = me.slots; slot < me.slots + MAX_INCOMING; slot++)
 		{
-			if (place->visitor != NULL && place->visitor->deadline_ms <= now_ms)
-				dismiss(place, "it sent no hello in time");
+			if (slot->incoming != NULL && slot->incoming->deadline_ms <= now_ms)
+				close_slot(slot, "it sent no hello in time");
 		}
 		credentials_refresh();
 		publish_rules();
 		peererror_expire();
 	}
-	for (Place *place = me.places; place < me.places + MAX_VISITORS; place++)
+	for (Slot *slot = me.slots; slot < me.slots + MAX_INCOMING; slot++)
 	{
-		if (place->visitor != NULL)
-			dismiss(place, NULL);
+		if (slot->incoming != NULL)
+			close_slot(slot, NULL);
 	}
 }
 
@@ -111,17 +112,17 @@ publish_rules(void)
 static bool
 serve_events(void)
 {
-	struct pollfd fds[MAX_VISITORS + ACCEPTOR_MAX_LISTENERS + 1];
-	Place	   *taken[MAX_VISITORS];
+	struct pollfd fds[MAX_INCOMING + ACCEPTOR_MAX_LISTENERS + 1];
+	Slot	   *taken[MAX_INCOMING];
 	int			ntaken = 0;
 	nfds_t		n = 0;
 
-	for (Place *place = me.places; place < me.places + MAX_VISITORS; place++)
+	for (Slot *slot = me.slots; slot < me.slots + MAX_INCOMING; slot++)
 	{
-		if (place->visitor == NULL)
+		if (slot->incoming == NULL)
 			continue;
-		taken[ntaken++] = place;
-		fds[n++] = (struct pollfd) {conn_fd(place->visitor->channel->conn), place->events, 0};
+		taken[ntaken++] = slot;
+		fds[n++] = (struct pollfd) {conn_fd(slot->incoming->channel->conn), slot->events, 0};
 	}
 	for (int i = 0; i < me.nlisteners; i++)
 		fds[n++] = (struct pollfd) {me.listeners[i].fd, POLLIN, 0};
@@ -153,7 +154,7 @@ accept_one(const Listener *listener)
 	socklen_t	len = sizeof(address);
 	int			fd = accept4(listener->fd, &address.any, &len, SOCK_CLOEXEC);
 	Channel    *channel;
-	Place	   *place;
+	Slot	   *slot;
 
 	Assert(listener->fd >= 0);
 	if (fd < 0)
@@ -170,11 +171,11 @@ accept_one(const Listener *listener)
 		return;
 	if (listener->is_plain_too)
 		conn_allow_plain(channel->conn);
-	place = make_place();
-	place->events = POLLIN;
-	resolve_format(&address, place->host);
-	place->visitor = xmalloc(sizeof(Visitor));
-	*place->visitor = (Visitor) {
+	slot = make_slot();
+	slot->events = POLLIN;
+	resolve_format(&address, slot->host);
+	slot->incoming = xmalloc(sizeof(IncomingConn));
+	*slot->incoming = (IncomingConn) {
 		.channel = channel,
 		.address = address,
 		.serial = ++me.last_serial,
@@ -182,62 +183,62 @@ accept_one(const Listener *listener)
 	};
 }
 
-/* Returns a free place. */
-static Place *
-make_place(void)
+/* Returns a free slot; evicts a connection if there is none. */
+static Slot *
+make_slot(void)
 {
-	Place	   *victim = me.places;
+	Slot	   *victim = me.slots;
 	int			most = 0;
 
-	for (Place *place = me.places; place < me.places + MAX_VISITORS; place++)
+	for (Slot *slot = me.slots; slot < me.slots + MAX_INCOMING; slot++)
 	{
 		int			nsame = 0;
 
-		if (place->visitor == NULL)
-			return place;
-		for (int i = 0; i < MAX_VISITORS; i++)
-			nsame += strcmp(me.places[i].host, place->host) == 0;
+		if (slot->incoming == NULL)
+			return slot;
+		for (int i = 0; i < MAX_INCOMING; i++)
+			nsame += strcmp(me.slots[i].host, slot->host) == 0;
 		if (nsame > most ||
-			(nsame == most && place->visitor->serial < victim->visitor->serial))
+			(nsame == most && slot->incoming->serial < victim->incoming->serial))
 		{
-			victim = place;
+			victim = slot;
 			most = nsame;
 		}
 	}
-	dismiss(victim, "too many connections are in their handshake");
+	close_slot(victim, "too many connections are in their handshake");
 	return victim;
 }
 
 /*
- * Continue reading a hello without blocking.  A visitor with a valid hello
+ * Continue reading a hello without blocking.  A connection with a valid hello
  * passes to admit.c.
  */
 static void
-read_hello(Place *place)
+read_hello(Slot *slot)
 {
-	Visitor    *visitor = place->visitor;
+	IncomingConn    *incoming = slot->incoming;
 	WireFrame	frame;
-	ConnResult	result = channel_read(visitor->channel, &frame);
+	ConnResult	result = channel_read(incoming->channel, &frame);
 
-	Assert(visitor != NULL);
+	Assert(incoming != NULL);
 	if (result == CONN_WANT_READ || result == CONN_WANT_WRITE)
-		place->events = result == CONN_WANT_READ ? POLLIN : POLLOUT;
+		slot->events = result == CONN_WANT_READ ? POLLIN : POLLOUT;
 	else if (result == CONN_CLOSED)
-		dismiss(place, NULL);	/* as a check of the port does */
+		close_slot(slot, NULL);	/* as a check of the port does */
 	else if (result == CONN_FAILED)
-		dismiss(place, visitor->channel->error);
-	else if (!wire_get_hello(&frame, &visitor->hello))
-		dismiss(place, "its hello is not valid");
+		close_slot(slot, incoming->channel->error);
+	else if (!wire_get_hello(&frame, &incoming->hello))
+		close_slot(slot, "its hello is not valid");
 	else
 	{
-		place->visitor = NULL;
-		admit_visitor(visitor);
+		slot->incoming = NULL;
+		admit_incoming(incoming);
 	}
 }
 
 static void
-dismiss(Place *place, const char *reason)
+close_slot(Slot *slot, const char *reason)
 {
-	admit_dismiss(place->visitor, reason);
-	place->visitor = NULL;
+	admit_close(slot->incoming, reason);
+	slot->incoming = NULL;
 }

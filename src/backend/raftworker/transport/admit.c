@@ -1,10 +1,10 @@
 /*
  * admit.c
- *	  Answers a hello, and passes the connection on as a stream or a call.
+ *	  Replies to a hello, and passes the connection on as a stream or a call.
  *
- * A visitor gets a thread only here, after TLS has checked its certificate.  It
- * needs one because the check of its address may wait for DNS.  A call then
- * stays in that thread.
+ * An incoming connection gets a thread only here, after TLS has checked its
+ * certificate.  It needs one because the check of its address may wait for DNS.
+ * A call then stays in that thread.
  *
  * A verified certificate limits the ids that its hello may claim.  binding.c
  * says which members a certificate names.
@@ -51,7 +51,7 @@ typedef struct KnownMember
 typedef enum Claim
 {
 	CLAIM_VALID,
-	CLAIM_UNPROVEN,				/* the cases with (*) above */
+	CLAIM_UNVERIFIED,				/* the cases with (*) above */
 	CLAIM_INVALID
 } Claim;
 
@@ -75,13 +75,13 @@ static struct
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
 static void serve(void *arg);
-static WireVerdict judge(const Visitor *visitor);
-static WireVerdict judge_member(uint64_t id, const Channel *from, bool needs_proof);
+static WireHelloResult judge(const IncomingConn *incoming);
+static WireHelloResult judge_member(uint64_t id, const Channel *from, bool needs_verified_claim);
 static Claim check_claim(uint64_t id, const Conn *conn);
 static void warn_if_unbound(uint64_t id, const Conn *conn);
 static const KnownMember *find_member(uint64_t id);
-static bool send_response(Visitor *visitor, WireVerdict verdict);
-static void pass_on(Visitor *visitor);
+static bool send_reply(IncomingConn *incoming, WireHelloResult result);
+static void pass_on(IncomingConn *incoming);
 
 void
 admit_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops)
@@ -123,9 +123,9 @@ admit_set_members(const PeerAddress *members, uint32_t nmembers)
 }
 
 /*
- * from is the member's accepted stream, if there is one.  An unproven claim
- * stays admitted, because that member may be the leader from which this one
- * is catching up.  Thread: consensus.
+ * from is the member's accepted stream, if there is one.  An unverified claim
+ * stays admitted, because that member may be the leader from which this one is
+ * catching up.  Thread: consensus.
  */
 bool
 admit_allows_link(uint64_t id, const Channel *from)
@@ -134,50 +134,50 @@ admit_allows_link(uint64_t id, const Channel *from)
 }
 
 void
-admit_visitor(Visitor *visitor)
+admit_incoming(IncomingConn *incoming)
 {
-	if (++me.nthreads <= MAX_THREADS && task_start(serve, visitor))
+	if (++me.nthreads <= MAX_THREADS && task_start(serve, incoming))
 		return;
 	me.nthreads--;
-	admit_dismiss(visitor, "there is no thread for it");
+	admit_close(incoming, "there is no thread for it");
 }
 
 /*
- * Close the connection and free the visitor.  A reason that is not NULL is
+ * Close and free an incoming connection.  A reason that is not NULL is
  * reported.
  */
 void
-admit_dismiss(Visitor *visitor, const char *reason)
+admit_close(IncomingConn *incoming, const char *reason)
 {
 	char		host[INET6_ADDRSTRLEN];
 	char		what[128];
 
 	if (reason != NULL)
 	{
-		resolve_format(&visitor->address, host);
+		resolve_format(&incoming->address, host);
 		snprintf(what, sizeof(what), "refused a peer connection from %s", host);
 		peererror_report(PEERERROR_NOT_A_MEMBER, what, reason);
 	}
-	channel_destroy(visitor->channel);
-	free(visitor);
+	channel_destroy(incoming->channel);
+	free(incoming);
 }
 
-/* Thread: one for each visitor. */
+/* Thread: one for each incoming connection. */
 static void
 serve(void *arg)
 {
-	Visitor    *visitor = arg;
-	WireVerdict verdict = judge(visitor);
-	bool		is_call = verdict == WIRE_ACCEPTED && visitor->hello.is_call;
+	IncomingConn    *incoming = arg;
+	WireHelloResult result = judge(incoming);
+	bool		is_call = result == WIRE_ACCEPTED && incoming->hello.is_call;
 
 	if (is_call && ++me.ncalls > MAX_CALLS)
-		verdict = WIRE_BUSY;
-	if (verdict == WIRE_ACCEPTED && !is_call)
-		warn_if_unbound(visitor->hello.from, visitor->channel->conn);
-	if (channel_is_still_trusted(visitor->channel) &&
-		send_response(visitor, verdict) && verdict == WIRE_ACCEPTED)
-		pass_on(visitor);
-	admit_dismiss(visitor, NULL);
+		result = WIRE_BUSY;
+	if (result == WIRE_ACCEPTED && !is_call)
+		warn_if_unbound(incoming->hello.from, incoming->channel->conn);
+	if (channel_is_still_trusted(incoming->channel) &&
+		send_reply(incoming, result) && result == WIRE_ACCEPTED)
+		pass_on(incoming);
+	admit_close(incoming, NULL);
 	if (is_call)
 		me.ncalls--;
 	me.nthreads--;
@@ -187,13 +187,13 @@ serve(void *arg)
  * Decide on a hello.  A call may come without a cluster id, because a joining
  * member has none yet.
  */
-static WireVerdict
-judge(const Visitor *visitor)
+static WireHelloResult
+judge(const IncomingConn *incoming)
 {
-	const WireHello *hello = &visitor->hello;
+	const WireHello *hello = &incoming->hello;
 
-	if (!origin_is_allowed(visitor->channel->conn, &visitor->address,
-						   visitor->deadline_ms))
+	if (!origin_is_allowed(incoming->channel->conn, &incoming->address,
+						   incoming->deadline_ms))
 		return WIRE_WRONG_ADDRESS;
 	if (hello->oldest_version > WIRE_NEWEST_VERSION ||
 		hello->newest_version < WIRE_OLDEST_VERSION)
@@ -203,31 +203,31 @@ judge(const Visitor *visitor)
 		return WIRE_OTHER_CLUSTER;
 	if (hello->from == me.own_id || (!hello->is_call && hello->to != me.own_id))
 		return WIRE_WRONG_MEMBER;
-	return judge_member(hello->from, visitor->channel,
+	return judge_member(hello->from, incoming->channel,
 						atomic_load(&raftstatus_get()->leader_id) != 0 &&
-						binding_has_peer_uri(visitor->channel->conn));
+						binding_has_peer_uri(incoming->channel->conn));
 }
 
 /* Even the last member of a cluster tells a removed one that it was removed. */
-static WireVerdict
-judge_member(uint64_t id, const Channel *from, bool needs_proof)
+static WireHelloResult
+judge_member(uint64_t id, const Channel *from, bool needs_verified_claim)
 {
 	const KnownMember *member;
-	WireVerdict verdict = WIRE_ACCEPTED;
+	WireHelloResult result = WIRE_ACCEPTED;
 	Claim		claim = CLAIM_VALID;
 
 	pthread_mutex_lock(&lock);
 	member = find_member(id);
 	if (member != NULL && member->is_removed)
-		verdict = WIRE_REMOVED;
+		result = WIRE_REMOVED;
 	else if (!me.is_open || !me.has_others)
-		verdict = WIRE_ALONE;
+		result = WIRE_ALONE;
 	else if (from != NULL && conn_verified_certificate(from->conn) != NULL)
 		claim = check_claim(id, from->conn);
 	pthread_mutex_unlock(&lock);
-	if (claim == CLAIM_INVALID || (claim == CLAIM_UNPROVEN && needs_proof))
+	if (claim == CLAIM_INVALID || (claim == CLAIM_UNVERIFIED && needs_verified_claim))
 		return WIRE_WRONG_CERTIFICATE;
-	return verdict;
+	return result;
 }
 
 /* Apply the table in the head of this file.  Needs lock. */
@@ -248,7 +248,7 @@ check_claim(uint64_t id, const Conn *conn)
 	}
 	if (names_current ? find_member(id) != NULL : names_removed)
 		return CLAIM_INVALID;
-	return CLAIM_UNPROVEN;
+	return CLAIM_UNVERIFIED;
 }
 
 /* Tell the operator if the certificate does not set its member apart. */
@@ -287,13 +287,13 @@ find_member(uint64_t id)
 	return NULL;
 }
 
-/* Also reports a refusal.  False if the answer could not be sent. */
+/* Also reports a refusal.  False if the reply could not be sent. */
 static bool
-send_response(Visitor *visitor, WireVerdict verdict)
+send_reply(IncomingConn *incoming, WireHelloResult result)
 {
-	const WireHello *hello = &visitor->hello;
-	WireResponse	answer = {
-		.verdict = verdict,
+	const WireHello *hello = &incoming->hello;
+	WireReply	reply = {
+		.result = result,
 		.version = (uint16_t) size_min(hello->newest_version, WIRE_NEWEST_VERSION),
 		.cluster_id = me.cluster_id,
 		.member_id = me.own_id,
@@ -301,38 +301,38 @@ send_response(Visitor *visitor, WireVerdict verdict)
 	char		host[INET6_ADDRSTRLEN];
 	char		what[400];
 
-	if (verdict != WIRE_ACCEPTED)
+	if (result != WIRE_ACCEPTED)
 	{
-		resolve_format(&visitor->address, host);
+		resolve_format(&incoming->address, host);
 		if (hello->is_call)
 			snprintf(what, sizeof(what), "refused a peer's call from %s", host);
 		else
 			snprintf(what, sizeof(what), "refused member %" PRIx64 " (%.255s) from %s",
 					 hello->from, hello->urls, host);
-		peererror_report_refusal(PEERERROR_HAS_REFUSED, what, hello, &answer);
+		peererror_report_refusal(PEERERROR_HAS_REFUSED, what, hello, &reply);
 	}
-	wire_put_response(&visitor->channel->out, &answer);
-	return channel_flush_until(visitor->channel, visitor->deadline_ms);
+	wire_put_reply(&incoming->channel->out, &reply);
+	return channel_flush_until(incoming->channel, incoming->deadline_ms);
 }
 
-/* Takes the channel from the visitor. */
+/* Takes the channel from the incoming connection. */
 static void
-pass_on(Visitor *visitor)
+pass_on(IncomingConn *incoming)
 {
-	if (visitor->hello.is_call)
+	if (incoming->hello.is_call)
 	{
-		PeerCall   *call = peercall_create(visitor->channel, CALL_STEP_MS);
+		PeerCall   *call = peercall_create(incoming->channel, CALL_STEP_MS);
 
 		if (me.ops->on_call != NULL)
-			me.ops->on_call(call, visitor->hello.from);
+			me.ops->on_call(call, incoming->hello.from);
 		peercall_close(call);
 	}
 	else
 		handover_put(&(Handover) {
-			.channel = visitor->channel,
-			.member_id = visitor->hello.from,
-			.serial = visitor->serial,
-			.hello = visitor->hello,
+			.channel = incoming->channel,
+			.member_id = incoming->hello.from,
+			.serial = incoming->serial,
+			.hello = incoming->hello,
 		});
-	visitor->channel = NULL;
+	incoming->channel = NULL;
 }

@@ -1,6 +1,6 @@
 /*
  * admit.h
- *	  Answers a hello, and passes the connection on as a stream or a call.
+ *	  Replies to a hello, and passes the connection on as a stream or a call.
  */
 #ifndef RAFTWORKER_TRANSPORT_ADMIT_H
 #define RAFTWORKER_TRANSPORT_ADMIT_H
@@ -9,15 +9,15 @@
 #include "raftworker/transport/peer.h"
 #include "resolve.h"
 
-/* an accepted connection, until its hello is answered */
-typedef struct Visitor
+/* an accepted connection, until the reply to its hello is sent */
+typedef struct IncomingConn
 {
 	Channel    *channel;
 	HostAddress address;
 	uint64_t	serial;			/* in the order of accept() */
 	int64_t		deadline_ms;
 	WireHello	hello;
-} Visitor;
+} IncomingConn;
 
 /* Thread: consensus.  Until admit_open() this member counts as alone. */
 extern void admit_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops);
@@ -27,9 +27,11 @@ extern void admit_set_members(const PeerAddress *members, uint32_t nmembers);
 /* Does the newest list of members allow this link?  from may be NULL. */
 extern bool admit_allows_link(uint64_t id, const Channel *from);
 
-/* Takes over a visitor whose hello has been read.  Does not wait. */
-extern void admit_visitor(Visitor *visitor);
-/* Close and free a visitor.  The reason goes to the log unless it is NULL. */
-extern void admit_dismiss(Visitor *visitor, const char *reason);
+/* Takes over a connection whose hello has been read.  Does not wait. */
+extern void admit_incoming(IncomingConn *incoming);
+/*
+ * Close and free a connection.  The reason goes to the log unless it is NULL.
+ */
+extern void admit_close(IncomingConn *incoming, const char *reason);
 
 #endif							/* RAFTWORKER_TRANSPORT_ADMIT_H */

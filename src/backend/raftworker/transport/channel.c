@@ -209,7 +209,7 @@ wait_for(Channel *channel, ConnResult wanted, int64_t deadline_ms)
 	return task_wait(conn_fd(channel->conn),
 					 wanted == CONN_WANT_READ ? POLLIN : POLLOUT, deadline_ms) ||
 		channel_fail(channel, errno == ETIMEDOUT ?
-					 "the other side did not answer in time" : "the server stops");
+					 "the other side did not reply in time" : "the server stops");
 }
 
 static ConnResult

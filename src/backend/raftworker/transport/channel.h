@@ -12,7 +12,7 @@
 #include "net/tls/tls.h"
 #include "wire.h"
 
-/* from the first byte of a connection to the answer to its hello */
+/* from the first byte of a connection to the reply to its hello */
 #define CHANNEL_HANDSHAKE_MS 10000
 
 /* A channel belongs to one thread at a time. */

@@ -7,8 +7,8 @@
  *
  * A member may read and change all data.  If one CA issues the certificates of
  * both clients and members, as with kubeadm, every client could therefore get
- * around its rights.  Unless the settings name the members, a certificate must
- * then look like a server's: it allows serverAuth and names its host.
+ * around its permissions.  Unless the settings name the members, a certificate
+ * must then look like a server's: it allows serverAuth and names its host.
  */
 #include "server.h"
 

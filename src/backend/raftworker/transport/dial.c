@@ -28,7 +28,7 @@ static Channel *try_address(Dial *dial, const ListenUrl *url,
 							const HostAddress *address);
 static int	open_socket(const HostAddress *address, int timeout_ms);
 static bool say_hello(Dial *dial, const ListenUrl *url, Channel *channel);
-static void note_failure(Dial *dial, const char *url, PeerErrorKind trouble,
+static void note_failure(Dial *dial, const char *url, PeerErrorKind error_kind,
 						 const char *reason);
 
 /*
@@ -152,7 +152,7 @@ open_socket(const HostAddress *address, int timeout_ms)
 }
 
 /*
- * Send the hello and wait for the answer.  Returns true if the other member
+ * Send the hello and wait for the reply.  Returns true if the other member
  * accepts it.
  */
 static bool
@@ -160,7 +160,7 @@ say_hello(Dial *dial, const ListenUrl *url, Channel *channel)
 {
 	int64_t		deadline_ms = clock_monotonic_ms() + dial->handshake_ms;
 	WireFrame	frame;
-	WireResponse	answer;
+	WireReply	reply;
 	char		reason[sizeof(dial->reason)];
 
 	wire_put_hello(&channel->out, &dial->hello);
@@ -178,27 +178,27 @@ say_hello(Dial *dial, const ListenUrl *url, Channel *channel)
 					 "the certificate there is for another peer URL");
 		return false;
 	}
-	if (!wire_get_response(&frame, &answer))
+	if (!wire_get_reply(&frame, &reply))
 	{
-		note_failure(dial, url->text, PEERERROR_HANDSHAKE, "the answer is not valid");
+		note_failure(dial, url->text, PEERERROR_HANDSHAKE, "the reply is not valid");
 		return false;
 	}
-	if (answer.verdict == WIRE_ACCEPTED)
+	if (reply.result == WIRE_ACCEPTED)
 		return true;
-	if (dial->trouble != PEERERROR_WAS_REFUSED)
-		dial->answer = answer;
-	peererror_explain(&dial->hello, &answer, reason, sizeof(reason));
+	if (dial->error_kind != PEERERROR_WAS_REFUSED)
+		dial->reply = reply;
+	peererror_explain(&dial->hello, &reply, reason, sizeof(reason));
 	note_failure(dial, url->text, PEERERROR_WAS_REFUSED, reason);
 	return false;
 }
 
 /* Keeps the first of the failures that came furthest. */
 static void
-note_failure(Dial *dial, const char *url, PeerErrorKind trouble, const char *reason)
+note_failure(Dial *dial, const char *url, PeerErrorKind error_kind, const char *reason)
 {
-	if (dial->reason[0] != '\0' && trouble <= dial->trouble)
+	if (dial->reason[0] != '\0' && error_kind <= dial->error_kind)
 		return;
-	dial->trouble = trouble;
+	dial->error_kind = error_kind;
 	snprintf(dial->url, sizeof(dial->url), "%.255s", url);
 	snprintf(dial->reason, sizeof(dial->reason), "%s", reason);
 }

@@ -17,8 +17,8 @@ typedef struct Dial
 	int			handshake_ms;	/* also for the lookup of a name */
 
 	/* after a failure: of the attempt that came furthest */
-	PeerErrorKind trouble;
-	WireResponse	answer;			/* with PEERERROR_WAS_REFUSED */
+	PeerErrorKind error_kind;
+	WireReply	reply;			/* with PEERERROR_WAS_REFUSED */
 	char		url[256];
 	char		reason[256];
 } Dial;

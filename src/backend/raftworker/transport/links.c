@@ -44,7 +44,7 @@
 
 typedef struct Link
 {
-	uint64_t	id;				/* 0: the place is free */
+	uint64_t	id;				/* 0: the slot is free */
 	PeerStream	out;
 	PeerStream	in;
 	uint64_t	in_serial;		/* of the newest stream from the member */
@@ -74,10 +74,10 @@ static struct
 	bool		is_ticking;
 	uint64_t	paused_id;
 	uint64_t	last_attempt;
-	uint32_t	nlinks;			/* all places from here on are free */
+	uint32_t	nlinks;			/* all slots from here on are free */
 } me;
 
-/* a link has the same place here and in PeerStatus.traffic */
+/* a link has the same position here and in PeerStatus.traffic */
 static Link links[STATUS_MAX_MEMBERS];
 
 static void set_member(const PeerAddress *member);
@@ -338,7 +338,7 @@ take_accepted(const Handover *handover)
 	uint64_t	id = handover->member_id;
 	Link	   *link = find_link(id);
 
-	/* the list of members may have changed since the hello was answered */
+	/* the list of members may have changed since the hello was accepted */
 	if (!admit_allows_link(id, handover->channel))
 		link = NULL;
 	else if (link == NULL)
@@ -428,7 +428,7 @@ run_attempt(void *arg)
 	handover.channel = dial_run(&attempt->dial);
 	if (handover.channel == NULL && !task_is_stopping())
 		handover.failure = report_failure(&attempt->dial);
-	handover.was_reached = attempt->dial.trouble != PEERERROR_UNREACHABLE;
+	handover.was_reached = attempt->dial.error_kind != PEERERROR_UNREACHABLE;
 	handover_put(&handover);
 	free(attempt);
 }
@@ -441,15 +441,15 @@ report_failure(const Dial *dial)
 
 	snprintf(what, sizeof(what), "could not connect to member %" PRIx64 " at %s",
 			 dial->hello.to, dial->url);
-	if (dial->trouble != PEERERROR_WAS_REFUSED)
+	if (dial->error_kind != PEERERROR_WAS_REFUSED)
 	{
-		peererror_report(dial->trouble, what, dial->reason);
+		peererror_report(dial->error_kind, what, dial->reason);
 		return PEER_UNREACHABLE;
 	}
-	peererror_report_refusal(dial->trouble, what, &dial->hello, &dial->answer);
-	if (dial->answer.verdict == WIRE_OTHER_CLUSTER)
+	peererror_report_refusal(dial->error_kind, what, &dial->hello, &dial->reply);
+	if (dial->reply.result == WIRE_OTHER_CLUSTER)
 		return PEER_OTHER_CLUSTER;
-	return dial->answer.verdict == WIRE_REMOVED ? PEER_SAYS_REMOVED : PEER_UNREACHABLE;
+	return dial->reply.result == WIRE_REMOVED ? PEER_SAYS_REMOVED : PEER_UNREACHABLE;
 }
 
 /* ---- the table ---- */
@@ -465,7 +465,7 @@ find_link(uint64_t id)
 	return NULL;
 }
 
-/* The new link is a guest's.  NULL if all places are taken. */
+/* The new link is a guest's.  NULL if all slots are taken. */
 static Link *
 add_link(uint64_t id)
 {
@@ -497,7 +497,7 @@ add_link(uint64_t id)
 }
 
 /*
- * Try to send the queued frames, close both streams, and free the link's place.
+ * Try to send the queued frames, close both streams, and free the link's slot.
  */
 static void
 drop_link(Link *link)

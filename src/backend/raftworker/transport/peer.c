@@ -1,6 +1,6 @@
 /*
  * peer.c
- *	  Starts and stops the station, and decides where a member may listen.
+ *	  Starts and stops the transport, and decides where a member may listen.
  *
  * A process that passes for a member can read and change all data.  So a member
  * with peers listens without checking certificates only where other hosts cannot
@@ -98,7 +98,7 @@ peer_reload(void)
 
 /*
  * Check the peer settings, their files and the listen URLs, without starting
- * the station.
+ * the transport.
  */
 bool
 peer_check(bool has_peers, char *error, size_t error_size)

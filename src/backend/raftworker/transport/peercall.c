@@ -1,9 +1,9 @@
 /*
  * peercall.c
- *	  A connection of its own for one question with a long answer.
+ *	  A connection of its own for one request with a long reply.
  *
- * Both sides wait in their own threads.  The frames mean nothing to this
- * station.  A call that has failed once stays broken.
+ * Both sides wait in their own threads.  The frames mean nothing to the
+ * transport.  A call that has failed once stays broken.
  */
 #include "server.h"
 

@@ -1,6 +1,6 @@
 /*
  * peercall.h
- *	  A connection of its own for one question with a long answer.
+ *	  A connection of its own for one request with a long reply.
  */
 #ifndef RAFTWORKER_TRANSPORT_PEERCALL_H
 #define RAFTWORKER_TRANSPORT_PEERCALL_H

@@ -2,8 +2,8 @@
  * peererror.c
  *	  Connections that fail: texts for the log, and counters.
  *
- * Members dial several times a second, and strangers as often as they like.  So
- * the log gets each line once a minute, and few lines of each kind.
+ * Members dial several times a second, and non-members as often as they like.
+ * So the log gets each line once a minute, and few lines of each kind.
  */
 #include "server.h"
 
@@ -50,7 +50,7 @@ static const struct
 	"Announce a new member with \"etcdctl member add\" before it starts."},
 	[WIRE_WRONG_ADDRESS] = {"the certificate does not name the address that the connection comes from",
 	"Add the address or its name to the certificate, or set --peer-skip-client-san-verification on the dialled member."},
-	[WIRE_BUSY] = {"the dialled member answers too many calls", NULL},
+	[WIRE_BUSY] = {"the dialled member serves too many calls", NULL},
 	[WIRE_WRONG_CERTIFICATE] = {"the certificate is not that of the member",
 	"Compare the certificate with the peer URLs in \"etcdctl member list\", and announce a new member before it starts.  If the dialled member has missed a change of the members, move the leadership to a member that it knows."},
 	[WIRE_REFUSED] = {"refused for a reason that this release does not know",
@@ -76,20 +76,20 @@ peererror_report(PeerErrorKind kind, const char *what, const char *reason)
 /* Count and log a hello that this member or the other one has refused. */
 void
 peererror_report_refusal(PeerErrorKind kind, const char *what, const WireHello *hello,
-					   const WireResponse *answer)
+					   const WireReply *reply)
 {
 	PeerStatus *status = &raftstatus_get()->peers;
 	char		reason[256];
 
 	status->refused_hellos++;
-	if (answer->verdict == WIRE_OTHER_CLUSTER)
+	if (reply->result == WIRE_OTHER_CLUSTER)
 	{
 		other_cluster_ms = clock_monotonic_ms();
 		status->other_cluster_id = kind == PEERERROR_HAS_REFUSED ?
-			hello->cluster_id : answer->cluster_id;
+			hello->cluster_id : reply->cluster_id;
 	}
-	peererror_explain(hello, answer, reason, sizeof(reason));
-	write_line(kind, what, reason, refusals[answer->verdict].hint);
+	peererror_explain(hello, reply, reason, sizeof(reason));
+	write_line(kind, what, reason, refusals[reply->result].hint);
 }
 
 void
@@ -112,18 +112,18 @@ peererror_expire(void)
 
 /* Write the reason for a refused hello, with the ids that differ. */
 void
-peererror_explain(const WireHello *hello, const WireResponse *answer, char *text,
+peererror_explain(const WireHello *hello, const WireReply *reply, char *text,
 				size_t size)
 {
-	const char *reason = refusals[answer->verdict].reason;
+	const char *reason = refusals[reply->result].reason;
 
-	Assert(answer->verdict != WIRE_ACCEPTED);
-	if (answer->verdict == WIRE_OTHER_CLUSTER)
+	Assert(reply->result != WIRE_ACCEPTED);
+	if (reply->result == WIRE_OTHER_CLUSTER)
 		snprintf(text, size, "%s: a member of cluster %" PRIx64 " has dialled one of cluster %" PRIx64,
-				 reason, hello->cluster_id, answer->cluster_id);
-	else if (answer->verdict == WIRE_WRONG_MEMBER)
+				 reason, hello->cluster_id, reply->cluster_id);
+	else if (reply->result == WIRE_WRONG_MEMBER)
 		snprintf(text, size, "%s: member %" PRIx64 " has dialled %" PRIx64 " and reached %" PRIx64,
-				 reason, hello->from, hello->to, answer->member_id);
+				 reason, hello->from, hello->to, reply->member_id);
 	else
 		snprintf(text, size, "%s", reason);
 }
@@ -145,24 +145,24 @@ static bool
 is_news(PeerErrorKind kind, const char *text)
 {
 	int64_t		now_ms = clock_monotonic_ms();
-	LoggedLine *place = NULL;
+	LoggedLine *slot = NULL;
 
 	pthread_mutex_lock(&lock);
 	for (LoggedLine *line = logged[kind]; line < logged[kind] + LINES_OF_A_KIND; line++)
 	{
 		if (line->quiet_until_ms <= now_ms)
-			place = line;
+			slot = line;
 		else if (strcmp(line->text, text) == 0)
 		{
-			place = NULL;
+			slot = NULL;
 			break;
 		}
 	}
-	if (place != NULL)
+	if (slot != NULL)
 	{
-		place->quiet_until_ms = now_ms + QUIET_MS;
-		strcpy(place->text, text);
+		slot->quiet_until_ms = now_ms + QUIET_MS;
+		strcpy(slot->text, text);
 	}
 	pthread_mutex_unlock(&lock);
-	return place != NULL;
+	return slot != NULL;
 }

@@ -10,11 +10,14 @@
 
 #include "wire.h"
 
-/* Each kind has its own share of the log, so strangers cannot hide members. */
+/*
+ * Each kind has its own share of the log, so that errors of non-members cannot
+ * hide those of members.
+ */
 typedef enum PeerErrorKind
 {
 	PEERERROR_UNREACHABLE,		/* no connection to a member */
-	PEERERROR_HANDSHAKE,			/* a connection, but no answer to the hello */
+	PEERERROR_HANDSHAKE,			/* a connection, but no reply to the hello */
 	PEERERROR_NOT_A_MEMBER,			/* an accepted connection without a hello */
 	PEERERROR_WAS_REFUSED,
 	PEERERROR_HAS_REFUSED,
@@ -29,14 +32,14 @@ typedef enum PeerErrorKind
 extern void peererror_report(PeerErrorKind kind, const char *what, const char *reason);
 /* The same for a hello that one of the two sides has refused. */
 extern void peererror_report_refusal(PeerErrorKind kind, const char *what,
-								   const WireHello *hello, const WireResponse *answer);
+								   const WireHello *hello, const WireReply *reply);
 /* Warn that a member's certificate does not set it apart from the others. */
 extern void peererror_report_unbound(uint64_t id, const char *reason);
 /* Stop showing another cluster that has not been heard for a while. */
 extern void peererror_expire(void);
 
 /* Why a hello was refused, in words that fit both sides.  Any process. */
-extern void peererror_explain(const WireHello *hello, const WireResponse *answer,
+extern void peererror_explain(const WireHello *hello, const WireReply *reply,
 							char *text, size_t size);
 
 #endif							/* RAFTWORKER_TRANSPORT_PEERERROR_H */

@@ -2,12 +2,12 @@
  * peerstream.c
  *	  The frames to or from one member, and whether that member is alive.
  *
- *	dialling member  ---- frames, pulses ---->  accepting member
- *	                 <------- pulses ---------
+ *	dialling member  -- frames, keepalives -->  accepting member
+ *	                 <----- keepalives -------
  *
  * TCP takes minutes to notice a partition, and never notices a stopped process.
- * So both ends send a pulse with each tick, and close a stream that stays
- * silent.  A reader that has paused a stream goes on sending pulses.
+ * So both ends send a keepalive with each tick, and close a stream that stays
+ * silent.  A reader that has paused a stream goes on sending keepalives.
  *
  * Silence is counted in ticks that this thread has served, not by the clock.
  * So a member that was held up itself does not blame the others.
@@ -27,8 +27,8 @@
 
 /* Senders hold back at 64 MB, and may then add a frame of the greatest size. */
 #define MAX_UNSENT_BYTES (2 * WIRE_MAX_FRAME_BYTES)
-/* of one stream in one turn, so that it does not delay the others */
-#define TURN_BYTES ((size_t) 1024 * 1024)
+/* of one stream in one iteration, so that it does not delay the others */
+#define ITERATION_BYTES ((size_t) 1024 * 1024)
 
 static struct
 {
@@ -150,7 +150,7 @@ peerstream_pause(PeerStream *stream, bool is_paused)
 
 /*
  * Close the stream if the member is silent or no longer trusted.  Otherwise
- * send a pulse, unless bytes are waiting.
+ * send a keepalive, unless bytes are waiting.
  */
 void
 peerstream_tick(PeerStream *stream)
@@ -192,7 +192,7 @@ read_in(PeerStream *stream)
 {
 	size_t		got;
 
-	for (size_t total = 0; total < TURN_BYTES; total += got)
+	for (size_t total = 0; total < ITERATION_BYTES; total += got)
 	{
 		ConnResult	result = channel_fill(stream->channel, &got);
 
@@ -240,7 +240,9 @@ come_back(PeerStream *stream)
 	handover_wake();
 }
 
-/* EPOLLET: the end of a paused stream is reported once, not in every turn. */
+/*
+ * EPOLLET: the end of a paused stream is reported once, not in every iteration.
+ */
 static void
 watch(PeerStream *stream)
 {

@@ -3,8 +3,8 @@
  *	  Names and addresses of hosts, with a limit on the time.
  *
  * The resolver of the C library cannot be interrupted.  So each lookup runs in
- * a thread that shares no memory with the asker and answers through a socket.
- * The asker can leave at its deadline, or when the server stops.
+ * a thread that shares no memory with the requester and replies through a
+ * socket.  The requester can leave at its deadline, or when the server stops.
  */
 #include "server.h"
 
@@ -27,10 +27,10 @@ typedef struct Lookup
 	char		host[RESOLVE_NAME_BYTES];	/* empty: find the name of address */
 	char		port[8];
 	HostAddress address;
-	int			answer_fd;
+	int			reply_fd;
 } Lookup;
 
-static bool ask(const Lookup *request, int64_t deadline_ms, Resolved *found);
+static bool run_lookup(const Lookup *request, int64_t deadline_ms, Resolved *found);
 static void *look_up(void *arg);
 static int	add_addresses(const char *host, const char *port, int flags,
 						  Resolved *found);
@@ -58,13 +58,13 @@ resolve_host(const char *host, const char *port, int64_t deadline_ms,
 		return true;
 	snprintf(request.host, sizeof(request.host), "%s", host);
 	snprintf(request.port, sizeof(request.port), "%s", port);
-	return ask(&request, deadline_ms, found);
+	return run_lookup(&request, deadline_ms, found);
 }
 
 bool
 resolve_address(const HostAddress *address, int64_t deadline_ms, Resolved *found)
 {
-	return ask(&(Lookup) {.address = *address}, deadline_ms, found);
+	return run_lookup(&(Lookup) {.address = *address}, deadline_ms, found);
 }
 
 /*
@@ -101,7 +101,7 @@ resolve_is_local(const HostAddress *address)
  * The thread may outlive this call.
  */
 static bool
-ask(const Lookup *request, int64_t deadline_ms, Resolved *found)
+run_lookup(const Lookup *request, int64_t deadline_ms, Resolved *found)
 {
 	Lookup	   *copy;
 	pthread_t	thread;
@@ -112,7 +112,7 @@ ask(const Lookup *request, int64_t deadline_ms, Resolved *found)
 		return false;
 	copy = xmalloc(sizeof(*copy));
 	*copy = *request;
-	copy->answer_fd = fds[1];
+	copy->reply_fd = fds[1];
 	if (pthread_create(&thread, NULL, look_up, copy) != 0)
 	{
 		close(fds[1]);
@@ -138,8 +138,8 @@ look_up(void *arg)
 		found.error = getnameinfo(&lookup->address.any, sizeof(lookup->address),
 								  found.name, sizeof(found.name), NULL, 0,
 								  NI_NAMEREQD);
-	(void) send(lookup->answer_fd, &found, sizeof(found), MSG_NOSIGNAL);
-	close(lookup->answer_fd);
+	(void) send(lookup->reply_fd, &found, sizeof(found), MSG_NOSIGNAL);
+	close(lookup->reply_fd);
 	free(lookup);
 	return NULL;
 }

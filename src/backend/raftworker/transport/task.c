@@ -94,7 +94,7 @@ task_start(void (*work) (void *arg), void *arg)
 
 /*
  * Wait for events on fd.  Returns false with errno ETIMEDOUT at the deadline,
- * or ECANCELED when the station stops.
+ * or ECANCELED when the transport stops.
  */
 bool
 task_wait(int fd, short events, int64_t deadline_ms)

@@ -1,14 +1,14 @@
 /*
  * wire.c
- *	  The bytes between two members: frames, the hello and its answer.
+ *	  The bytes between two members: frames, the hello and its reply.
  *
  *	frame   := length of the body u32, kind u8, body
  *	hello   := "CLVP", oldest version u16, newest version u16, is call u8,
  *	           cluster u64, from u64, to u64, URLs with their length
- *	answer  := "CLVP", verdict u8, version u16, cluster u64, member u64
+ *	reply  := "CLVP", result u8, version u16, cluster u64, member u64
  *
  * Numbers are little-endian.  The side that dials sends the hello and waits for
- * the answer.  Bytes behind the known fields of both are ignored, so that a
+ * the reply.  Bytes behind the known fields of both are ignored, so that a
  * later release can add fields.  This file does no I/O.
  */
 #include "server.h"
@@ -102,33 +102,33 @@ wire_get_hello(const WireFrame *frame, WireHello *hello)
 }
 
 void
-wire_put_response(Buf *out, const WireResponse *answer)
+wire_put_reply(Buf *out, const WireReply *reply)
 {
 	Buf			body;
 
 	buf_init(&body, NULL);
 	buf_put_u32(&body, MAGIC);
-	buf_put_u8(&body, (uint8_t) answer->verdict);
-	buf_put_u16(&body, answer->version);
-	buf_put_u64(&body, answer->cluster_id);
-	buf_put_u64(&body, answer->member_id);
-	wire_put_frame(out, WIRE_RESPONSE, buf_bytes(&body));
+	buf_put_u8(&body, (uint8_t) reply->result);
+	buf_put_u16(&body, reply->version);
+	buf_put_u64(&body, reply->cluster_id);
+	buf_put_u64(&body, reply->member_id);
+	wire_put_frame(out, WIRE_REPLY, buf_bytes(&body));
 	buf_free(&body);
 }
 
-/* Decode the answer to a hello.  An unknown verdict counts as a refusal. */
+/* Decode the reply to a hello.  An unknown result counts as a refusal. */
 bool
-wire_get_response(const WireFrame *frame, WireResponse *answer)
+wire_get_reply(const WireFrame *frame, WireReply *reply)
 {
 	Cursor		body;
-	uint8_t		verdict;
+	uint8_t		result;
 
-	if (!open_body(frame, WIRE_RESPONSE, &body) || !cursor_get_u8(&body, &verdict))
+	if (!open_body(frame, WIRE_REPLY, &body) || !cursor_get_u8(&body, &result))
 		return false;
-	answer->verdict = verdict < WIRE_REFUSED ? verdict : WIRE_REFUSED;
-	return cursor_get_u16(&body, &answer->version) &&
-		cursor_get_u64(&body, &answer->cluster_id) &&
-		cursor_get_u64(&body, &answer->member_id);
+	reply->result = result < WIRE_REFUSED ? result : WIRE_REFUSED;
+	return cursor_get_u16(&body, &reply->version) &&
+		cursor_get_u64(&body, &reply->cluster_id) &&
+		cursor_get_u64(&body, &reply->member_id);
 }
 
 /* Copy as many whole URLs as fit. */

@@ -1,6 +1,6 @@
 /*
  * wire.h
- *	  The bytes between two members: frames, the hello and its answer.
+ *	  The bytes between two members: frames, the hello and its reply.
  */
 #ifndef RAFTWORKER_TRANSPORT_WIRE_H
 #define RAFTWORKER_TRANSPORT_WIRE_H
@@ -30,7 +30,7 @@
 enum
 {
 	WIRE_HELLO = 128,
-	WIRE_RESPONSE = 129,
+	WIRE_REPLY = 129,
 	WIRE_KEEPALIVE = 130,			/* empty: the sender is alive */
 	WIRE_CALL = 131
 };
@@ -59,8 +59,8 @@ typedef struct WireHello
 	char		urls[WIRE_MAX_URLS_BYTES];	/* the sender's; printable ASCII */
 } WireHello;
 
-/* these numbers stand on the wire */
-typedef enum WireVerdict
+/* these numbers are sent on the wire */
+typedef enum WireHelloResult
 {
 	WIRE_ACCEPTED = 0,
 	WIRE_OTHER_VERSION = 1,
@@ -72,15 +72,15 @@ typedef enum WireVerdict
 	WIRE_BUSY = 7,
 	WIRE_WRONG_CERTIFICATE = 8,
 	WIRE_REFUSED				/* any reason of a later release */
-} WireVerdict;
+} WireHelloResult;
 
-typedef struct WireResponse
+typedef struct WireReply
 {
-	WireVerdict verdict;
+	WireHelloResult result;
 	uint16_t	version;		/* the newest that both sides speak */
-	uint64_t	cluster_id;		/* of the member that answers */
+	uint64_t	cluster_id;		/* of the member that replies */
 	uint64_t	member_id;
-} WireResponse;
+} WireReply;
 
 extern void wire_put_frame(Buf *out, uint8_t kind, Bytes body);
 /* Moves the cursor only if the frame is complete. */
@@ -89,8 +89,8 @@ extern WireResult wire_get_frame(Cursor *in, size_t max_bytes, WireFrame *frame)
 /* These append and read whole frames.  False: the frame is something else. */
 extern void wire_put_hello(Buf *out, const WireHello *hello);
 extern bool wire_get_hello(const WireFrame *frame, WireHello *hello);
-extern void wire_put_response(Buf *out, const WireResponse *answer);
-extern bool wire_get_response(const WireFrame *frame, WireResponse *answer);
+extern void wire_put_reply(Buf *out, const WireReply *reply);
+extern bool wire_get_reply(const WireFrame *frame, WireReply *reply);
 
 /* Copy as many whole URLs of a list as fit. */
 extern void wire_copy_urls(char copy[WIRE_MAX_URLS_BYTES], Bytes urls);

@@ -49,7 +49,7 @@ typedef struct ArchiveReader
 	uint32_t	format;			/* also set if it is refused; 0: unreadable */
 	ArchiveHeader header;
 	uint64_t	next_index;
-	Cursor		rest;			/* the bytes behind the last sound record */
+	Cursor		rest;			/* the bytes behind the last valid record */
 } ArchiveReader;
 
 typedef struct ArchiveName

@@ -17,7 +17,10 @@ extern void archiver_stop(void);
 
 /* Thread: apply.  Right after apply_entry(). */
 extern void spool_add(const LogEntry *entry, const ApplyResult *result);
-/* Thread: apply.  Before a batch is answered or given to the tables. */
+/*
+ * Thread: apply.  Before a batch's responses are sent, or its rows go to the
+ * tables.
+ */
 extern void spool_end_batch(void);
 /* Thread: persist.  PersistOptions.before_write. */
 extern void spool_sync(void);

@@ -9,10 +9,10 @@
  *	<data>/claviger.force      there while the other members are removed
  *	<data>/tables/             Berkeley DB (storage/bdb)
  *	<data>/tables/differs      these tables must not be served (raftworker/corrupt/repair.c)
- *	<data>/tables.*            a state from another member (snapshot_install.c)
+ *	<data>/tables.*            a fetched snapshot (snapshot_install.c)
  *	<data>/log/                raft log and vote (raft/log.c, raft/vote.c)
  *	<data>/log/rolled-back     this log has lost entries (raftworker/rollback.c)
- *	<data>/archive/            entries that wait for the archive (raft/archive)
+ *	<data>/archive/            entries that wait for the archive (archive/)
  */
 #ifndef RAFTWORKER_BOOTSTRAP_DATADIR_H
 #define RAFTWORKER_BOOTSTRAP_DATADIR_H
@@ -24,7 +24,7 @@
 #define PROGRESS_FILE "claviger.init"
 #define RESTORE_FILE "claviger.restore"
 #define FORCE_FILE "claviger.force"
-#define DIFFERS_FILE "differs"
+#define MISMATCH_FILE "differs"
 #define ROLLBACK_FILE "rolled-back"
 
 /*

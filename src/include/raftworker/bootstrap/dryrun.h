@@ -11,7 +11,7 @@ typedef struct DryRun
 {
 	/* set by dryrun_load_tables() */
 	PersistMeta meta;
-	bool		has_differed;	/* the server would fetch another state */
+	bool		has_differed;	/* the server would fetch a snapshot */
 	bool		is_forced;		/* the server would remove the other members */
 
 	/* set by dryrun_replay_log() */
@@ -27,8 +27,8 @@ typedef struct DryRun
  * Both functions change the directory as a start does, and end the process where
  * a start would end.  The caller is the writer of an empty store.
  */
-extern void dryrun_load_tables(const char *data_dir, DryRun *rehearsal);
+extern void dryrun_load_tables(const char *data_dir, DryRun *dryrun);
 /* Applies all entries to the store, committed or not. */
-extern void dryrun_replay_log(const char *data_dir, DryRun *rehearsal);
+extern void dryrun_replay_log(const char *data_dir, DryRun *dryrun);
 
 #endif							/* RAFTWORKER_BOOTSTRAP_DRYRUN_H */

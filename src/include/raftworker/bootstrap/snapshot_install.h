@@ -1,6 +1,6 @@
 /*
  * snapshot_install.h
- *	  Puts fetched tables in the place of a member's own.
+ *	  Installs a fetched snapshot: its tables replace the member's own.
  */
 #ifndef RAFTWORKER_BOOTSTRAP_SNAPSHOT_INSTALL_H
 #define RAFTWORKER_BOOTSTRAP_SNAPSHOT_INSTALL_H
@@ -8,7 +8,7 @@
 #include "raft/log.h"
 #include "storage/bdb/persist.h"
 
-/* ---- while a state is fetched; results are 0 or an errno ---- */
+/* ---- while a snapshot is fetched; results are 0 or an errno ---- */
 
 /* Make an empty directory for new tables; its path has PATH_MAX bytes. */
 extern int	snapshot_install_begin(const char *data_dir, char *dir);

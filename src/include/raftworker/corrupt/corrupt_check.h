@@ -1,6 +1,6 @@
 /*
  * corrupt_check.h
- *	  Calls between the parts of the raft worker that compare members.
+ *	  Calls between the parts of the raft worker that check for corruption.
  *
  *	apply --version--> hashthread.c --round--> corrupt_check.c <--frames--> peers
  *	                                                |
@@ -15,7 +15,7 @@
 
 #include "raftworker/corrupt/round.h"
 
-#define COMPARISON_HINT "See \"Members that differ\" in cluster.md."
+#define CORRUPT_CHECK_HINT "See \"Members that differ\" in cluster.md."
 
 /* ---- hashthread.c ---- */
 

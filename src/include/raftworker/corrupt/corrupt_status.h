@@ -1,6 +1,6 @@
 /*
  * corrupt_status.h
- *	  The comparisons that the raft worker shows to the other processes.
+ *	  The results of corruption checks, for the other processes.
  */
 #ifndef RAFTWORKER_CORRUPT_CORRUPT_STATUS_H
 #define RAFTWORKER_CORRUPT_CORRUPT_STATUS_H
@@ -10,7 +10,7 @@
 typedef struct CorruptStatus
 {
 	Round		latest;
-	Round		difference;		/* the latest round that found one */
+	Round		mismatch;		/* the latest round that found one */
 } CorruptStatus;
 
 /* In the raft worker, before the apply thread starts. */

@@ -1,6 +1,6 @@
 /*
  * digest.h
- *	  A hash of each table of the replicated state, to compare members.
+ *	  A hash of each table of the replicated state, for corruption checks.
  */
 #ifndef RAFTWORKER_CORRUPT_DIGEST_H
 #define RAFTWORKER_CORRUPT_DIGEST_H
@@ -31,8 +31,8 @@ typedef struct Digest
 } Digest;
 
 /*
- * Hash a version that the caller holds.  go_on is asked about once in a
- * millisecond; if it says no, the result is false.
+ * Hash a version that the caller holds.  go_on is called about once in a
+ * millisecond; if it returns false, the result is false.
  */
 extern bool digest_compute(const StoreVersion *v, bool (*go_on) (void),
 						   Digest *digest);

@@ -1,6 +1,6 @@
 /*
  * round.h
- *	  One comparison: the digests of the members at one index, and the verdict.
+ *	  One corruption check: the members' digests at one index, and the result.
  */
 #ifndef RAFTWORKER_CORRUPT_ROUND_H
 #define RAFTWORKER_CORRUPT_ROUND_H
@@ -12,29 +12,29 @@
 #include "raftworker/corrupt/digest.h"
 #include "storage/ipc/raftstatus.h"
 
-typedef enum Standing
+typedef enum RoundMemberStatus
 {
 	STANDING_MISSING,			/* no report has come */
 	STANDING_OTHER_RELEASE,		/* the member hashes by another definition */
 	STANDING_UNDECIDED,			/* no majority to hold the digest against */
 	STANDING_EQUAL,				/* to the majority */
 	STANDING_DIFFERS			/* from the majority */
-} Standing;
+} RoundMemberStatus;
 
 typedef enum CheckResult
 {
-	VERDICT_OPEN,				/* too few voters have reported; they agree */
-	VERDICT_EQUAL,				/* a majority agrees, and no report differs */
-	VERDICT_MINORITY,			/* a majority agrees, and other reports differ */
-	VERDICT_DISPUTED,			/* voters differ; missing ones could decide */
-	VERDICT_SPLIT				/* voters differ; no majority is possible */
+	CHECK_RESULT_OPEN,				/* too few voters have reported; they agree */
+	CHECK_RESULT_EQUAL,				/* a majority agrees, and no report differs */
+	CHECK_RESULT_MINORITY,			/* a majority agrees, and other reports differ */
+	CHECK_RESULT_DISPUTED,			/* voters differ; missing ones could decide */
+	CHECK_RESULT_SPLIT				/* voters differ; no majority is possible */
 } CheckResult;
 
 typedef struct RoundMember
 {
 	uint64_t	id;
 	bool		is_voter;
-	Standing	standing;
+	RoundMemberStatus	status;
 	Digest		digest;			/* if round_has_digest() */
 } RoundMember;
 
@@ -43,7 +43,7 @@ typedef struct Round
 {
 	uint64_t	index;			/* of the log entry; 0: no round */
 	int64_t		at_ms;			/* since 1970, for display */
-	CheckResult		verdict;
+	CheckResult		result;
 	uint32_t	nmembers;
 	RoundMember members[STATUS_MAX_MEMBERS];
 } Round;
@@ -67,7 +67,7 @@ extern RoundNews round_receive(Round *round, uint64_t from, Bytes frame);
 
 /* NULL: the round has no such member */
 extern const RoundMember *round_member(const Round *round, uint64_t id);
-extern Standing round_table_standing(const Round *round,
+extern RoundMemberStatus round_table_standing(const Round *round,
 									 const RoundMember *member,
 									 DigestTable table);
 /* the digest of a majority of the voters, or NULL */
@@ -76,13 +76,13 @@ extern const Digest *round_majority(const Round *round);
 static inline bool
 round_has_digest(const RoundMember *member)
 {
-	return member->standing >= STANDING_UNDECIDED;
+	return member->status >= STANDING_UNDECIDED;
 }
 
 static inline bool
-round_has_difference(const Round *round)
+round_has_mismatch(const Round *round)
 {
-	return round->verdict >= VERDICT_MINORITY;
+	return round->result >= CHECK_RESULT_MINORITY;
 }
 
 #endif							/* RAFTWORKER_CORRUPT_ROUND_H */

@@ -6,12 +6,12 @@
  * A stream carries frames in order.  When it breaks, the frames that it still
  * held are lost, and it is dialled again.
  *
- * A call is a connection of its own for one question with a long answer, such
- * as a snapshot.  So a call delays no heartbeat.
+ * A call is a connection of its own for one request with a long reply, such as
+ * a snapshot.  So a call delays no heartbeat.
  *
- * Threads of this station accept, dial, and do the handshakes.  The
- * consensus thread gets a stream only after both sides have proved who they are
- * and that they belong to one cluster.
+ * Threads of the transport accept, dial, and do the handshakes.  The consensus
+ * thread gets a stream only after both sides have authenticated each other and
+ * checked that they belong to one cluster.
  */
 #ifndef RAFTWORKER_TRANSPORT_PEER_H
 #define RAFTWORKER_TRANSPORT_PEER_H
@@ -26,7 +26,7 @@
 /* A certificate with the URI claviger-peer://HOST:PORT is for that peer URL only. */
 #define PEER_URI_SCHEME "claviger-peer"
 
-/* these numbers stand on the wire */
+/* these numbers are sent on the wire */
 typedef enum PeerFrameKind
 {
 	PEER_FRAME_RAFT = 1,		/* engine_message_encode() */
@@ -69,7 +69,7 @@ typedef struct PeerOps
 	void		(*on_connected) (uint64_t id);
 
 	/*
-	 * Answer a call; it is closed afterwards.  from is 0 if the caller is no
+	 * Serve a call; it is closed afterwards.  from is 0 if the caller is no
 	 * member yet.  Thread: one for each call.
 	 */
 	void		(*on_call) (PeerCall *call, uint64_t from);
@@ -128,7 +128,7 @@ extern bool peer_check_reload(char *error, size_t error_size);
 /* ---- calls.  Any thread, also without peer_init(). ---- */
 
 /*
- * Call the first of the URLs that answers.  cluster_id and own_id are 0 if the
+ * Call the first of the URLs that accepts.  cluster_id and own_id are 0 if the
  * caller is no member yet.  Each step of the call waits for timeout_ms at most.
  * NULL with one line in error.
  */
