@@ -70,7 +70,7 @@ def test_senders():
     on_off = b'\1\x0bauthEnabled\1\0'
     for text, frames in (
             ('a frame is damaged', [head, records.replace(b'value', b'VALUE')]),
-            ('a frame is out of place', [records]),
+            ('a frame is out of order', [records]),
             ('the record is not a user', [head, seal(records[:-4].replace(b'alice', b'mally'))]),
             ('a record cannot be decoded', [head, seal(records[:-5])]),
             ('whether authentication is on', [seal(head[:10] + bytes([head[10] - 1]) + head[11:-4]),

@@ -390,7 +390,7 @@ start_leader(void)
 }
 
 static void
-answer_round(uint64_t seq)
+reply_to_round(uint64_t seq)
 {
 	assert_true(receive((EngineMessage) {
 		.kind = MESSAGE_READ_RESULT,
@@ -413,13 +413,13 @@ test_one_round_for_all_reads_that_wait(void **state)
 	read_begins(2);
 	read_begins(3);
 	assert_null(sent(MESSAGE_READ, PEER));
-	answer_round(first);
+	reply_to_round(first);
 	assert_int_equal(update.nresponses, 1);
 	expect_response(0, 1, OUTCOME_READ);
 	second = sent(MESSAGE_READ, PEER)->read.seq;
-	answer_round(first);
+	reply_to_round(first);
 	assert_int_equal(update.nresponses, 0);
-	answer_round(second);
+	reply_to_round(second);
 	assert_int_equal(update.nresponses, 2);
 	expect_response(0, 2, OUTCOME_READ);
 	expect_response(1, 3, OUTCOME_READ);
@@ -720,7 +720,7 @@ test_read_of_a_follower(void **state)
 	assert_int_equal(sent(MESSAGE_READ_INDEX_RESULT, PEER)->read.index, 2);
 	assert_true(receive((EngineMessage) {.kind = MESSAGE_READ_INDEX,.term = 3}));
 	assert_null(sent(MESSAGE_READ_INDEX_RESULT, PEER));
-	answer_round(sent(MESSAGE_READ, PEER)->read.seq);
+	reply_to_round(sent(MESSAGE_READ, PEER)->read.seq);
 	assert_int_equal(sent(MESSAGE_READ_INDEX_RESULT, PEER)->read.index, 2);
 }
 
