@@ -25,7 +25,7 @@
 
 static StorePinWord words[2];
 static MemContext *mcx;
-static Engine *engine;
+static SqlExec *engine;
 static ConsoleError error;
 static Identity nobody = {.kind = IDENTITY_NONE};
 static Identity reader;			/* who asks */
@@ -117,7 +117,7 @@ bytes_text(Bytes bytes)
 }
 
 /* in SQLite's dialect */
-static inline EngineQuery *
+static inline SqlExecQuery *
 prepare(const char *sql, Statement *statement)
 {
 	*statement = (Statement) {.kind = STATEMENT_SELECT,.sqlite = sql};
@@ -141,26 +141,26 @@ put_row(Buf *out, const ConsoleValue *values, uint32_t n)
 static inline const char *
 answer_to(Statement *statement, const char *parameter)
 {
-	EngineQuery *query = sqlexec_prepare(engine, statement, mcx, &error);
+	SqlExecQuery *query = sqlexec_prepare(engine, statement, mcx, &error);
 	const ConsoleValue given = {.text = bytes_from_cstr(parameter)};
-	const EngineReader who = {.user = "tester",.identity = &reader};
+	const SqlExecReader who = {.user = "tester",.identity = &reader};
 	const ConsoleValue *values;
-	EngineStep	step = ENGINE_FAILED;
+	SqlExecStep	step = SQLEXEC_FAILED;
 	Buf			out;
 
 	buf_init(&out, mcx);
 	if (query != NULL && sqlexec_begin(query, &who, &given, parameter != NULL, &error))
 	{
-		while ((step = sqlexec_next(query, &values, &error)) == ENGINE_ROW || step == ENGINE_PAUSE)
+		while ((step = sqlexec_next(query, &values, &error)) == SQLEXEC_ROW || step == SQLEXEC_PAUSE)
 		{
-			if (step == ENGINE_ROW)
+			if (step == SQLEXEC_ROW)
 				put_row(&out, values, statement->ncolumns);
 		}
 		sqlexec_end(query);
 	}
 	if (query != NULL)
 		sqlexec_forget(query);
-	if (step == ENGINE_FAILED)
+	if (step == SQLEXEC_FAILED)
 		return mcx_printf(mcx, "%s %s", error.sqlstate, error.message);
 	buf_put_u8(&out, 0);
 	return (const char *) out.data;

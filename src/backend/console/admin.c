@@ -1,6 +1,7 @@
 /*
  * admin.c
- *	  Statements that change users, roles, rights or data, as requests of etcd's API.
+ *	  Statements that change users, roles, permissions or data, as requests of
+ *	  etcd's API.
  *
  * A statement with several parts becomes several requests, and each is carried
  * out by itself.  If one fails, those before it stay, and the error says which
@@ -44,7 +45,7 @@ static void grant_access(Planner *p, const char *role, uint32_t access);
 static void revoke_access(Planner *p, const char *role);
 static void limit_role(Planner *p);
 static void change_data(Planner *p);
-static void ask_steward_to(Planner *p);
+static void plan_admin_request(Planner *p);
 static bool revoke_token(Planner *p);
 static void add_logop(Planner *p, const LogOp *op);
 static void add_authreq(Planner *p, const AuthRequest *authreq);
@@ -123,7 +124,7 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx, AdminPlan
 		case STATEMENT_KILL_SESSION:
 		case STATEMENT_ALTER_SYSTEM:
 		case STATEMENT_RELOAD:
-			ask_steward_to(&p);
+			plan_admin_request(&p);
 			return true;
 		default:
 			return console_fail(error, "0A000", "%s is not supported", statement->tag);
@@ -272,7 +273,7 @@ change_roles(Planner *p, const char *user, bool is_grant)
 	}
 }
 
-/* ---- rights to keys ---- */
+/* ---- permissions on keys ---- */
 
 /*
  * Plan GRANT or REVOKE on keys.  The API replaces the access to a range, so the
@@ -416,9 +417,11 @@ change_data(Planner *p)
 
 /* ---- the server ---- */
 
-/* Plan KILL SESSION, ALTER SYSTEM or a reload as an inquiry to the steward. */
+/*
+ * Plan KILL SESSION, ALTER SYSTEM or a reload as a request to the admin worker.
+ */
 static void
-ask_steward_to(Planner *p)
+plan_admin_request(Planner *p)
 {
 	const Statement *s = p->statement;
 	AuthRequest		authreq = {.kind = AUTHREQ_RELOAD};

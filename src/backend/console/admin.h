@@ -1,6 +1,7 @@
 /*
  * admin.h
- *	  Statements that change users, roles, rights or data, as requests of etcd's API.
+ *	  Statements that change users, roles, permissions or data, as requests of
+ *	  etcd's API.
  */
 #ifndef CONSOLE_ADMIN_H
 #define CONSOLE_ADMIN_H
@@ -16,7 +17,10 @@ typedef struct AdminStep
 {
 	RpcId		rpc;
 	ProtobufCMessage *message;
-	/* one of them instead of an RPC: for the steward or the authenticator, or for the log */
+	/*
+	 * Instead of an RPC, one of these: a request to the admin worker or the
+	 * authenticator, or an operation for the log.
+	 */
 	const AuthRequest *authreq;
 	const LogOp *op;
 	ErrCode		ignored;		/* this error is none (IF EXISTS) */

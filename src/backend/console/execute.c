@@ -52,7 +52,7 @@ execute_open(MemContext *mcx, Bytes common_name, const ExecuteOps *ops)
 	session->mcx = mcx;
 	session->ops = *ops;
 	session->credentials.common_name = mcx_bytes_dup(mcx, common_name);
-	session->ask = subrequest_create(mcx, &session->credentials);
+	session->subreq = subrequest_create(mcx, &session->credentials);
 	session->transaction = 'I';
 	session->renewal_ms = -1;
 	session->settings = settings_create(mcx);
@@ -64,9 +64,9 @@ void
 execute_close(ConsoleSession *session)
 {
 	(void) cursor_close(session, NULL);
-	subrequest_free(session->ask);
-	if (session->engine != NULL)
-		sqlexec_close(session->engine);
+	subrequest_free(session->subreq);
+	if (session->executor != NULL)
+		sqlexec_close(session->executor);
 	secret_wipe((void *) session->credentials.token.data, session->credentials.token.len);
 }
 
@@ -128,7 +128,7 @@ execute_is_over(const ConsoleSession *session)
 int64_t
 execute_next_timer_ms(const ConsoleSession *session)
 {
-	int64_t		expiry_ms = session->engine == NULL ? -1 : sqlexec_next_expiry_ms(session->engine);
+	int64_t		expiry_ms = session->executor == NULL ? -1 : sqlexec_next_expiry_ms(session->executor);
 
 	return expiry_ms >= 0 && (session->renewal_ms < 0 || expiry_ms < session->renewal_ms) ?
 		expiry_ms : session->renewal_ms;
@@ -137,8 +137,8 @@ execute_next_timer_ms(const ConsoleSession *session)
 void
 execute_on_timer(ConsoleSession *session, int64_t now_ms)
 {
-	if (session->engine != NULL)
-		sqlexec_expire(session->engine, now_ms);
+	if (session->executor != NULL)
+		sqlexec_expire(session->executor, now_ms);
 	if (session->renewal_ms < 0 || now_ms < session->renewal_ms)
 		return;
 	request_renew_credentials(&session->credentials);
@@ -173,7 +173,7 @@ execute_login(ConsoleSession *session, const char *user, const char *password,
 {
 	bool		is_caught_up = catch_up(session);
 	bool		is_enabled = store_pin()->auth_enabled;
-	bool		is_proved = bytes_equal_cstr(session->credentials.common_name, user);
+	bool		is_authenticated = bytes_equal_cstr(session->credentials.common_name, user);
 
 	Assert(user != NULL);
 	store_unpin();
@@ -187,13 +187,13 @@ execute_login(ConsoleSession *session, const char *user, const char *password,
 		session->is_admin = true;
 		return EXECUTE_DONE;
 	}
-	if (!is_proved && password == NULL)
+	if (!is_authenticated && password == NULL)
 	{
 		*demand = LOGIN_NEEDS_PASSWORD;
 		return EXECUTE_DONE;
 	}
-	if (!session->is_login_answered &&
-		begin_login(session, is_proved ? NULL : password) == EXECUTE_PENDING)
+	if (!session->has_login_result &&
+		begin_login(session, is_authenticated ? NULL : password) == EXECUTE_PENDING)
 		return EXECUTE_PENDING;
 	return end_login(session, error);
 }
@@ -202,13 +202,13 @@ execute_login(ConsoleSession *session, const char *user, const char *password,
 ExecuteResult
 execute_admit(ConsoleSession *session, ConsoleError *error)
 {
-	if (subrequest_is_running(session->ask))
+	if (subrequest_is_running(session->subreq))
 		return EXECUTE_PENDING;
-	if (!session->is_login_answered)
+	if (!session->has_login_result)
 	{
-		if (subrequest_is_still_admitted(session->ask))
+		if (subrequest_is_still_admitted(session->subreq))
 			return EXECUTE_DONE;
-		subrequest_set_statement(session->ask, NULL, BYTES_EMPTY);
+		subrequest_set_statement(session->subreq, NULL, BYTES_EMPTY);
 		if (begin_login(session, NULL) == EXECUTE_PENDING)
 			return EXECUTE_PENDING;
 	}
@@ -226,12 +226,12 @@ catch_up(ConsoleSession *session)
 	if (session->is_caught_up)
 		return true;
 	session->is_calling = true;
-	subrequest_catch_up(session->ask, on_caught_up, session);
+	subrequest_catch_up(session->subreq, on_caught_up, session);
 	session->is_calling = false;
 	return session->is_caught_up;
 }
 
-/* An error does no harm here, because each statement asks again. */
+/* An error does no harm here, because each statement repeats the check. */
 static void
 on_caught_up(void *arg, const SubRequestResult *result)
 {
@@ -247,7 +247,7 @@ begin_login(ConsoleSession *session, const char *password)
 {
 	session->is_calling = true;
 	if (password == NULL)
-		subrequest_observer(session->ask, on_login_reader, session);
+		subrequest_observer(session->subreq, on_login_reader, session);
 	else
 	{
 		Etcdserverpb__AuthenticateRequest *m = mcx_alloc(session->mcx, sizeof(*m));
@@ -255,17 +255,17 @@ begin_login(ConsoleSession *session, const char *password)
 		etcdserverpb__authenticate_request__init(m);
 		m->name = session->user;
 		m->password = mcx_strdup(session->mcx, password);
-		subrequest_rpc(session->ask, RPC_AUTH_AUTHENTICATE, &m->base, on_token, session);
+		subrequest_rpc(session->subreq, RPC_AUTH_AUTHENTICATE, &m->base, on_token, session);
 	}
 	session->is_calling = false;
-	return session->is_login_answered ? EXECUTE_DONE : EXECUTE_PENDING;
+	return session->has_login_result ? EXECUTE_DONE : EXECUTE_PENDING;
 }
 
 /* Take the outcome of begin_login(). */
 static ExecuteResult
 end_login(ConsoleSession *session, ConsoleError *error)
 {
-	session->is_login_answered = false;
+	session->has_login_result = false;
 	if (session->login_error == ERR_NONE)
 		return EXECUTE_DONE;
 	if (session->login_error == ERR_AUTH_FAILED)
@@ -300,8 +300,8 @@ on_token(void *arg, const SubRequestResult *result)
 {
 	ConsoleSession *session = arg;
 	Etcdserverpb__AuthenticateResponse *response = result->error != ERR_NONE ? NULL :
-		etcdserverpb__authenticate_response__unpack(NULL, result->answer.len,
-													result->answer.data);
+		etcdserverpb__authenticate_response__unpack(NULL, result->response.len,
+													result->response.data);
 
 	if (response == NULL)
 	{
@@ -313,7 +313,7 @@ on_token(void *arg, const SubRequestResult *result)
 	session->credentials.token = mcx_bytes_dup(session->mcx, bytes_from_cstr(response->token));
 	secret_wipe(response->token, strlen(response->token));
 	etcdserverpb__authenticate_response__free_unpacked(response, NULL);
-	subrequest_observer(session->ask, on_login_reader, session);
+	subrequest_observer(session->subreq, on_login_reader, session);
 }
 
 static void
@@ -325,7 +325,7 @@ on_login_reader(void *arg, const SubRequestResult *result)
 	snprintf(session->login_text, sizeof(session->login_text), "%s", result->text);
 	if (result->error == ERR_NONE)
 		execute_note_admin(session, result->identity);
-	session->is_login_answered = true;
+	session->has_login_result = true;
 	execute_resume(session);
 }
 
@@ -427,9 +427,9 @@ describe(Prepared *prepared, ConsoleError *error)
 	prepared->ncolumns = reports_columns(s->kind, &prepared->columns);
 	if (s->sqlite == NULL)
 		return true;
-	if (session->engine == NULL && (session->engine = sqlexec_open(error)) == NULL)
+	if (session->executor == NULL && (session->executor = sqlexec_open(error)) == NULL)
 		return false;
-	prepared->query = sqlexec_prepare(session->engine, s, prepared->mcx, error);
+	prepared->query = sqlexec_prepare(session->executor, s, prepared->mcx, error);
 	prepared->columns = s->columns;
 	prepared->ncolumns = s->kind == STATEMENT_DECLARE ? 0 : s->ncolumns;
 	return prepared->query != NULL;

@@ -35,7 +35,7 @@ struct Prepared
 	ConsoleSession *session;
 	MemContext *mcx;
 	Statement  *statement;
-	EngineQuery *query;			/* with statement->sqlite */
+	SqlExecQuery *query;			/* with statement->sqlite */
 	bool		is_query_busy;	/* a portal reads from it */
 	const ConsoleColumn *columns;
 	uint32_t	ncolumns;
@@ -47,17 +47,20 @@ struct Prepared
 /*
  * A portal goes through these states:
  *
- *	PORTAL_NEW --who asks?--> PORTAL_ASKING --> PORTAL_READING   rows of SQLite      --.
- *	                                       |    (before it PORTAL_LISTING_TOKENS, if it reads them)
- *	                                       \--> PORTAL_CHANGING  requests of a plan  --+--> PORTAL_DONE
- *	                                        \-> PORTAL_LISTING   rows of a report    --'
+ *	PORTAL_NEW --> PORTAL_IDENTIFYING --> one of these --> PORTAL_DONE
  *
- * Statements of the session itself (SET, BEGIN, FETCH) go from the first to the last at once.
+ *		PORTAL_READING    rows of SQLite; PORTAL_LISTING_TOKENS comes first if
+ *		                  the query reads the table tokens
+ *		PORTAL_CHANGING   requests of a plan
+ *		PORTAL_LISTING    rows of a report
+ *
+ * Statements of the session itself (SET, BEGIN, FETCH) go from the first state
+ * to the last at once.
  */
 typedef enum PortalState
 {
 	PORTAL_NEW,
-	PORTAL_ASKING,
+	PORTAL_IDENTIFYING,
 	PORTAL_LISTING_TOKENS,
 	PORTAL_READING,
 	PORTAL_CHANGING,
@@ -75,20 +78,20 @@ struct Portal
 	int64_t		started_us;		/* CLOCK_MONOTONIC; 0: the client does not wait for it */
 
 	/* the request that it waits for, and its outcome */
-	bool		is_answered;
+	bool		has_result;
 	const char *sqlstate;		/* NULL: no error */
 	ErrCode		error_code;
 	char		message[512];	/* of the error, or a notice */
 
-	EngineReader reader;
+	SqlExecReader reader;
 	uint64_t	auth_stamp;		/* store_auth_stamp() when the query or report began */
 	uint64_t	revocations;	/* SubRequestResult.revocations of reader.identity */
-	Buf			tokens;			/* EngineReader.tokens */
-	uint64_t	next_place;		/* of the list; 0: it is complete */
+	Buf			tokens;			/* SqlExecReader.tokens */
+	uint64_t	next_position;		/* in the token list; 0: it is complete */
 	KeyRange	scan;			/* the last range of keys for the audit */
 	uint32_t	nscans;			/* such ranges so far */
 	bool		awaits_audit;	/* the query is paused until the audit has that range */
-	EngineQuery *query;
+	SqlExecQuery *query;
 	const ConsoleValue *held;	/* a row that the client has had no room for */
 	AdminPlan	plan;
 	uint32_t	next_step;
@@ -113,28 +116,31 @@ struct ConsoleSession
 	ExecuteOps	ops;
 	char	   *user;			/* NULL before the login */
 	Credentials credentials;
-	SubRequest		   *ask;
+	SubRequest		   *subreq;
 	bool		is_admin;
 	bool		is_calling;		/* a request that ends now needs no resume() */
 	bool		is_cancelled;
 	bool		is_over;		/* the login is not valid any more */
 	int64_t		renewal_ms;		/* when the token must be used next; -1: there is none */
 	char		transaction;	/* 'I', 'T', 'E' */
-	Engine	   *engine;
+	SqlExec	   *executor;
 	SessionSettings *settings;
 	LIST_HEAD(, ConsoleCursor) cursors;
 	uint32_t	ncursors;
 
 	/* login */
 	bool		is_caught_up;
-	bool		is_login_answered;
+	bool		has_login_result;
 	ErrCode		login_error;
 	char		login_text[512];
 };
 
 /* ---- execute.c ---- */
 
-/* A request has ended: tell the caller of execute.h, unless he waits for a function to return. */
+/*
+ * A request has ended: resume the caller of execute.h, unless that caller is
+ * still inside one of its functions.
+ */
 extern void execute_resume(ConsoleSession *session);
 extern void execute_note_admin(ConsoleSession *session, const Identity *identity);
 /* False with the error set: the transaction has failed, and the statement does not end it. */

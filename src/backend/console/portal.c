@@ -19,7 +19,7 @@
 #include "request/slowlog.h"
 #include "storage/ipc/control.h"
 
-/* at the beginning of an answer of the steward */
+/* length of the SQLSTATE that begins a reply of the admin worker */
 #define SQLSTATE_CHARS 5
 /* after so many ranges of one query, the audit is told "all keys" */
 #define MAX_AUDITED_SCANS 16
@@ -32,7 +32,7 @@ static ExecuteResult run_at_once(Portal *portal, const RowSink *rows, ConsoleErr
 static bool end_transaction(Portal *portal);
 static bool set_setting(Portal *portal, ConsoleError *error);
 static bool deallocate(Portal *portal, ConsoleError *error);
-static ExecuteResult ask_who(Portal *portal);
+static ExecuteResult identify_user(Portal *portal);
 static Bytes audit_target(const Portal *portal);
 static void on_reader(void *arg, const SubRequestResult *result);
 static void note_result(Portal *portal, const SubRequestResult *result);
@@ -41,7 +41,7 @@ static ExecuteResult list_tokens(Portal *portal, ConsoleError *error);
 static void on_tokens(void *arg, const SubRequestResult *result);
 static bool begin_query(Portal *portal, ConsoleError *error);
 static uint64_t auth_stamp(void);
-static bool has_same_rights(Portal *portal, ConsoleError *error);
+static bool has_same_permissions(Portal *portal, ConsoleError *error);
 static void end_query(Portal *portal);
 static ExecuteResult read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows,
 							   ConsoleError *error);
@@ -97,9 +97,9 @@ execute_drop(Portal *portal)
 	Prepared   *prepared = portal->prepared;
 
 	Assert(prepared->nportals > 0);
-	if (portal->state == PORTAL_ASKING || portal->state == PORTAL_LISTING_TOKENS ||
+	if (portal->state == PORTAL_IDENTIFYING || portal->state == PORTAL_LISTING_TOKENS ||
 		portal->state == PORTAL_CHANGING || portal->awaits_audit)
-		subrequest_cancel(prepared->session->ask);
+		subrequest_cancel(prepared->session->subreq);
 	report_end(portal, SQLSTATE_CANCELED);
 	end_query(portal);
 	mcx_destroy(portal->mcx);
@@ -161,16 +161,16 @@ advance(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *er
 	if (portal->state == PORTAL_NEW && is_at_once(portal))
 		return run_at_once(portal, rows, error);
 	if (portal->state == PORTAL_NEW)
-		result = ask_who(portal);
-	if (portal->state == PORTAL_ASKING && result == EXECUTE_DONE)
-		result = !portal->is_answered ? EXECUTE_PENDING : begin_work(portal, error);
+		result = identify_user(portal);
+	if (portal->state == PORTAL_IDENTIFYING && result == EXECUTE_DONE)
+		result = !portal->has_result ? EXECUTE_PENDING : begin_work(portal, error);
 	if (portal->state == PORTAL_LISTING_TOKENS && result == EXECUTE_DONE)
 		result = list_tokens(portal, error);
 	if (portal->awaits_audit)
 		result = audit_scan(portal, error);
 	if (result != EXECUTE_DONE)
 		return result;
-	if ((portal->state == PORTAL_READING || portal->state == PORTAL_LISTING) && !has_same_rights(portal, error))
+	if ((portal->state == PORTAL_READING || portal->state == PORTAL_LISTING) && !has_same_permissions(portal, error))
 		return EXECUTE_FAILED;
 	switch (portal->state)
 	{
@@ -329,22 +329,22 @@ deallocate(Portal *portal, ConsoleError *error)
  * token is noticed.
  */
 static ExecuteResult
-ask_who(Portal *portal)
+identify_user(Portal *portal)
 {
 	ConsoleSession *session = portal->prepared->session;
 	const Statement *s = portal->prepared->statement;
 
-	portal->state = PORTAL_ASKING;
-	subrequest_set_statement(session->ask, s->tag, audit_target(portal));
+	portal->state = PORTAL_IDENTIFYING;
+	subrequest_set_statement(session->subreq, s->tag, audit_target(portal));
 	if (s->kind == STATEMENT_ALTER_SYSTEM && guc_is_alterable(s->name))
-		subrequest_set_value(session->ask, s->value);
+		subrequest_set_value(session->subreq, s->value);
 	session->is_calling = true;
 	if (portal->prepared->query != NULL && sqlexec_reads_keys(portal->prepared->query))
-		subrequest_reader(session->ask, s->kind == STATEMENT_GET ? &s->keys : NULL, on_reader, portal);
+		subrequest_reader(session->subreq, s->kind == STATEMENT_GET ? &s->keys : NULL, on_reader, portal);
 	else
-		subrequest_observer(session->ask, on_reader, portal);
+		subrequest_observer(session->subreq, on_reader, portal);
 	session->is_calling = false;
-	return portal->is_answered ? EXECUTE_DONE : EXECUTE_PENDING;
+	return portal->has_result ? EXECUTE_DONE : EXECUTE_PENDING;
 }
 
 /* The target of the statement for the audit log, if its requests do not tell. */
@@ -352,7 +352,7 @@ static Bytes
 audit_target(const Portal *portal)
 {
 	const Statement *s = portal->prepared->statement;
-	const EngineQuery *query = portal->prepared->query;
+	const SqlExecQuery *query = portal->prepared->query;
 
 	if (s->kind == STATEMENT_KILL_SESSION)
 		return bytes_from_cstr(mcx_printf(portal->mcx, "%" PRId64, s->number));
@@ -375,7 +375,7 @@ on_reader(void *arg, const SubRequestResult *result)
 		Identity   *identity = mcx_alloc(portal->mcx, sizeof(*identity));
 
 		*identity = identity_copy(portal->mcx, result->identity);
-		portal->reader = (EngineReader) {.user = session->user,.identity = identity};
+		portal->reader = (SqlExecReader) {.user = session->user,.identity = identity};
 		/* a module may have named another user than the login has */
 		if (identity->user.len > 0)
 			portal->reader.user = mcx_strndup(portal->mcx, identity->user.data, identity->user.len);
@@ -389,7 +389,7 @@ on_reader(void *arg, const SubRequestResult *result)
 static void
 note_result(Portal *portal, const SubRequestResult *result)
 {
-	portal->is_answered = true;
+	portal->has_result = true;
 	portal->error_code = result->error;
 	portal->sqlstate = result->error == ERR_NONE ? NULL : execute_sqlstate(result->error);
 	snprintf(portal->message, sizeof(portal->message), "%s", result->text);
@@ -406,15 +406,15 @@ begin_work(Portal *portal, ConsoleError *error)
 	const ConsoleColumn *columns;
 	bool		is_good;
 
-	Assert(portal->state == PORTAL_ASKING || portal->state == PORTAL_LISTING_TOKENS);
-	portal->is_answered = false;
+	Assert(portal->state == PORTAL_IDENTIFYING || portal->state == PORTAL_LISTING_TOKENS);
+	portal->has_result = false;
 	portal->auth_stamp = auth_stamp();
 	if (portal->sqlstate != NULL)
 	{
 		is_good = console_fail(error, portal->sqlstate, "%s", portal->message);
 		execute_note_lost_login(portal->prepared->session, portal->error_code, error);
 	}
-	else if (portal->state == PORTAL_ASKING && portal->prepared->session->is_admin &&
+	else if (portal->state == PORTAL_IDENTIFYING && portal->prepared->session->is_admin &&
 			 portal->prepared->query != NULL && sqlexec_reads_tokens(portal->prepared->query))
 	{
 		buf_init(&portal->tokens, portal->mcx);
@@ -455,15 +455,15 @@ list_tokens(Portal *portal, ConsoleError *error)
 	{
 		AuthRequest		authreq = {.kind = AUTHREQ_LIST_TOKENS};
 
-		if (portal->is_answered && (portal->sqlstate != NULL || portal->next_place == 0))
+		if (portal->has_result && (portal->sqlstate != NULL || portal->next_position == 0))
 			return begin_work(portal, error);
-		portal->is_answered = false;
-		if (portal->next_place != 0)
-			authreq.user = bytes_make(&portal->next_place, sizeof(portal->next_place));
+		portal->has_result = false;
+		if (portal->next_position != 0)
+			authreq.user = bytes_make(&portal->next_position, sizeof(portal->next_position));
 		session->is_calling = true;
-		subrequest_service(session->ask, &authreq, on_tokens, portal);
+		subrequest_service(session->subreq, &authreq, on_tokens, portal);
 		session->is_calling = false;
-		if (!portal->is_answered)
+		if (!portal->has_result)
 			return EXECUTE_PENDING;
 	}
 }
@@ -472,9 +472,9 @@ static void
 on_tokens(void *arg, const SubRequestResult *result)
 {
 	Portal	   *portal = arg;
-	Cursor		list = cursor_make(result->answer);
+	Cursor		list = cursor_make(result->response);
 
-	if (result->error == ERR_NONE && cursor_get_u64(&list, &portal->next_place))
+	if (result->error == ERR_NONE && cursor_get_u64(&list, &portal->next_position))
 		buf_append(&portal->tokens, list.pos, cursor_left(&list));
 	note_result(portal, result);
 	execute_resume(portal->prepared->session);
@@ -500,7 +500,7 @@ begin_query(Portal *portal, ConsoleError *error)
 	{
 		Statement	copy = *prepared->statement;
 
-		portal->query = sqlexec_prepare(prepared->session->engine, &copy, portal->mcx, error);
+		portal->query = sqlexec_prepare(prepared->session->executor, &copy, portal->mcx, error);
 	}
 	portal->reader.tokens = buf_bytes(&portal->tokens);
 	/* the event of a GET has named its keys */
@@ -522,18 +522,19 @@ auth_stamp(void)
 }
 
 /*
- * A cursor, a suspended portal or a long query has its rows by the rights of its
- * start.  End it if roles have changed since, or if the user's token was
- * revoked, as it is when a module's rules for the user change.
+ * A cursor, a suspended portal or a long query selects rows by the permissions
+ * that the user had at its start.  End it if roles have changed since, or if
+ * the user's token was revoked, as it is when a module's policy for the user
+ * changes.
  */
 static bool
-has_same_rights(Portal *portal, ConsoleError *error)
+has_same_permissions(Portal *portal, ConsoleError *error)
 {
 	if (auth_stamp() == portal->auth_stamp && requests_count_revocations() == portal->revocations)
 		return true;
 	end_query(portal);
 	portal->state = PORTAL_DONE;
-	return console_fail(error, "40001", "users or rights have changed since the query began");
+	return console_fail(error, "40001", "users or permissions have changed since the query began");
 }
 
 /*
@@ -565,16 +566,16 @@ read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *
 	Assert(portal->state == PORTAL_READING);
 	while (max_rows == 0 || portal->nout < max_rows)
 	{
-		EngineStep	step = portal->held != NULL && !sqlexec_is_expired(portal->query) ? ENGINE_ROW :
+		SqlExecStep	step = portal->held != NULL && !sqlexec_is_expired(portal->query) ? SQLEXEC_ROW :
 			sqlexec_next(portal->query, &portal->held, error);
 
-		if (step == ENGINE_PAUSE)
+		if (step == SQLEXEC_PAUSE)
 			return EXECUTE_PAUSED;
-		if (step != ENGINE_ROW)
+		if (step != SQLEXEC_ROW)
 		{
 			end_query(portal);
 			portal->state = PORTAL_DONE;
-			return step == ENGINE_DONE && has_setting(portal, error) ? finish(portal) : EXECUTE_FAILED;
+			return step == SQLEXEC_DONE && has_setting(portal, error) ? finish(portal) : EXECUTE_FAILED;
 		}
 		if (portal->nrows >= (uint64_t) guc_console_max_rows)
 			return refuse_more_rows(portal, error);
@@ -586,7 +587,7 @@ read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *
 }
 
 /*
- * EngineReader.on_scan.  Only a running query knows its ranges of keys, so it
+ * SqlExecReader.on_scan.  Only a running query knows its ranges of keys, so it
  * pauses for the audit before each one that the previous one does not contain.
  */
 static bool
@@ -613,16 +614,16 @@ audit_scan(Portal *portal, ConsoleError *error)
 {
 	ConsoleSession *session = portal->prepared->session;
 
-	if (!portal->is_answered && !subrequest_is_running(session->ask))
+	if (!portal->has_result && !subrequest_is_running(session->subreq))
 	{
-		subrequest_set_statement(session->ask, portal->prepared->statement->tag, audit_target(portal));
+		subrequest_set_statement(session->subreq, portal->prepared->statement->tag, audit_target(portal));
 		session->is_calling = true;
-		subrequest_scan(session->ask, &portal->scan, on_changed, portal);
+		subrequest_scan(session->subreq, &portal->scan, on_changed, portal);
 		session->is_calling = false;
 	}
-	if (!portal->is_answered)
+	if (!portal->has_result)
 		return EXECUTE_PENDING;
-	portal->is_answered = portal->awaits_audit = false;
+	portal->has_result = portal->awaits_audit = false;
 	if (portal->sqlstate == NULL)
 		return EXECUTE_DONE;
 	end_query(portal);
@@ -701,11 +702,11 @@ change(Portal *portal, ConsoleError *error)
 {
 	for (;;)
 	{
-		if (portal->is_answered)
+		if (portal->has_result)
 		{
 			const AdminStep *step = &portal->plan.steps[portal->next_step++];
 
-			portal->is_answered = false;
+			portal->has_result = false;
 			if (portal->sqlstate != NULL && (step->ignored == ERR_NONE ||
 											 portal->error_code != step->ignored))
 			{
@@ -729,7 +730,7 @@ change(Portal *portal, ConsoleError *error)
 			return finish(portal);
 		}
 		send_step(portal);
-		if (!portal->is_answered)
+		if (!portal->has_result)
 			return EXECUTE_PENDING;
 	}
 }
@@ -746,7 +747,7 @@ hint_for(const Portal *portal)
 		return "Say first: GRANT root TO root";
 	if (portal->error_code != ERR_ROLE_NOT_FOUND)
 		return "";
-	return kind == STATEMENT_GRANT_KEYS ? "A user gets rights by a role: CREATE ROLE r, GRANT ... TO r, GRANT r TO the user." :
+	return kind == STATEMENT_GRANT_KEYS ? "A user gets permissions by a role: CREATE ROLE r, GRANT ... TO r, GRANT r TO the user." :
 		kind == STATEMENT_DROP_ROLE ? "Users are removed with DROP USER." : "";
 }
 
@@ -763,11 +764,11 @@ send_step(Portal *portal)
 	Assert(portal->next_step < portal->plan.n);
 	session->is_calling = true;
 	if (step->authreq != NULL)
-		subrequest_service(session->ask, step->authreq, on_service, portal);
+		subrequest_service(session->subreq, step->authreq, on_service, portal);
 	else if (step->op != NULL)
-		subrequest_propose(session->ask, step->op, on_changed, portal);
+		subrequest_propose(session->subreq, step->op, on_changed, portal);
 	else
-		subrequest_rpc(session->ask, step->rpc, step->message, on_changed, portal);
+		subrequest_rpc(session->subreq, step->rpc, step->message, on_changed, portal);
 	session->is_calling = false;
 }
 
@@ -780,8 +781,8 @@ on_changed(void *arg, const SubRequestResult *result)
 	if (portal->prepared->statement->kind == STATEMENT_DELETE && result->error == ERR_NONE)
 	{
 		Etcdserverpb__DeleteRangeResponse *response =
-			etcdserverpb__delete_range_response__unpack(NULL, result->answer.len,
-														result->answer.data);
+			etcdserverpb__delete_range_response__unpack(NULL, result->response.len,
+														result->response.data);
 
 		portal->nrows = response == NULL ? 0 : (uint64_t) response->deleted;
 		if (response != NULL)
@@ -791,20 +792,20 @@ on_changed(void *arg, const SubRequestResult *result)
 	execute_resume(portal->prepared->session);
 }
 
-/* The answer is a SQLSTATE, and an error or a notice. */
+/* The reply consists of a SQLSTATE and the text of an error or notice. */
 static void
 on_service(void *arg, const SubRequestResult *result)
 {
 	Portal	   *portal = arg;
-	bool		has_response = result->error == ERR_NONE && result->answer.len >= SQLSTATE_CHARS;
+	bool		has_response = result->error == ERR_NONE && result->response.len >= SQLSTATE_CHARS;
 	SubRequestResult	copy = *result;
 
 	if (has_response)
-		copy.text = mcx_strndup(portal->mcx, result->answer.data + SQLSTATE_CHARS,
-								result->answer.len - SQLSTATE_CHARS);
+		copy.text = mcx_strndup(portal->mcx, result->response.data + SQLSTATE_CHARS,
+								result->response.len - SQLSTATE_CHARS);
 	note_result(portal, &copy);
-	if (has_response && memcmp(result->answer.data, "00000", SQLSTATE_CHARS) != 0)
-		portal->sqlstate = mcx_strndup(portal->mcx, result->answer.data, SQLSTATE_CHARS);
+	if (has_response && memcmp(result->response.data, "00000", SQLSTATE_CHARS) != 0)
+		portal->sqlstate = mcx_strndup(portal->mcx, result->response.data, SQLSTATE_CHARS);
 	/*
 	 * the user's own token was good a moment ago, so this is about the one to
 	 * revoke

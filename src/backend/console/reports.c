@@ -1,7 +1,6 @@
 /*
  * reports.c
- *	  Answers to questions about rights: EXPLAIN ACCESS, EXPLAIN WHO CAN,
- *	  SUGGEST ROLE.
+ *	  Reports on permissions: EXPLAIN ACCESS, EXPLAIN WHO CAN, SUGGEST ROLE.
  *
  * EXPLAIN ACCESS lists each permission of the user that touches the keys, and
  * then the decision.  If it is a refusal, the last row names the first key that
@@ -47,14 +46,14 @@ static const ConsoleColumn who_columns[] = {
 };
 static const ConsoleColumn role_columns[] = {{"statement", PG_TEXT}};
 
-static bool may_ask(const StoreVersion *v, const Identity *reader, const char *about);
+static bool may_see_report(const StoreVersion *v, const Identity *reader, const char *about);
 static bool explain_access(Reporter *r);
 static void explain_role(Reporter *r, Bytes role);
 static void note_granted(Reporter *r, Granted *granted, const KeyRange *range);
 static const char *effect_of(Reporter *r, const KeyRange *range, uint32_t access);
 static void put_decision(Reporter *r, const Identity *who);
 static void put_gap(const Reporter *r, Buf *out);
-static Bytes find_gap(const KeyRange *asked, const KeyRange *ranges, uint32_t n);
+static Bytes find_gap(const KeyRange *requested, const KeyRange *ranges, uint32_t n);
 static void who_can(Reporter *r);
 static bool suggest_role(Reporter *r);
 static const char *other_roles(Reporter *r, const char *name, const char *suggested);
@@ -91,8 +90,8 @@ reports_columns(StatementKind kind, const ConsoleColumn **columns)
 }
 
 /*
- * Compute all rows of a report in mcx.  Rights are judged as if authentication
- * were on.
+ * Compute all rows of a report in mcx.  Permissions are evaluated as if
+ * authentication were on.
  */
 bool
 reports_make(const Statement *statement, const Identity *reader, MemContext *mcx,
@@ -110,7 +109,7 @@ reports_make(const Statement *statement, const Identity *reader, MemContext *mcx
 	Assert(reader != NULL);
 	as_if_on.auth_enabled = true;
 	*report = (Report) {.ncolumns = reports_columns(statement->kind, &columns)};
-	if (!may_ask(v, reader, statement->kind == STATEMENT_WHO_CAN ? "" : statement->names[0]))
+	if (!may_see_report(v, reader, statement->kind == STATEMENT_WHO_CAN ? "" : statement->names[0]))
 		is_made = console_fail(error, "42501", "permission denied");
 	else if (statement->kind == STATEMENT_EXPLAIN_ACCESS)
 		is_made = explain_access(&r);
@@ -127,7 +126,7 @@ reports_make(const Statement *statement, const Identity *reader, MemContext *mcx
  * a module may not: the used keys of that name may be those of a deleted user.
  */
 static bool
-may_ask(const StoreVersion *v, const Identity *reader, const char *about)
+may_see_report(const StoreVersion *v, const Identity *reader, const char *about)
 {
 	AccessOp	need = {
 		.need = reader->kind == IDENTITY_GRANT ? NEED_ADMIN : NEED_SELF_OR_ADMIN,
@@ -160,7 +159,7 @@ explain_access(Reporter *r)
 	return true;
 }
 
-/* The permissions of one role that have to do with the question. */
+/* The permissions of one role that touch the requested keys. */
 static void
 explain_role(Reporter *r, Bytes role)
 {
@@ -201,14 +200,14 @@ note_granted(Reporter *r, Granted *granted, const KeyRange *range)
 static const char *
 effect_of(Reporter *r, const KeyRange *range, uint32_t access)
 {
-	uint32_t	asked = r->statement->access;
+	uint32_t	requested = r->statement->access;
 	bool		is_whole = find_gap(&r->statement->keys, range, 1).data == NULL;
 
-	if ((access & asked) == 0)
+	if ((access & requested) == 0)
 		return "does not help: another kind of access";
-	if ((access & asked) == asked)
+	if ((access & requested) == requested)
 		return is_whole ? "covers all that is asked" : "covers a part";
-	return mcx_printf(r->mcx, is_whole ? "covers %s" : "covers a part, for %s", access_text(access & asked));
+	return mcx_printf(r->mcx, is_whole ? "covers %s" : "covers a part, for %s", access_text(access & requested));
 }
 
 /* Add the last row of EXPLAIN ACCESS: PERMITTED or DENIED. */
@@ -262,9 +261,9 @@ put_gap(const Reporter *r, Buf *out)
 
 /* The first key of the range that none covers; data is NULL if there is none. */
 static Bytes
-find_gap(const KeyRange *asked, const KeyRange *ranges, uint32_t n)
+find_gap(const KeyRange *requested, const KeyRange *ranges, uint32_t n)
 {
-	Bytes		at = asked->begin;
+	Bytes		at = requested->begin;
 	static const uint8_t nothing;
 
 	for (;;)
@@ -274,7 +273,7 @@ find_gap(const KeyRange *asked, const KeyRange *ranges, uint32_t n)
 		for (uint32_t i = 0; i < n; i++)
 		{
 			if (!keyrange_contains(&ranges[i], at) ||
-				(ranges[i].kind == KEYRANGE_POINT && asked->kind != KEYRANGE_POINT))
+				(ranges[i].kind == KEYRANGE_POINT && requested->kind != KEYRANGE_POINT))
 				continue;
 			if (best == NULL || ranges[i].kind == KEYRANGE_FROM ||
 				(best->kind == KEYRANGE_SPAN && ranges[i].kind == KEYRANGE_SPAN &&
@@ -283,8 +282,8 @@ find_gap(const KeyRange *asked, const KeyRange *ranges, uint32_t n)
 		}
 		if (best == NULL)
 			return at.data == NULL ? bytes_make(&nothing, 0) : at;
-		if (asked->kind == KEYRANGE_POINT || best->kind == KEYRANGE_FROM ||
-			(asked->kind == KEYRANGE_SPAN && bytes_compare(best->end, asked->end) >= 0))
+		if (requested->kind == KEYRANGE_POINT || best->kind == KEYRANGE_FROM ||
+			(requested->kind == KEYRANGE_SPAN && bytes_compare(best->end, requested->end) >= 0))
 			return BYTES_EMPTY;
 		at = best->end;
 	}
@@ -323,7 +322,10 @@ who_can(Reporter *r)
 
 /* ---- SUGGEST ROLE FOR USER user ---- */
 
-/* The statements for a role with the rights that the user has used, and no others. */
+/*
+ * The statements for a role with the permissions that the user has used, and no
+ * others.
+ */
 static bool
 suggest_role(Reporter *r)
 {
@@ -357,8 +359,8 @@ suggest_role(Reporter *r)
 }
 
 /*
- * The new role alone takes no right away.  NULL: the user has no other role
- * than the suggested one.
+ * The new role alone takes no permission away.  NULL: the user has no other
+ * role than the suggested one.
  */
 static const char *
 other_roles(Reporter *r, const char *name, const char *suggested)
@@ -378,7 +380,7 @@ other_roles(Reporter *r, const char *name, const char *suggested)
 	}
 	if (list.len == 0)
 		return NULL;
-	return mcx_printf(r->mcx, "the user keeps the rights of other roles until you say: REVOKE %.*s FROM %s",
+	return mcx_printf(r->mcx, "the user keeps the permissions of other roles until you say: REVOKE %.*s FROM %s",
 					  (int) list.len, (const char *) list.data, quote_name(r, name));
 }
 

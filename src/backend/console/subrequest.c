@@ -40,12 +40,12 @@ struct SubRequest
 #define MAX_TARGET_BYTES 128
 
 static void on_finished(Request *req);
-static Request *make_request(SubRequest *ask, const RpcInfo *rpc, SubRequestDoneFn done, void *arg);
+static Request *make_request(SubRequest *subreq, const RpcInfo *rpc, SubRequestDoneFn done, void *arg);
 static ReqResult wait_for_version(Request *req);
 static ReqResult note_reader(Request *req);
 static ReqResult note_scan(Request *req);
 static ReqResult permit_anybody(Request *req);
-static ReqResult consult_service(Request *req);
+static ReqResult call_service(Request *req);
 static ReqResult propose(Request *req);
 static ReqResult on_service(Request *req, const AuthReply *reply);
 static ErrCode authorize_for(Request *req, AccessOp need, const KeyRange *keys);
@@ -79,186 +79,187 @@ static const RpcInfo service_rpc = {
 SubRequest *
 subrequest_create(MemContext *mcx, const Credentials *credentials)
 {
-	SubRequest		   *ask = mcx_alloc0(mcx, sizeof(*ask));
+	SubRequest		   *subreq = mcx_alloc0(mcx, sizeof(*subreq));
 
-	ask->mcx = mcx;
-	ask->credentials = credentials;
-	buf_init(&ask->audit_members, mcx);
-	return ask;
+	subreq->mcx = mcx;
+	subreq->credentials = credentials;
+	buf_init(&subreq->audit_members, mcx);
+	return subreq;
 }
 
 void
-subrequest_free(SubRequest *ask)
+subrequest_free(SubRequest *subreq)
 {
-	subrequest_cancel(ask);
-	mcx_destroy(ask->identity_mcx);
-	ask->identity_mcx = NULL;
+	subrequest_cancel(subreq);
+	mcx_destroy(subreq->identity_mcx);
+	subreq->identity_mcx = NULL;
 }
 
 void
-subrequest_set_statement(SubRequest *ask, const char *tag, Bytes target)
+subrequest_set_statement(SubRequest *subreq, const char *tag, Bytes target)
 {
-	ask->audit_members.len = 0;
+	subreq->audit_members.len = 0;
 	if (tag == NULL)
 		return;
-	buf_printf(&ask->audit_members, ",\"statement\":");
-	jsontext_put_string(&ask->audit_members, bytes_from_cstr(tag));
+	buf_printf(&subreq->audit_members, ",\"statement\":");
+	jsontext_put_string(&subreq->audit_members, bytes_from_cstr(tag));
 	if (target.len == 0 || target.len > MAX_TARGET_BYTES)
 		return;
-	buf_printf(&ask->audit_members, ",\"target\":");
-	jsontext_put_string(&ask->audit_members, target);
+	buf_printf(&subreq->audit_members, ",\"target\":");
+	jsontext_put_string(&subreq->audit_members, target);
 }
 
 void
-subrequest_set_value(SubRequest *ask, Bytes value)
+subrequest_set_value(SubRequest *subreq, Bytes value)
 {
-	buf_printf(&ask->audit_members, ",\"value\":");
+	buf_printf(&subreq->audit_members, ",\"value\":");
 	if (value.data == NULL)
-		buf_printf(&ask->audit_members, "null");
+		buf_printf(&subreq->audit_members, "null");
 	else
-		jsontext_put_string(&ask->audit_members, bytes_make(value.data, size_min(value.len, GUC_ALTER_MAX_BYTES)));
+		jsontext_put_string(&subreq->audit_members, bytes_make(value.data, size_min(value.len, GUC_ALTER_MAX_BYTES)));
 }
 
 void
-subrequest_rpc(SubRequest *ask, RpcId rpc, ProtobufCMessage *message, SubRequestDoneFn done, void *arg)
+subrequest_rpc(SubRequest *subreq, RpcId rpc, ProtobufCMessage *message, SubRequestDoneFn done, void *arg)
 {
-	dispatch_unpacked(make_request(ask, rpc_info(rpc), done, arg), message);
+	dispatch_unpacked(make_request(subreq, rpc_info(rpc), done, arg), message);
 }
 
 void
-subrequest_reader(SubRequest *ask, const KeyRange *keys, SubRequestDoneFn done, void *arg)
+subrequest_reader(SubRequest *subreq, const KeyRange *keys, SubRequestDoneFn done, void *arg)
 {
-	Request    *req = make_request(ask, &select_rpc, done, arg);
+	Request    *req = make_request(subreq, &select_rpc, done, arg);
 
-	ask->keys = keys;
+	subreq->keys = keys;
 	request_begin(req);
 	request_settle(req, request_run(req, wait_for_version));
 }
 
 void
-subrequest_observer(SubRequest *ask, SubRequestDoneFn done, void *arg)
+subrequest_observer(SubRequest *subreq, SubRequestDoneFn done, void *arg)
 {
-	Request    *req = make_request(ask, &select_rpc, done, arg);
+	Request    *req = make_request(subreq, &select_rpc, done, arg);
 
-	ask->keys = NULL;
+	subreq->keys = NULL;
 	request_begin(req);
 	request_settle(req, request_run_after_auth_barrier(req, note_reader));
 }
 
 bool
-subrequest_is_still_admitted(const SubRequest *ask)
+subrequest_is_still_admitted(const SubRequest *subreq)
 {
 	AccessOp	need = console_need();
-	ErrCode		error = authorize(store_pin(), &ask->identity, &(AccessList) {.ops = &need,.n = 1});
+	ErrCode		error = authorize(store_pin(), &subreq->identity, &(AccessList) {.ops = &need,.n = 1});
 
 	store_unpin();
-	return error == ERR_NONE && ask->identity_revocations == requests_count_revocations();
+	return error == ERR_NONE && subreq->identity_revocations == requests_count_revocations();
 }
 
 void
-subrequest_scan(SubRequest *ask, const KeyRange *range, SubRequestDoneFn done, void *arg)
+subrequest_scan(SubRequest *subreq, const KeyRange *range, SubRequestDoneFn done, void *arg)
 {
-	Request    *req = make_request(ask, &select_rpc, done, arg);
+	Request    *req = make_request(subreq, &select_rpc, done, arg);
 
-	ask->keys = range;
+	subreq->keys = range;
 	request_begin(req);
 	request_settle(req, request_identify(req, note_scan));
 }
 
 void
-subrequest_catch_up(SubRequest *ask, SubRequestDoneFn done, void *arg)
+subrequest_catch_up(SubRequest *subreq, SubRequestDoneFn done, void *arg)
 {
-	Request    *req = make_request(ask, &connect_rpc, done, arg);
+	Request    *req = make_request(subreq, &connect_rpc, done, arg);
 
 	request_begin(req);
 	request_settle(req, request_run_after_auth_barrier(req, permit_anybody));
 }
 
 void
-subrequest_service(SubRequest *ask, const AuthRequest *authreq, SubRequestDoneFn done, void *arg)
+subrequest_service(SubRequest *subreq, const AuthRequest *authreq, SubRequestDoneFn done, void *arg)
 {
-	Request    *req = make_request(ask, &service_rpc, done, arg);
+	Request    *req = make_request(subreq, &service_rpc, done, arg);
 
-	ask->authreq = *authreq;
-	ask->authreq.user = mcx_bytes_dup(req->mcx, authreq->user);
-	ask->authreq.secret = mcx_bytes_dup(req->mcx, authreq->secret);
+	subreq->authreq = *authreq;
+	subreq->authreq.user = mcx_bytes_dup(req->mcx, authreq->user);
+	subreq->authreq.secret = mcx_bytes_dup(req->mcx, authreq->secret);
 	request_begin(req);
-	request_settle(req, request_identify(req, consult_service));
+	request_settle(req, request_identify(req, call_service));
 }
 
 void
-subrequest_propose(SubRequest *ask, const LogOp *op, SubRequestDoneFn done, void *arg)
+subrequest_propose(SubRequest *subreq, const LogOp *op, SubRequestDoneFn done, void *arg)
 {
-	Request    *req = make_request(ask, &service_rpc, done, arg);
+	Request    *req = make_request(subreq, &service_rpc, done, arg);
 
-	ask->op = op;
+	subreq->op = op;
 	request_begin(req);
 	request_settle(req, request_identify(req, propose));
 }
 
 bool
-subrequest_is_running(const SubRequest *ask)
+subrequest_is_running(const SubRequest *subreq)
 {
-	return ask->req != NULL;
+	return subreq->req != NULL;
 }
 
 void
-subrequest_cancel(SubRequest *ask)
+subrequest_cancel(SubRequest *subreq)
 {
-	Request    *req = ask->req;
+	Request    *req = subreq->req;
 
-	ask->req = NULL;
+	subreq->req = NULL;
 	if (req != NULL)
 		request_cancel(req);
 }
 
 /*
- * Create a request with the session's credentials.  An Ask has one request at a
- * time.
+ * Create a request with the session's credentials.  A SubRequest has one
+ * request at a time.
  */
 static Request *
-make_request(SubRequest *ask, const RpcInfo *rpc, SubRequestDoneFn done, void *arg)
+make_request(SubRequest *subreq, const RpcInfo *rpc, SubRequestDoneFn done, void *arg)
 {
-	Request    *req = request_create(ask->mcx, rpc, &request_ops, ask);
-	const Credentials *credentials = ask->credentials;
+	Request    *req = request_create(subreq->mcx, rpc, &request_ops, subreq);
+	const Credentials *credentials = subreq->credentials;
 
 	Assert(done != NULL);
-	Assert(ask->req == NULL);
+	Assert(subreq->req == NULL);
 	req->protocol.credentials = (Credentials) {
 		.has_token = credentials->has_token,
 		.token = mcx_bytes_dup(req->mcx, credentials->token),
 		.common_name = mcx_bytes_dup(req->mcx, credentials->common_name),
 	};
-	req->audit.members = mcx_bytes_dup(req->mcx, buf_bytes(&ask->audit_members));
-	ask->req = req;
-	ask->revocations = requests_count_revocations();
-	ask->done = done;
-	ask->arg = arg;
+	req->audit.members = mcx_bytes_dup(req->mcx, buf_bytes(&subreq->audit_members));
+	subreq->req = req;
+	subreq->revocations = requests_count_revocations();
+	subreq->done = done;
+	subreq->arg = arg;
 	return req;
 }
 
 /*
- * Pass the result to the callback.  The answer is valid only during that call.
+ * Pass the result to the callback.  The response is valid only during that
+ * call.
  */
 static void
 on_finished(Request *req)
 {
-	SubRequest		   *ask = req->protocol.state;
+	SubRequest		   *subreq = req->protocol.state;
 	GrpcStatus	status = {.text = ""};
 	SubRequestResult	result = {
 		.error = req->response.error,
-		.answer = buf_bytes(&req->response.encoded),
-		.identity = &ask->identity,
-		.revocations = ask->revocations,
+		.response = buf_bytes(&req->response.encoded),
+		.identity = &subreq->identity,
+		.revocations = subreq->revocations,
 	};
 
-	Assert(ask->req == req);
+	Assert(subreq->req == req);
 	if (req->response.error != ERR_NONE)
 		status = status_of_request(req);
 	result.text = status.text;
-	/* `done` may ask again */
-	ask->req = NULL;
-	ask->done(ask->arg, &result);
+	/* `done` may start the next request */
+	subreq->req = NULL;
+	subreq->done(subreq->arg, &result);
 	request_destroy(req);
 }
 
@@ -268,28 +269,28 @@ wait_for_version(Request *req)
 	return request_read_barrier(req, note_reader);
 }
 
-/* Without rights to any key, users still see their own name and roles. */
+/* Without permissions on any key, users still see their own name and roles. */
 static ReqResult
 note_reader(Request *req)
 {
-	SubRequest		   *ask = req->protocol.state;
-	ErrCode		error = authorize_for(req, console_need(), ask->keys);
+	SubRequest		   *subreq = req->protocol.state;
+	ErrCode		error = authorize_for(req, console_need(), subreq->keys);
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
-	mcx_destroy(ask->identity_mcx);
-	ask->identity_mcx = mcx_create(ask->mcx, "reader");
-	ask->identity = identity_copy(ask->identity_mcx, &req->auth.identity);
-	ask->identity_revocations = ask->revocations;
+	mcx_destroy(subreq->identity_mcx);
+	subreq->identity_mcx = mcx_create(subreq->mcx, "reader");
+	subreq->identity = identity_copy(subreq->identity_mcx, &req->auth.identity);
+	subreq->identity_revocations = subreq->revocations;
 	return REQ_DONE;
 }
 
 static ReqResult
 note_scan(Request *req)
 {
-	const SubRequest  *ask = req->protocol.state;
+	const SubRequest  *subreq = req->protocol.state;
 	AccessOp	need = console_need();
-	const AccessList access = {.ops = &need,.n = 1,.scan = ask->keys,.mcx = req->mcx};
+	const AccessList access = {.ops = &need,.n = 1,.scan = subreq->keys,.mcx = req->mcx};
 	ErrCode		error = request_authorize(req, store_pin(), &access);
 
 	store_unpin();
@@ -305,20 +306,20 @@ permit_anybody(Request *req)
 }
 
 static ReqResult
-consult_service(Request *req)
+call_service(Request *req)
 {
-	const SubRequest  *ask = req->protocol.state;
+	const SubRequest  *subreq = req->protocol.state;
 	ErrCode		error = authorize_for(req, (AccessOp) {.need = NEED_ADMIN}, NULL);
 
-	return error == ERR_NONE ? request_call_service(req, &ask->authreq, on_service) :
+	return error == ERR_NONE ? request_call_service(req, &subreq->authreq, on_service) :
 		request_fail(req, error);
 }
 
 static ReqResult
 propose(Request *req)
 {
-	const SubRequest  *ask = req->protocol.state;
-	LogOp		op = *ask->op;
+	const SubRequest  *subreq = req->protocol.state;
+	LogOp		op = *subreq->op;
 
 	return request_propose(req, &op, NULL);
 }

@@ -72,7 +72,7 @@ extern ExecuteResult execute_login(ConsoleSession *session, const char *user,
  */
 extern ExecuteResult execute_admit(ConsoleSession *session, ConsoleError *error);
 
-/* The user, and whether he is an administrator, for parameters of the session. */
+/* The user's name and administrator status, for parameters of the session. */
 extern const char *execute_user(const ConsoleSession *session);
 extern bool execute_is_admin(const ConsoleSession *session);
 

@@ -41,7 +41,9 @@ extern void pgsession_destroy(PgSession *session);
 
 /* Copies what it needs.  False: it takes no more, and the connection ends when all is sent. */
 extern bool pgsession_receive(PgSession *session, Bytes data);
-/* False while output waits, or a statement runs whose answer must come first. */
+/*
+ * False while output waits, or a statement runs whose response must come first.
+ */
 extern bool pgsession_wants_input(const PgSession *session);
 /*
  * The next bytes to send; empty: none now.  They are good until the next pull, which means that they are all sent.

@@ -41,7 +41,7 @@ typedef enum StatementKind
 	STATEMENT_SET,
 	STATEMENT_SHOW,				/* name; empty: ALL */
 
-	/* users, roles, rights */
+	/* users, roles, permissions */
 	STATEMENT_CREATE_USER,		/* names[0], password, has_password, roles (IN ROLE) */
 	STATEMENT_ALTER_USER,		/* names[0], password, has_password (false: PASSWORD NULL) */
 	STATEMENT_DROP_USER,		/* names, if_exists */

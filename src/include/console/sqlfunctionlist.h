@@ -2,9 +2,9 @@
  * sqlfunctionlist.h
  *	  Every function that a query may call: one line each.
  *
- *	SQL_FUNCTION(name, nargs, type)				the engine implements it
+ *	SQL_FUNCTION(name, nargs, type)				the executor implements it
  *	SQL_BUILTIN(name, nargs, type, sqlite_name)	SQLite has it, under another name perhaps
- *	SQL_INTERNAL(name, nargs, type)				the engine implements it, and only the grammar writes it
+ *	SQL_INTERNAL(name, nargs, type)				the same, for the grammar only
  *
  * nargs -1: one or more.  type PG_UNKNOWN: that of the arguments.  No include guard: expanded where needed.
  */

@@ -2,9 +2,9 @@
  * sqlfunctions.h
  *	  The functions that a query may call, and what else the texts of the grammar expect of SQLite.
  *
- * The grammar takes only functions of sqlfunctionlist.h, so none that SQLite has
- * besides can be reached by a client.  The engine implements those that SQLite
- * lacks.  Values inside SQLite:
+ * The grammar takes only functions of sqlfunctionlist.h, so none that SQLite
+ * has besides can be reached by a client.  The SQL executor implements those
+ * that SQLite lacks.  Values inside SQLite:
  *
  *	bool			0 and 1
  *	int, oid		integers; also regclass and its kind, which become names where a result shows them
@@ -47,9 +47,10 @@ typedef struct SqlColumn
 } SqlColumn;
 
 /*
- * Hook of the engine, who knows the tables.  By it the grammar writes a constant
- * next to a column in the form of the column's type (is_leader = 't'), and tells
- * the types of parameters.  NULL: it does without.
+ * Set by the SQL executor, which knows the tables.  The grammar uses this hook
+ * to write a constant next to a column in the form of the column's type
+ * (is_leader = 't'), and to infer the types of parameters.  NULL: the grammar
+ * does without.
  */
 extern SqlColumn (*sql_column_hook) (const char *name);
 

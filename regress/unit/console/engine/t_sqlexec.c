@@ -133,7 +133,7 @@ test_reads_keys_in_any_spelling(void **state)
 	for (size_t i = 0; i < lengthof(texts); i++)
 	{
 		Statement	statement;
-		EngineQuery *query = prepare(texts[i], &statement);
+		SqlExecQuery *query = prepare(texts[i], &statement);
 
 		assert_true(sqlexec_reads_keys(query));
 		sqlexec_forget(query);
@@ -499,10 +499,10 @@ static void
 test_pause(void **state)
 {
 	Statement	statement;
-	EngineQuery *query;
-	const EngineReader who = {.user = "tester",.identity = &reader};
+	SqlExecQuery *query;
+	const SqlExecReader who = {.user = "tester",.identity = &reader};
 	const ConsoleValue *values;
-	EngineStep	step;
+	SqlExecStep	step;
 	int			npauses = 0;
 
 	put_many();
@@ -513,7 +513,7 @@ test_pause(void **state)
 	for (;;)
 	{
 		step = sqlexec_next(query, &values, &error);
-		if (step != ENGINE_PAUSE)
+		if (step != SQLEXEC_PAUSE)
 			break;
 		npauses++;
 		put("/k/new", "this is longer");
@@ -521,7 +521,7 @@ test_pause(void **state)
 		store_reclaim();
 	}
 	assert_true(npauses > 0);
-	assert_int_equal(step, ENGINE_ROW);
+	assert_int_equal(step, SQLEXEC_ROW);
 	assert_string_equal(bytes_text(values[0].text), "100000");
 	assert_string_equal(bytes_text(values[1].text), "100000");
 	assert_string_equal(bytes_text(values[2].text), "/k/099999");
@@ -530,14 +530,14 @@ test_pause(void **state)
 }
 
 /* On a busy machine, any step can take long enough for a pause. */
-static EngineStep
-next_row(EngineQuery *query, const ConsoleValue **values)
+static SqlExecStep
+next_row(SqlExecQuery *query, const ConsoleValue **values)
 {
-	EngineStep	step;
+	SqlExecStep	step;
 
 	do
 		step = sqlexec_next(query, values, &error);
-	while (step == ENGINE_PAUSE);
+	while (step == SQLEXEC_PAUSE);
 	return step;
 }
 
@@ -546,9 +546,9 @@ static void
 test_end_early(void **state)
 {
 	Statement	statement;
-	EngineQuery *query;
-	EngineQuery *long_query;
-	const EngineReader who = {.user = "tester",.identity = &reader};
+	SqlExecQuery *query;
+	SqlExecQuery *long_query;
+	const SqlExecReader who = {.user = "tester",.identity = &reader};
 	const ConsoleValue *values;
 
 	put_many();
@@ -556,8 +556,8 @@ test_end_early(void **state)
 	for (int i = 0; i < 2; i++)
 	{
 		assert_true(sqlexec_begin(query, &who, NULL, 0, &error));
-		assert_int_equal(sqlexec_next(query, &values, &error), ENGINE_PAUSE);
-		assert_int_equal(sqlexec_next(query, &values, &error), ENGINE_PAUSE);
+		assert_int_equal(sqlexec_next(query, &values, &error), SQLEXEC_PAUSE);
+		assert_int_equal(sqlexec_next(query, &values, &error), SQLEXEC_PAUSE);
 		sqlexec_end(query);
 		assert_int_equal(atomic_load(&words[1].epoch), 0);
 	}
@@ -566,17 +566,17 @@ test_end_early(void **state)
 	query = prepare("SELECT key FROM keys ORDER BY key", &statement);
 	assert_true(sqlexec_begin(query, &who, NULL, 0, &error));
 	for (int i = 0; i < 11; i++)
-		assert_int_equal(next_row(query, &values), ENGINE_ROW);
+		assert_int_equal(next_row(query, &values), SQLEXEC_ROW);
 	assert_int_not_equal(atomic_load(&words[1].epoch), 0);
 	/* another one in between */
 	assert_rows("SELECT count(*) FROM keys WHERE key LIKE '/k/00000%'", "10");
-	assert_int_equal(next_row(query, &values), ENGINE_ROW);
+	assert_int_equal(next_row(query, &values), SQLEXEC_ROW);
 	assert_string_equal(bytes_text(values[0].text), "/k/000011");
 	/* it ends while another one pauses, which goes on */
 	assert_true(sqlexec_begin(long_query, &who, NULL, 0, &error));
-	assert_int_equal(sqlexec_next(long_query, &values, &error), ENGINE_PAUSE);
+	assert_int_equal(sqlexec_next(long_query, &values, &error), SQLEXEC_PAUSE);
 	sqlexec_forget(query);
-	assert_int_equal(sqlexec_next(long_query, &values, &error), ENGINE_PAUSE);
+	assert_int_equal(sqlexec_next(long_query, &values, &error), SQLEXEC_PAUSE);
 	sqlexec_forget(long_query);
 	assert_int_equal(atomic_load(&words[1].epoch), 0);
 }
@@ -589,19 +589,19 @@ test_expiry(void **state)
 	const char *texts[] = {
 		"SELECT count(*) FROM keys a, keys b", "SELECT key FROM keys"
 	};
-	const EngineReader who = {.user = "tester",.identity = &reader};
+	const SqlExecReader who = {.user = "tester",.identity = &reader};
 
 	put_many();
 	for (size_t i = 0; i < lengthof(texts); i++)
 	{
 		Statement	statement;
 		const ConsoleValue *values;
-		EngineQuery *query = prepare(texts[i], &statement);
+		SqlExecQuery *query = prepare(texts[i], &statement);
 		int64_t		end_ms;
 
 		assert_true(sqlexec_begin(query, &who, NULL, 0, &error));
 		assert_int_equal(i == 0 ? sqlexec_next(query, &values, &error) : next_row(query, &values),
-						 i == 0 ? ENGINE_PAUSE : ENGINE_ROW);
+						 i == 0 ? SQLEXEC_PAUSE : SQLEXEC_ROW);
 		end_ms = sqlexec_next_expiry_ms(engine);
 		assert_true(end_ms > 0);
 		sqlexec_expire(engine, end_ms - 1);
@@ -610,7 +610,7 @@ test_expiry(void **state)
 		assert_true(sqlexec_is_expired(query));
 		assert_int_equal(sqlexec_next_expiry_ms(engine), -1);
 		assert_rows("SELECT 1", "1");
-		assert_int_equal(sqlexec_next(query, &values, &error), ENGINE_FAILED);
+		assert_int_equal(sqlexec_next(query, &values, &error), SQLEXEC_FAILED);
 		assert_string_equal(error.sqlstate, "72000");
 		sqlexec_forget(query);
 	}

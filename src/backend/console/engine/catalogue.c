@@ -144,9 +144,9 @@ catalogue_find_type(uint32_t oid)
 }
 
 /*
- * The place in the list of names gives the oid: even numbers for users, odd
- * ones for roles.  Another name may have it in a later version, but no two have
- * the same at one time, as it could be with a hash.
+ * The position in the list of names gives the oid: even numbers for users, odd
+ * ones for roles.  Another name may have that oid in a later version, but no
+ * two names have the same one at a time, which could happen with a hash.
  */
 uint32_t
 catalogue_user_oid(const StoreVersion *v, Bytes name)

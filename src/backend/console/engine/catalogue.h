@@ -42,7 +42,7 @@ typedef struct CatalogueScan
 #define CATALOGUE_END(name)
 #include "cataloguelist.h"
 
-/* The table at this place of cataloguelist.h; NULL: there are no more. */
+/* The table at this position in cataloguelist.h; NULL: there are no more. */
 extern const RowSource *catalogue_get(uint32_t i);
 
 /*
@@ -67,7 +67,7 @@ typedef struct CatalogueType
 	const char *input_name;
 } CatalogueType;
 
-/* The type at this place; NULL: there are no more. */
+/* The type at this position; NULL: there are no more. */
 extern const CatalogueType *catalogue_type(uint32_t i);
 extern const CatalogueType *catalogue_find_type(uint32_t oid);
 

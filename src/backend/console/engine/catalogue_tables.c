@@ -3,8 +3,8 @@
  *	  What the catalogue says of tables: their names, columns, types and comments.
  *
  * All of it is made from the descriptions of the tables (tables_get()), while
- * it is read.  The tables are shown as views, because clients ask no questions
- * about indexes and constraints of views.
+ * it is read.  The tables are shown as views, because clients do not query the
+ * indexes and constraints of views.
  */
 #include "server.h"
 

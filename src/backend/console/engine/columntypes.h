@@ -6,7 +6,7 @@
 #define CONSOLE_ENGINE_COLUMNTYPES_H
 
 /*
- * Collect the columns of all tables, and answer sql_column_hook.  Once in a
+ * Collect the columns of all tables, and set sql_column_hook.  Once in a
  * process; later calls do nothing.
  */
 extern void columntypes_prepare(void);

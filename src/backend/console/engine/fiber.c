@@ -56,7 +56,7 @@ static void *work_arg;
 static void make_context(void);
 static void loop(void);
 static void switch_sides(Side *from, Side *to);
-static void note_arrival(void *fake_stack, Side *from);
+static void finish_switch(void *fake_stack, Side *from);
 
 /*
  * Map the fiber's stack with a guard page below it.  Further calls do nothing.
@@ -156,7 +156,7 @@ make_context(void)
 static void
 loop(void)
 {
-	note_arrival(NULL, &outside);
+	finish_switch(NULL, &outside);
 	for (;;)
 	{
 		work(work_arg);
@@ -173,12 +173,12 @@ switch_sides(Side *from, Side *to)
 	__sanitizer_start_switch_fiber(&fake_stack, to->stack, to->stack_bytes);
 #endif
 	(void) swapcontext(&from->context, &to->context);
-	note_arrival(fake_stack, to);
+	finish_switch(fake_stack, to);
 }
 
 /* fake_stack: of the stack that runs again; from: the one that was left */
 static void
-note_arrival(void *fake_stack, Side *from)
+finish_switch(void *fake_stack, Side *from)
 {
 #ifdef __SANITIZE_ADDRESS__
 	__sanitizer_finish_switch_fiber(fake_stack, &from->stack, &from->stack_bytes);

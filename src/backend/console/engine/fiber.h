@@ -2,10 +2,11 @@
  * fiber.h
  *	  Work that can pause in the middle: it runs on a stack of its own.
  *
- * SQLite can end a statement early, but it cannot interrupt one and go on later.  So the
- * engine runs it here.  The work calls fiber_rest() often.  When its time is over,
- * fiber_rest() leaves the stack as it is and returns to the caller of fiber_run(), who
- * continues the work later.
+ * SQLite can end a statement early, but it cannot interrupt one and go on
+ * later.  So the SQL executor runs the statement in a fiber.  The work calls
+ * fiber_rest() often.  When its time is over, fiber_rest() leaves the stack as
+ * it is and returns to the caller of fiber_run(), which continues the work
+ * later.
  *
  * A process has one fiber.  It is no thread: only one of the two stacks runs at a time.
  */

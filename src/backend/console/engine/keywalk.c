@@ -39,7 +39,7 @@ keywalk_begin(KeyWalk *walk, RowScan *scan, bool has_deleted)
 	walk->has_deleted = has_deleted;
 	walk->sees_all = row_access_keys(scan->view, &scan->keys);
 
-	/* limits of a module can permit what no role does */
+	/* a module's policy can permit keys that no role permits */
 	if (walk->sees_all || scan->view->identity->policy.len > 0)
 	{
 		array_reserve(list.mcx, list.ranges, list.cap, 1);

@@ -21,7 +21,10 @@ row_access(const RowView *view, AccessOp op)
 	return authorize(view->version, view->identity, &list) == ERR_NONE;
 }
 
-/* All of these keys.  For an empty range, the answer is true for some users only. */
+/*
+ * May the user read all of these keys?  For an empty range, the result is true
+ * for some users only.
+ */
 static inline bool
 row_access_keys(const RowView *view, const KeyRange *range)
 {

@@ -26,7 +26,7 @@ typedef struct RowView
 	const Identity *identity;
 	const char *user;
 	int64_t		now_ms;			/* since 1970: when the query began */
-	Bytes		tokens;			/* see EngineReader */
+	Bytes		tokens;			/* see SqlExecReader */
 	bool		(*on_scan) (void *arg, const KeyRange *range);	/* likewise */
 	void	   *arg;
 } RowView;

@@ -46,25 +46,25 @@
  * sqlexec_next() returns about then.
  *
  * XXX SQLite does not look at the time while it sorts in memory.  With a
- * million rows, that takes up to half a second, in which the connection answers
- * nothing; other connections have their own processes.
+ * million rows, that takes up to half a second, in which the backend does not
+ * respond to its client; other connections have their own processes.
  */
 #define SLICE_US 10000
 /* about 20 us */
 #define INSTRUCTIONS_BETWEEN_RESTS 1000
 
-struct Engine
+struct SqlExec
 {
 	sqlite3    *db;
 	const RowView *view;		/* of the query that runs SQLite at this moment; else NULL */
-	const EngineQuery *paused;	/* the one that fiber.c holds; NULL: none */
+	const SqlExecQuery *paused;	/* the one that fiber.c holds; NULL: none */
 	RowNeeds	needs;			/* of the query that is being prepared */
-	LIST_HEAD(, EngineQuery) holders;	/* queries that hold a version */
+	LIST_HEAD(, SqlExecQuery) holders;	/* queries that hold a version */
 };
 
-struct EngineQuery
+struct SqlExecQuery
 {
-	Engine	   *engine;
+	SqlExec	   *executor;
 	sqlite3_stmt *stmt;
 	const ConsoleColumn *columns;
 	uint32_t	ncolumns;
@@ -75,8 +75,8 @@ struct EngineQuery
 	RowNeeds	needs;
 	bool		is_running;
 	bool		is_expired;		/* the query runs, but has lost its version */
-	bool		is_recalled;	/* to the raft worker, and not by its age */
-	LIST_ENTRY(EngineQuery) link;	/* in holders, unless it is expired */
+	bool		is_too_old;	/* expired by the raft worker, not by age */
+	LIST_ENTRY(SqlExecQuery) link;	/* in holders, unless it is expired */
 	int64_t		end_ms;			/* of its time to hold the version */
 	StoreHold	hold;
 	RowView		view;
@@ -84,18 +84,18 @@ struct EngineQuery
 };
 
 static int64_t value_bytes(void);
-static bool set_up(Engine *engine);
+static bool set_up(SqlExec *executor);
 static void set_limits(sqlite3 *db);
 static int	authorize_action(void *unused, int action, const char *a, const char *b,
 							 const char *database, const char *trigger);
 static int	on_progress(void *unused);
-static void complete_columns(EngineQuery *query, Statement *statement, MemContext *mcx);
+static void complete_columns(SqlExecQuery *query, Statement *statement, MemContext *mcx);
 static PgType type_of_column(sqlite3_stmt *stmt, int i);
-static bool bind(EngineQuery *query, const ConsoleValue *parameters, uint32_t n,
+static bool bind(SqlExecQuery *query, const ConsoleValue *parameters, uint32_t n,
 				 ConsoleError *error);
-static void let_go(EngineQuery *query);
+static void release_version(SqlExecQuery *query);
 static void step(void *arg);
-static bool read_row(EngineQuery *query);
+static bool read_row(SqlExecQuery *query);
 static bool put_value(Buf *out, sqlite3_stmt *stmt, int i, PgType type);
 static void put_number(Buf *out, int64_t number);
 static void put_real(Buf *out, double real);
@@ -122,56 +122,56 @@ sqlexec_memory_bytes(void)
 }
 
 /* Open an SQLite database in memory with all tables.  Returns NULL on error. */
-Engine *
+SqlExec *
 sqlexec_open(ConsoleError *error)
 {
-	Engine	   *engine = xcalloc(1, sizeof(*engine));
-	int			rc = sqlite3_open_v2(":memory:", &engine->db,
+	SqlExec	   *executor = xcalloc(1, sizeof(*executor));
+	int			rc = sqlite3_open_v2(":memory:", &executor->db,
 									 SQLITE_OPEN_READWRITE | SQLITE_OPEN_MEMORY |
 									 SQLITE_OPEN_NOMUTEX, NULL);
 
-	if (rc == SQLITE_OK && set_up(engine))
-		return engine;
-	(void) engine_fail(engine->db, sqlite3_errcode(engine->db), error);
-	sqlexec_close(engine);
+	if (rc == SQLITE_OK && set_up(executor))
+		return executor;
+	(void) sqlexec_fail(executor->db, sqlite3_errcode(executor->db), error);
+	sqlexec_close(executor);
 	return NULL;
 }
 
 void
-sqlexec_close(Engine *engine)
+sqlexec_close(SqlExec *executor)
 {
-	int			rc = sqlite3_close(engine->db);
+	int			rc = sqlite3_close(executor->db);
 
 	/* a query that was not forgotten */
 	Assert(rc == SQLITE_OK);
 	(void) rc;
-	free(engine);
+	free(executor);
 }
 
 /*
  * Compile a query, and complete the statement's list of columns.  Returns NULL
  * on error.
  */
-EngineQuery *
-sqlexec_prepare(Engine *engine, Statement *statement, MemContext *mcx, ConsoleError *error)
+SqlExecQuery *
+sqlexec_prepare(SqlExec *executor, Statement *statement, MemContext *mcx, ConsoleError *error)
 {
-	EngineQuery *query;
+	SqlExecQuery *query;
 	sqlite3_stmt *stmt = NULL;
 	int			rc;
 
 	Assert(statement->sqlite != NULL);
 	Assert(!fiber_is_paused());
-	engine->needs = (RowNeeds) {0};
-	rc = sqlite3_prepare_v3(engine->db, statement->sqlite, -1, SQLITE_PREPARE_PERSISTENT,
+	executor->needs = (RowNeeds) {0};
+	rc = sqlite3_prepare_v3(executor->db, statement->sqlite, -1, SQLITE_PREPARE_PERSISTENT,
 							&stmt, NULL);
 	if (rc != SQLITE_OK)
 	{
-		(void) engine_fail(engine->db, rc, error);
+		(void) sqlexec_fail(executor->db, rc, error);
 		return NULL;
 	}
 	query = mcx_alloc0(mcx, sizeof(*query));
-	query->engine = engine;
-	query->needs = engine->needs;
+	query->executor = executor;
+	query->needs = executor->needs;
 	query->stmt = stmt;
 	buf_init(&query->text, NULL);
 	complete_columns(query, statement, mcx);
@@ -179,13 +179,13 @@ sqlexec_prepare(Engine *engine, Statement *statement, MemContext *mcx, ConsoleEr
 }
 
 bool
-sqlexec_reads_tokens(const EngineQuery *query)
+sqlexec_reads_tokens(const SqlExecQuery *query)
 {
 	return query->needs.tokens;
 }
 
 bool
-sqlexec_reads_keys(const EngineQuery *query)
+sqlexec_reads_keys(const SqlExecQuery *query)
 {
 	return query->needs.stored_keys;
 }
@@ -195,10 +195,10 @@ sqlexec_reads_keys(const EngineQuery *query)
  * read_snapshot_max_age.
  */
 bool
-sqlexec_begin(EngineQuery *query, const EngineReader *reader, const ConsoleValue *parameters,
+sqlexec_begin(SqlExecQuery *query, const SqlExecReader *reader, const ConsoleValue *parameters,
 			 uint32_t n, ConsoleError *error)
 {
-	Engine	   *engine = query->engine;
+	SqlExec	   *executor = query->executor;
 
 	Assert(n == 0 || parameters != NULL);
 	Assert(!query->is_running);
@@ -213,66 +213,66 @@ sqlexec_begin(EngineQuery *query, const EngineReader *reader, const ConsoleValue
 		.arg = reader->arg,
 		.now_ms = clock_realtime_ms()};
 	query->end_ms = clock_coarse_ms() + guc_read_snapshot_max_age;
-	LIST_INSERT_HEAD(&engine->holders, query, link);
+	LIST_INSERT_HEAD(&executor->holders, query, link);
 	query->is_running = true;
 	query->is_expired = false;
 	return true;
 }
 
 /*
- * Compute the next row, which is valid until the next call.  ENGINE_PAUSE means
- * that the time slice is used up: call again.
+ * Compute the next row, which is valid until the next call.  SQLEXEC_PAUSE
+ * means that the time slice is used up: call again.
  */
-EngineStep
-sqlexec_next(EngineQuery *query, const ConsoleValue **values, ConsoleError *error)
+SqlExecStep
+sqlexec_next(SqlExecQuery *query, const ConsoleValue **values, ConsoleError *error)
 {
-	Engine	   *engine = query->engine;
+	SqlExec	   *executor = query->executor;
 	bool		is_complete;
 
-	Assert(query->is_running && (engine->paused == NULL || engine->paused == query));
-	if (query->is_expired && query->is_recalled)
+	Assert(query->is_running && (executor->paused == NULL || executor->paused == query));
+	if (query->is_expired && query->is_too_old)
 	{
 		(void) console_fail(error, "72000", "the query was ended because its snapshot holds memory "
 							"that the server needs");
 		snprintf(error->hint, sizeof(error->hint), "See the setting read_snapshot_max_bytes.");
-		return ENGINE_FAILED;
+		return SQLEXEC_FAILED;
 	}
 	if (query->is_expired)
 	{
 		(void) console_fail(error, "72000", "the query has read one version of the store for too long");
 		snprintf(error->hint, sizeof(error->hint),
 				 "The limit is the setting read_snapshot_max_age, %" PRId64 " ms.", guc_read_snapshot_max_age);
-		return ENGINE_FAILED;
+		return SQLEXEC_FAILED;
 	}
-	engine->view = &query->view;
+	executor->view = &query->view;
 	is_complete = fiber_run(step, query, SLICE_US);
-	engine->view = NULL;
-	engine->paused = is_complete ? NULL : query;
+	executor->view = NULL;
+	executor->paused = is_complete ? NULL : query;
 	if (!is_complete)
-		return ENGINE_PAUSE;
+		return SQLEXEC_PAUSE;
 	if (query->rc == SQLITE_DONE)
-		return ENGINE_DONE;
+		return SQLEXEC_DONE;
 	if (query->rc != SQLITE_ROW)
 	{
-		(void) engine_fail(engine->db, query->rc, error);
-		return ENGINE_FAILED;
+		(void) sqlexec_fail(executor->db, query->rc, error);
+		return SQLEXEC_FAILED;
 	}
 	if (!read_row(query))
 	{
 		(void) console_fail(error, "54000", "a row is longer than %" PRId64 " bytes", value_bytes());
-		return ENGINE_FAILED;
+		return SQLEXEC_FAILED;
 	}
 	*values = query->values;
-	return ENGINE_ROW;
+	return SQLEXEC_ROW;
 }
 
 void
-sqlexec_end(EngineQuery *query)
+sqlexec_end(SqlExecQuery *query)
 {
 	if (!query->is_running)
 		return;
 	if (!query->is_expired)
-		let_go(query);
+		release_version(query);
 	query->is_running = false;
 }
 
@@ -281,18 +281,18 @@ sqlexec_end(EngineQuery *query)
  * at their next step.
  */
 void
-sqlexec_expire(Engine *engine, int64_t now_ms)
+sqlexec_expire(SqlExec *executor, int64_t now_ms)
 {
-	EngineQuery *query = LIST_FIRST(&engine->holders);
+	SqlExecQuery *query = LIST_FIRST(&executor->holders);
 
 	while (query != NULL)
 	{
-		EngineQuery *next = LIST_NEXT(query, link);
+		SqlExecQuery *next = LIST_NEXT(query, link);
 
-		query->is_recalled = store_hold_is_too_old(&query->hold);
-		if (now_ms >= query->end_ms || query->is_recalled)
+		query->is_too_old = store_hold_is_too_old(&query->hold);
+		if (now_ms >= query->end_ms || query->is_too_old)
 		{
-			let_go(query);
+			release_version(query);
 			query->is_expired = true;
 		}
 		query = next;
@@ -301,12 +301,12 @@ sqlexec_expire(Engine *engine, int64_t now_ms)
 
 /* The time for the next sqlexec_expire(), or -1 if no query holds a version. */
 int64_t
-sqlexec_next_expiry_ms(const Engine *engine)
+sqlexec_next_expiry_ms(const SqlExec *executor)
 {
-	const EngineQuery *query;
+	const SqlExecQuery *query;
 	int64_t		next_ms = -1;
 
-	LIST_FOREACH(query, &engine->holders, link)
+	LIST_FOREACH(query, &executor->holders, link)
 	{
 		if (next_ms < 0 || query->end_ms < next_ms)
 			next_ms = query->end_ms;
@@ -315,13 +315,13 @@ sqlexec_next_expiry_ms(const Engine *engine)
 }
 
 bool
-sqlexec_is_expired(const EngineQuery *query)
+sqlexec_is_expired(const SqlExecQuery *query)
 {
 	return query->is_expired;
 }
 
 void
-sqlexec_forget(EngineQuery *query)
+sqlexec_forget(SqlExecQuery *query)
 {
 	sqlexec_end(query);
 	(void) sqlite3_finalize(query->stmt);
@@ -341,10 +341,10 @@ value_bytes(void)
 
 /* Give a new SQLite connection its limits, functions, tables and authorizer. */
 static bool
-set_up(Engine *engine)
+set_up(SqlExec *executor)
 {
 	static const char *kept[] = {"json_each", NULL};
-	sqlite3    *db = engine->db;
+	sqlite3    *db = executor->db;
 	const RowSource *source;
 	int			rc;
 
@@ -356,9 +356,9 @@ set_up(Engine *engine)
 	if (rc == SQLITE_OK)
 		rc = keytext_register(db);
 	if (rc == SQLITE_OK)
-		rc = functions_register(db, &engine->view);
+		rc = functions_register(db, &executor->view);
 	for (uint32_t i = 0; rc == SQLITE_OK && (source = tables_get(i)) != NULL; i++)
-		rc = rowsource_register(db, source, &engine->view, &engine->needs);
+		rc = rowsource_register(db, source, &executor->view, &executor->needs);
 	/*
 	 * this table declares itself at its first use, which the authorizer
 	 * would refuse
@@ -429,7 +429,7 @@ on_progress(void *unused)
 
 /* The grammar knows the types of expressions, SQLite those of columns. */
 static void
-complete_columns(EngineQuery *query, Statement *statement, MemContext *mcx)
+complete_columns(SqlExecQuery *query, Statement *statement, MemContext *mcx)
 {
 	uint32_t	n = (uint32_t) sqlite3_column_count(query->stmt);
 	ConsoleColumn *columns = mcx_alloc0(mcx, (n + 1) * sizeof(*columns));
@@ -474,7 +474,7 @@ type_of_column(sqlite3_stmt *stmt, int i)
 
 /* Parameters are texts.  SQLite makes a number of them beside a column of numbers. */
 static bool
-bind(EngineQuery *query, const ConsoleValue *parameters, uint32_t n, ConsoleError *error)
+bind(SqlExecQuery *query, const ConsoleValue *parameters, uint32_t n, ConsoleError *error)
 {
 	int			rc = SQLITE_OK;
 
@@ -492,26 +492,26 @@ bind(EngineQuery *query, const ConsoleValue *parameters, uint32_t n, ConsoleErro
 									 p->text.len == 0 ? "" : (const char *) p->text.data,
 									 p->text.len, SQLITE_TRANSIENT, SQLITE_UTF8);
 	}
-	return rc == SQLITE_OK || engine_fail(query->engine->db, rc, error);
+	return rc == SQLITE_OK || sqlexec_fail(query->executor->db, rc, error);
 }
 
 /* ---- rows ---- */
 
 /* Stop a query, even a paused one, and release its version of the store. */
 static void
-let_go(EngineQuery *query)
+release_version(SqlExecQuery *query)
 {
 	Assert(!query->is_expired);
-	query->engine->view = &query->view;
-	if (query->engine->paused == query)
+	query->executor->view = &query->view;
+	if (query->executor->paused == query)
 	{
 		fiber_cancel();
-		query->engine->paused = NULL;
+		query->executor->paused = NULL;
 	}
 	/* SQLite may have pointers into the store until then */
 	(void) sqlite3_reset(query->stmt);
 	(void) sqlite3_clear_bindings(query->stmt);
-	query->engine->view = NULL;
+	query->executor->view = NULL;
 	store_release(&query->hold);
 	buf_free(&query->text);
 	LIST_REMOVE(query, link);
@@ -521,7 +521,7 @@ let_go(EngineQuery *query)
 static void
 step(void *arg)
 {
-	EngineQuery *query = arg;
+	SqlExecQuery *query = arg;
 
 	query->rc = sqlite3_step(query->stmt);
 }
@@ -535,7 +535,7 @@ step(void *arg)
  * because many columns can share the memory of one value.
  */
 static bool
-read_row(EngineQuery *query)
+read_row(SqlExecQuery *query)
 {
 	int64_t		row_bytes = 0;
 

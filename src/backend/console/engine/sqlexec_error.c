@@ -54,7 +54,7 @@ static bool fail_by_code(int rc, ConsoleError *error);
 
 /* Fill *error from SQLite's last error.  Always returns false. */
 bool
-engine_fail(sqlite3 *db, int rc, ConsoleError *error)
+sqlexec_fail(sqlite3 *db, int rc, ConsoleError *error)
 {
 	const char *text = sqlite3_errmsg(db);
 

@@ -22,6 +22,6 @@ extern bool functions_is_listed(const char *name);
  * sqlexec_error.c: an error of SQLite in PostgreSQL's words.  rc is the result of the call
  * that has failed; its text is in db.  Returns false.
  */
-extern bool engine_fail(sqlite3 *db, int rc, ConsoleError *error);
+extern bool sqlexec_fail(sqlite3 *db, int rc, ConsoleError *error);
 
 #endif							/* CONSOLE_ENGINE_SQLEXEC_INTERNAL_H */

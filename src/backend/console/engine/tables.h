@@ -32,14 +32,14 @@ enum
 };
 
 /*
- * The table at this place of the list, and behind them those of the catalogue; NULL: there
- * are no more.
+ * The table at this position in the list; the catalogue's tables follow ours.
+ * NULL: there are no more.
  */
 extern const RowSource *tables_get(uint32_t i);
 
 /*
- * A text that may have options of modules (name=value name="value"), with *** in the place
- * of passwords and tokens.
+ * A text that may have options of modules (name=value name="value"), with ***
+ * instead of passwords and tokens.
  */
 extern Bytes tables_without_secrets(MemContext *mcx, Bytes text);
 

@@ -1,6 +1,6 @@
 /*
  * tables_access.c
- *	  Who was let in, and who was refused: tokens, denials.
+ *	  The tables tokens and denials: current logins and refused requests.
  *
  * Backends do not know the idle time of tokens.  So the list comes from the
  * authenticator before the query begins (portal.c), and for administrators
@@ -57,7 +57,7 @@ tokens_next(RowScan *scan, RowValue *row)
 static const RowColumn tokens_columns[] = {
 	ROW_COLUMN("fingerprint", PG_TEXT, "SHA-256 of the token's random part; REVOKE TOKEN takes it."),
 	ROW_COLUMN("username", PG_TEXT, "Whose token it is."),
-	ROW_COLUMN("source", PG_TEXT, "password: a login; module: a module has proved who the user is."),
+	ROW_COLUMN("source", PG_TEXT, "password: a login; module: a module has authenticated the user."),
 	ROW_COLUMN("login_index", PG_INT8, "Log index of the login."),
 	ROW_COLUMN("expires", PG_TIMESTAMPTZ, "When it ends if it is not used."),
 };

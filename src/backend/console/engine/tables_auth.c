@@ -91,7 +91,7 @@ static const RowColumn users_columns[] = {
 	ROW_COLUMN("roles", PG_TEXT_ARRAY, "Roles that the user has."),
 	ROW_COLUMN("is_admin", PG_BOOL, "Whether one of them is root: such a user may do everything."),
 	ROW_COLUMN("has_password", PG_BOOL, "Whether the user may log in with a password."),
-	ROW_COLUMN("credential_revision", PG_INT8, "Revision at which the password was set; older tokens are void."),
+	ROW_COLUMN("credential_revision", PG_INT8, "Revision at which the password was set; older tokens are invalid."),
 	ROW_COLUMN_OR_NULL("password_scheme", PG_TEXT, "How the password is hashed: algorithm, version and cost.  The hash is shown to nobody."),
 };
 

@@ -1,6 +1,6 @@
 /*
  * tables_corrupt.c
- *	  The table comparisons: the hashes of the members' tables, and which differ.
+ *	  The table corruption_checks: the members' hashes, and mismatches.
  */
 #include "server.h"
 
@@ -10,11 +10,11 @@
 #include "state/membership/member.h"
 #include "tables.h"
 
-typedef struct ComparisonScan
+typedef struct CorruptionCheckScan
 {
 	uint32_t	i;				/* rows given */
-	CorruptStatus	findings;
-} ComparisonScan;
+	CorruptStatus	status;
+} CorruptionCheckScan;
 
 static const char *const results[] = {
 	[STANDING_MISSING] = "missing",
@@ -28,14 +28,14 @@ static const char *const results[] = {
 static void
 put_comparison(RowScan *scan, RowValue *row, const Round *round, uint32_t i)
 {
-	const ComparisonScan *s = scan->state;
+	const CorruptionCheckScan *s = scan->state;
 	const RoundMember *member = &round->members[i / DIGEST_TABLES];
 	const MemberEntry *entry = member_find(scan->view->version, member->id);
 	DigestTable table = i % DIGEST_TABLES;
 
 	row[0] = row_time(round->at_ms);
 	row[1] = row_number((int64_t) round->index);
-	row[2] = row_number(round == &s->findings.latest);
+	row[2] = row_number(round == &s->status.latest);
 	row[3] = row_text(bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "%" PRIx64, member->id)));
 	if (entry != NULL)
 		row[4] = row_stored(member_info(entry).name);
@@ -48,21 +48,21 @@ put_comparison(RowScan *scan, RowValue *row, const Round *round, uint32_t i)
 }
 
 /*
- * The next row of comparisons: the latest round first, then the last round that
- * found a difference.
+ * The next row of corruption_checks: the latest round first, then the last
+ * round that found a mismatch.
  */
 static RowStep
 corruption_checks_next(RowScan *scan, RowValue *row)
 {
-	ComparisonScan *s = scan->state;
-	const Round *latest = &s->findings.latest;
-	const Round *difference = &s->findings.mismatch;
+	CorruptionCheckScan *s = scan->state;
+	const Round *latest = &s->status.latest;
+	const Round *difference = &s->status.mismatch;
 	uint32_t	i = s->i++;
 
 	if (!row_access_server(scan->view))
 		return ROW_END;
 	if (i == 0)
-		corrupt_status_read(&s->findings);
+		corrupt_status_read(&s->status);
 	if (i < latest->nmembers * DIGEST_TABLES)
 	{
 		put_comparison(scan, row, latest, i);
@@ -78,7 +78,7 @@ corruption_checks_next(RowScan *scan, RowValue *row)
 static const RowColumn corruption_checks_columns[] = {
 	ROW_COLUMN("at", PG_TIMESTAMPTZ, "When this member had hashed its tables."),
 	ROW_COLUMN("log_index", PG_INT8, "The entry of the log at which the members were compared."),
-	ROW_COLUMN("is_latest", PG_BOOL, "Whether it is the latest comparison."),
+	ROW_COLUMN("is_latest", PG_BOOL, "Whether it is the latest corruption check."),
 	ROW_COLUMN("member", PG_TEXT, "Id of a member."),
 	ROW_COLUMN_OR_NULL("name", PG_TEXT, "Its name, unless it was removed."),
 	ROW_COLUMN("table_name", PG_TEXT, "The part of its state that was hashed."),
@@ -90,9 +90,9 @@ const RowSource table_corruption_checks = {
 	.schema = "public",
 	.name = "corruption_checks",
 	.oid = 20040,
-	.comment = "The latest comparison of the members, and the latest that found a difference.",
+	.comment = "The latest corruption check, and the latest that found a mismatch.",
 	ROW_COLUMNS(corruption_checks_columns),
 	.usual_rows = 3 * DIGEST_TABLES,
-	.state_bytes = sizeof(ComparisonScan),
+	.state_bytes = sizeof(CorruptionCheckScan),
 	.next = corruption_checks_next,
 };

@@ -94,7 +94,9 @@ history_before(const StoreVersion *v, const KvVersion *kv)
 	return kv->mod_revision <= v->compacted_revision ? NULL : kvversion_prev(kv);
 }
 
-/* Find the next version from the current place on; NULL: there are no more. */
+/*
+ * Find the next version from the current position on; NULL: there are no more.
+ */
 static const KvVersion *
 history_find(RowScan *scan)
 {

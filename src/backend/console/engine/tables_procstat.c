@@ -1,7 +1,6 @@
 /*
  * tables_procstat.c
- *	  What processes show of themselves on their boards (storage/ipc/procstat.h):
- *	  watches, log.
+ *	  Tables over the process statistics (storage/ipc/procstat.h): watches, log.
  */
 #include "server.h"
 

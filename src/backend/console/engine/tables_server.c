@@ -247,7 +247,7 @@ const RowSource table_settings = {
 	.next = settings_next,
 };
 
-/* ---- host rules and modules ---- */
+/* ---- HBA rules and modules ---- */
 
 /* The next row of hba_file_rules, with secrets masked. */
 static RowStep
@@ -269,7 +269,7 @@ hba_file_rules_next(RowScan *scan, RowValue *row)
 static const RowColumn hba_file_rules_columns[] = {
 	ROW_COLUMN("line", PG_INT4, "Line in claviger_hba.conf.  The first rule that fits decides."),
 	ROW_COLUMN("rule", PG_TEXT, "The rule."),
-	ROW_COLUMN("method", PG_TEXT, "How a client proves who it is."),
+	ROW_COLUMN("method", PG_TEXT, "The authentication method."),
 };
 
 const RowSource table_hba_file_rules = {
@@ -319,7 +319,7 @@ const RowSource table_modules = {
 	.schema = "public",
 	.name = "modules",
 	.oid = 20014,
-	.comment = "Modules of the setting modules; those of host rules are in hba_file_rules.",
+	.comment = "Modules of the setting modules; those of HBA rules are in hba_file_rules.",
 	ROW_COLUMNS(modules_columns),
 	.state_bytes = sizeof(ServerScan),
 	.next = modules_next,

@@ -485,8 +485,8 @@ expr_match(Parser *p, Expr *e, PgType type, bool is_certain)
 }
 
 /*
- * The engine binds each parameter as a text.  Beside a column SQLite would make
- * a number of it, but not elsewhere.
+ * The SQL executor binds each parameter as a text.  Beside a column SQLite
+ * would make a number of it, but not elsewhere.
  */
 static void
 match_parameter(Parser *p, Expr *e, PgType type)

@@ -64,7 +64,7 @@ extern ExprList *expr_list_prepend(Expr *item, ExprList *list);
 /* list NULL: a new one.  more: not empty, and not to be used any more */
 extern ExprList *expr_list_join(Parser *p, ExprList *list, const ExprList *more);
 
-/* The text for a place that takes an operand of this binding. */
+/* The text of an expression, for use as an operand of this binding. */
 extern Text expr_text(Parser *p, Expr *e, Binding binding);
 /* The same for a condition: a constant or parameter is a boolean there. */
 extern Text expr_condition(Parser *p, Expr *e, Binding binding);

@@ -735,7 +735,7 @@ setting_item:
 	| '-' NUMBER					{ $$ = bytes_from_cstr(text_join(p, text_fill(p, "-@", text_literal(p, $2)))); }
 ;
 
-/* ==== users, roles, rights ==== */
+/* ==== users, roles, permissions ==== */
 
 user_statement:
 	CREATE USER account user_options

@@ -524,7 +524,7 @@ query_name_list_text(Parser *p, const NameList *names)
 
 /*
  * Store the text and the columns of the outermost query in the statement.  If a
- * * remains, the engine finds the columns later.
+ * * remains, the SQL executor finds the columns later.
  */
 void
 query_finish(Parser *p, Query *query)

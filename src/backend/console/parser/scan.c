@@ -94,7 +94,7 @@ static Bytes unescape(Parser *p, const Raw *raw);
 static size_t escape_sequence(Parser *p, size_t at, size_t end, uint8_t **out);
 static size_t escape_unicode(Parser *p, size_t at, size_t end, size_t ndigits, uint8_t **out);
 
-/* The byte at a place, or 0 behind the end.  The text has no zero bytes. */
+/* The byte at a position, or 0 behind the end.  The text has no zero bytes. */
 static inline uint8_t
 byte_at(Bytes text, size_t at)
 {
@@ -511,7 +511,7 @@ lex_word(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 }
 
 /*
- * The token of a word: a keyword if the word is one at this place, otherwise
+ * The token of a word: a keyword if the word is one at this position, otherwise
  * NAME.
  */
 static int

@@ -3,9 +3,9 @@
  *	  Statements about the session: SET, SHOW, transactions, cursors, and the
  *	  options of COPY.
  *
- * PostgreSQL has many words for these that stand in no other statement.  They are
- * no keywords here: the grammar gives lists of names, and this file knows which of
- * them make sense.
+ * PostgreSQL has many words for these that stand in no other statement.  They
+ * are no keywords here: the grammar gives lists of names, and this file knows
+ * which of the lists are valid.
  */
 #include "server.h"
 

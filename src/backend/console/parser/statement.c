@@ -82,7 +82,7 @@ statement_size(Parser *p, uint32_t at, Bytes size)
 						 "Sizes are written as 4096, '10MB' or '1.5GiB'.");
 }
 
-/* ---- users and rights ---- */
+/* ---- users and permissions ---- */
 
 const char *
 statement_account(Parser *p, uint32_t at, Bytes string)

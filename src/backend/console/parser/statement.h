@@ -22,7 +22,7 @@ extern void statement_number(Parser *p, uint32_t at, const char *number);
 /* a number of bytes with its unit: '10MB' */
 extern void statement_size(Parser *p, uint32_t at, Bytes size);
 
-/* ---- users and rights ---- */
+/* ---- users and permissions ---- */
 
 /* a user or role whose name is a string constant */
 extern const char *statement_account(Parser *p, uint32_t at, Bytes string);

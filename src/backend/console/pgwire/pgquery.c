@@ -250,7 +250,7 @@ handle(PgQuery *q, char type, Bytes body, ConsoleError *error)
 			is_done = console_fail(error, "0A000", "function calls are not supported by the protocol of this server");
 			break;
 		default:
-			/* Flush: answers are sent at once anyway */
+			/* Flush: responses are sent at once anyway */
 			break;
 	}
 	return is_done ? EXECUTE_DONE : EXECUTE_FAILED;

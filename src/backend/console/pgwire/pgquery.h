@@ -17,7 +17,7 @@
 
 typedef struct PgQuery PgQuery;
 
-/* out: where answers go.  Both must live longer. */
+/* Responses are written to out.  Both arguments must outlive the PgQuery. */
 extern PgQuery *pgquery_create(ConsoleSession *session, Buf *out);
 extern void pgquery_destroy(PgQuery *q);
 
@@ -33,7 +33,7 @@ extern ExecuteResult pgquery_step(PgQuery *q, char type, Bytes body);
 /* Is there a message that pgquery_step() has begun and not ended? */
 extern bool pgquery_is_running(const PgQuery *q);
 
-/* Answer a message with an error instead of carrying it out. */
+/* Respond to a message with an error instead of carrying it out. */
 extern void pgquery_refuse(PgQuery *q, char type, const ConsoleError *error);
 
 /* End the message under way, if there is one, with an error.  reason: its text, a literal. */

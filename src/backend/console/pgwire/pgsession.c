@@ -16,8 +16,9 @@
  * pgsession_pull() stops in the middle when there is enough to send, and for
  * these reasons (Wait):
  *
- *	WAIT_RESUME   another process has to answer; ends with resume()
- *	WAIT_TURN     the loop has to look at its other events; ends with the next pgsession_on_timer()
+ *	WAIT_RESUME   another process has to reply; ends with resume()
+ *	WAIT_YIELD    the event loop has to handle its other events; ends with the
+ *	              next pgsession_on_timer()
  */
 #include "server.h"
 
@@ -41,8 +42,8 @@
 #define LENGTH_MAX_BYTES (1024 * 1024 * 1024)
 /* how much is read while a statement runs, to notice that the client has gone */
 #define READ_AHEAD_BYTES (64 * 1024)
-/* so long may the work of one turn take */
-#define TURN_MS 20
+/* time limit for the work in one iteration of the event loop */
+#define ITERATION_MS 20
 /* an idle session does not keep a larger output buffer than this */
 #define KEEP_BYTES 16384
 
@@ -59,7 +60,7 @@ typedef enum Wait
 {
 	WAIT_NONE,
 	WAIT_RESUME,
-	WAIT_TURN
+	WAIT_YIELD
 } Wait;
 
 struct PgSession
@@ -83,7 +84,7 @@ struct PgSession
 	PgQuery    *query;			/* not NULL: READY, or was */
 
 	int64_t		login_end_ms;
-	int64_t		turn_ms;		/* when this turn of the event loop began */
+	int64_t		iteration_ms;		/* start of this event loop iteration */
 	int64_t		statement_end_ms;	/* -1: none runs, or it has no limit */
 };
 
@@ -118,7 +119,7 @@ static void begin_session(PgSession *session, const PgStartup *startup);
 static void refuse_clear(PgSession *session);
 static void set_option(void *arg, const char *name, const char *value);
 static bool login(PgSession *session, const char *password);
-static void ask_password(PgSession *session);
+static void request_password(PgSession *session);
 static bool step_password(PgSession *session);
 static void greet(PgSession *session);
 static bool step_message(PgSession *session);
@@ -145,8 +146,8 @@ pgsession_create(MemContext *mcx, const PgConn *conn)
 	session->conn.common_name = mcx_bytes_dup(own, conn->common_name);
 	buf_init(&session->output, NULL);
 	buf_init(&session->sending, NULL);
-	session->turn_ms = clock_coarse_ms();
-	session->login_end_ms = session->turn_ms + guc_handshake_timeout;
+	session->iteration_ms = clock_coarse_ms();
+	session->login_end_ms = session->iteration_ms + guc_handshake_timeout;
 	session->statement_end_ms = -1;
 	return session;
 }
@@ -232,8 +233,8 @@ pgsession_next_timer_ms(const PgSession *session)
 
 	if (session->phase == PHASE_OVER)
 		return -1;
-	if (session->wait == WAIT_TURN)
-		return session->turn_ms;
+	if (session->wait == WAIT_YIELD)
+		return session->iteration_ms;
 	if (!session->has_succeeded)
 		return session->login_end_ms;
 	timer_ms = execute_next_timer_ms(session->console);
@@ -248,8 +249,8 @@ pgsession_next_timer_ms(const PgSession *session)
 void
 pgsession_on_timer(PgSession *session, int64_t now_ms)
 {
-	session->turn_ms = now_ms;
-	if (session->wait == WAIT_TURN)
+	session->iteration_ms = now_ms;
+	if (session->wait == WAIT_YIELD)
 		session->wait = WAIT_NONE;
 	if (session->phase == PHASE_OVER)
 		return;
@@ -288,8 +289,8 @@ advance(PgSession *session)
 
 		if (session->is_stopping && !is_running)
 			end_with(session, "57P01", "terminating connection due to administrator command");
-		else if (clock_coarse_ms() - session->turn_ms > TURN_MS)
-			session->wait = WAIT_TURN;
+		else if (clock_coarse_ms() - session->iteration_ms > ITERATION_MS)
+			session->wait = WAIT_YIELD;
 		else if (!step(session))
 			break;
 	}
@@ -444,7 +445,7 @@ login(PgSession *session, const char *password)
 		case EXECUTE_DONE:
 			Assert(demand == LOGIN_ACCEPTED || password == NULL);
 			if (demand != LOGIN_ACCEPTED)
-				ask_password(session);
+				request_password(session);
 			else if (session->conn.claim_slot == NULL || session->conn.claim_slot())
 				greet(session);
 			else
@@ -462,7 +463,7 @@ login(PgSession *session, const char *password)
  * Otherwise end the session.
  */
 static void
-ask_password(PgSession *session)
+request_password(PgSession *session)
 {
 	ConsoleError error;
 
@@ -581,7 +582,7 @@ step_message(PgSession *session)
 	if (result == EXECUTE_PENDING)
 		session->wait = WAIT_RESUME;
 	else if (result == EXECUTE_PAUSED)
-		session->wait = WAIT_TURN;
+		session->wait = WAIT_YIELD;
 	/* EXECUTE_FULL: goes on as soon as there is room */
 	return true;
 }
