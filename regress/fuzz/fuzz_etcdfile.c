@@ -25,7 +25,7 @@ extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* The real one ends the program at a bad record. */
 void
-etcdsource_scan(const EtcdSource *source, const char *bucket, BoltCallbacks visit,
+etcdsource_scan(const EtcdSource *source, const char *bucket, BoltRecordFn visit,
 				void *arg)
 {
 	(void) bolt_scan(&source->bolt, bucket, visit, arg);

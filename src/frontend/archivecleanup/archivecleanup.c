@@ -62,7 +62,7 @@ main(int argc, char **argv)
 	return EXIT_SUCCESS;
 }
 
-/* FATAL unless the snapshot is sound and has a timeline. */
+/* FATAL unless the snapshot is valid and has a timeline. */
 static void
 read_snapshot(const char *path, SnapMeta *meta)
 {

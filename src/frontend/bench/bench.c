@@ -152,7 +152,7 @@ on_interrupt(int signo UNUSED)
 
 /*
  * Send requests for so many seconds and measure them, then wait for the last
- * answers.
+ * responses.
  */
 static void
 run(Bench *bench, double seconds)
@@ -329,7 +329,7 @@ on_event(Slot *slot, Bytes body)
 	if (n < 0 && bench->result.errors++ == 0)
 		snprintf(bench->result.first_error, sizeof(bench->result.first_error),
 				 "a watch has ended");
-	/* the answer to its creation */
+	/* the response to its creation */
 	if (n == 0)
 		bench->nwatches++;
 	for (int i = 0; i < n; i++)
@@ -337,7 +337,7 @@ on_event(Slot *slot, Bytes body)
 	bench->nevents += n > 0 ? (uint64_t) n : 0;
 }
 
-/* Send one request that is not measured, and wait for its answer. */
+/* Send one request that is not measured, and wait for its response. */
 static void
 ask_and_wait(Slot *slot)
 {
@@ -351,7 +351,7 @@ ask_and_wait(Slot *slot)
 		wait_once(bench, 100);
 	if (client_outstanding(slot->client) > 0)
 	{
-		fprintf(stderr, "clav_bench: no answer\n");
+		fprintf(stderr, "clav_bench: no response\n");
 		exit(1);
 	}
 }

@@ -1,6 +1,6 @@
 /*
  * requests.c
- *	  Makes the messages that clav_bench sends, and reads the answers.
+ *	  Makes the messages that clav_bench sends, and reads the responses.
  */
 #include "server.h"
 

@@ -3,9 +3,9 @@
  *	  clav_check: verifies a stopped data directory (doc/inspecting.md).
  *
  * Only the server's own code can tell whether a server would start.  That code
- * writes, for example when Berkeley DB recovers, and it ends the process when it
- * finds damage.  So a child process runs it on a copy (copy.c, examine.c).  The
- * parent removes the copy, however the child ends, and prints the verdict.
+ * writes, for example when Berkeley DB recovers, and it ends the process when
+ * it finds damage.  So a child process runs it on a copy (copy.c, examine.c).
+ * The parent removes the copy, however the child ends, and prints the result.
  */
 #include "server.h"
 
@@ -50,19 +50,19 @@ static const struct option long_options[] = {
 	{NULL, 0, NULL, 0}
 };
 
-static const char *const verdict_texts[] = {
-	[VERDICT_SOUND] = "sound: a server starts with this data",
-	[VERDICT_REFUSED] = "unusable: a server of this release refuses this data\n\n"
+static const char *const outcome_texts[] = {
+	[OUTCOME_VALID] = "valid: a server starts with this data",
+	[OUTCOME_REFUSED] = "unusable: a server of this release refuses this data\n\n"
 	"If a newer release has written the data, use that release.  If not:\n"
 	REPLACE_ADVICE,
-	[VERDICT_UNKNOWN] = "unknown: the check could not be completed",
-	[VERDICT_FLAWED] = "flawed: a server loads this data, but see the errors "
+	[OUTCOME_UNKNOWN] = "unknown: the check could not be completed",
+	[OUTCOME_FLAWED] = "flawed: a server loads this data, but see the errors "
 	"above\n\nUnless an error has a hint of its own:\n" REPLACE_ADVICE,
 };
 
 static Options read_options(int argc, char **argv);
 static void make_scratch_dir(const Options *options, char *path);
-static Verdict check_in_child(const char *data_dir, const char *scratch_dir,
+static CheckOutcome check_in_child(const char *data_dir, const char *scratch_dir,
 							  const sigset_t *signals);
 static bool wait_for_child(pid_t pid, const sigset_t *signals);
 static int	remove_entry(const char *path, const struct stat *st, int type,
@@ -76,7 +76,7 @@ main(int argc, char **argv)
 	Options		options = read_options(argc, argv);
 	char		scratch_dir[PATH_MAX];
 	sigset_t	signals;
-	Verdict		verdict;
+	CheckOutcome		outcome;
 
 	umask(0077);
 	setlinebuf(stdout);
@@ -94,11 +94,11 @@ main(int argc, char **argv)
 	sigprocmask(SIG_BLOCK, &signals, NULL);
 
 	make_scratch_dir(&options, scratch_dir);
-	verdict = check_in_child(options.data_dir, scratch_dir, &signals);
+	outcome = check_in_child(options.data_dir, scratch_dir, &signals);
 	if (nftw(scratch_dir, remove_entry, WALK_DESCRIPTORS, FTW_DEPTH | FTW_PHYS) != 0)
 		warn("could not remove the copy of the data in \"%s\"", scratch_dir);
-	printf("verdict:  %s\n", verdict_texts[verdict]);
-	return (int) verdict;
+	printf("result:   %s\n", outcome_texts[outcome]);
+	return (int) outcome;
 }
 
 /* Exits after --help, --version and a mistake. */
@@ -143,35 +143,35 @@ make_scratch_dir(const Options *options, char *path)
 	char		temp[PATH_MAX];
 
 	if (realpath(options->data_dir, data) == NULL)
-		err(VERDICT_UNKNOWN, "could not open \"%s\"", options->data_dir);
+		err(OUTCOME_UNKNOWN, "could not open \"%s\"", options->data_dir);
 	if (realpath(options->temp_dir, temp) == NULL)
-		err(VERDICT_UNKNOWN, "could not open \"%s\"", options->temp_dir);
+		err(OUTCOME_UNKNOWN, "could not open \"%s\"", options->temp_dir);
 	if (snprintf(path, PATH_MAX, "%s/clav_check.XXXXXX", temp) >= PATH_MAX)
 		errx(EXIT_USAGE, "the path of --temp-dir is too long");
 	if (bytes_has_prefix(bytes_from_cstr(path), data) && path[strlen(data)] == '/')
 		errx(EXIT_USAGE, "--temp-dir must be outside the data directory");
 	if (mkdtemp(path) == NULL)
-		err(VERDICT_UNKNOWN, "could not make a directory in --temp-dir \"%s\"",
+		err(OUTCOME_UNKNOWN, "could not make a directory in --temp-dir \"%s\"",
 			temp);
 }
 
-static Verdict
+static CheckOutcome
 check_in_child(const char *data_dir, const char *scratch_dir,
 			   const sigset_t *signals)
 {
-	volatile Verdict *verdict = mmap(NULL, sizeof(Verdict), PROT_READ | PROT_WRITE,
+	volatile CheckOutcome *outcome = mmap(NULL, sizeof(CheckOutcome), PROT_READ | PROT_WRITE,
 									 MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	pid_t		pid = -1;
 
-	if (verdict != MAP_FAILED)
+	if (outcome != MAP_FAILED)
 	{
-		*verdict = VERDICT_UNKNOWN;
+		*outcome = OUTCOME_UNKNOWN;
 		pid = fork();
 	}
 	if (pid < 0)
 	{
 		warn("could not start a process");
-		return VERDICT_UNKNOWN;
+		return OUTCOME_UNKNOWN;
 	}
 	if (pid == 0)
 	{
@@ -179,10 +179,10 @@ check_in_child(const char *data_dir, const char *scratch_dir,
 		copy_and_enter(data_dir, scratch_dir);
 		/* a core file would hold all keys */
 		(void) prctl(PR_SET_DUMPABLE, 0);
-		examine_copy(verdict);
+		examine_copy(outcome);
 		_exit(EXIT_SUCCESS);
 	}
-	return wait_for_child(pid, signals) ? *verdict : VERDICT_UNKNOWN;
+	return wait_for_child(pid, signals) ? *outcome : OUTCOME_UNKNOWN;
 }
 
 /*
@@ -225,7 +225,7 @@ print_help(void)
 		   "                        (default $TMPDIR, else /var/tmp)\n"
 		   "  -h, --help    -V, --version\n"
 		   "\n"
-		   "Exit status: 0 the data is sound, 1 a server refuses it, 2 wrong usage,\n"
+		   "Exit status: 0 the data is valid, 1 a server refuses it, 2 wrong usage,\n"
 		   "3 the check could not be completed, 4 a server loads the data, but it\n"
 		   "has flaws.\n");
 }

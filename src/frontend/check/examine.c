@@ -1,6 +1,7 @@
 /*
  * examine.c
- *	  Rehearses a start on the copy, looks for further flaws, and prints the state.
+ *	  Does a dry run of a start on the copy, looks for further flaws, and prints
+ *	  what the data holds.
  */
 #include "server.h"
 
@@ -18,64 +19,64 @@
 #include "../common/snapinput.h"
 #include "check.h"
 
-static volatile Verdict *verdict;
+static volatile CheckOutcome *outcome;
 static bool lacks_resources;
 
-static void set_verdict(Verdict next);
+static void set_outcome(CheckOutcome next);
 static void on_message(LogLevel level, int64_t at_ms, const char *process,
 					   const char *message);
 static void print_position(const char *label, const StoreVersion *v);
 static uint32_t hash_state(const StoreVersion *v, bool keys_only);
 static void print_contents(const StoreVersion *v);
-static uint64_t report_rehearsal(const DryRun *rehearsal);
+static uint64_t report_dry_run(const DryRun *dry_run);
 static uint64_t verify_pages(void);
 static uint64_t verify_spool(void);
 static void verify_spool_file(const char *path);
 
 void
-examine_copy(volatile Verdict *result)
+examine_copy(volatile CheckOutcome *result)
 {
-	DryRun	rehearsal;
+	DryRun	dry_run;
 	uint64_t	nflaws;
 
-	verdict = result;
+	outcome = result;
 	elog_set_observer(on_message);
 	snapinput_open_store();
 
-	set_verdict(VERDICT_REFUSED);
+	set_outcome(OUTCOME_REFUSED);
 	if (!datadir_is_initialised("."))
 	{
-		set_verdict(VERDICT_UNKNOWN);
+		set_outcome(OUTCOME_UNKNOWN);
 		elog_fatal("the directory has no data: its first start was interrupted");
 	}
-	dryrun_load_tables(".", &rehearsal);
+	dryrun_load_tables(".", &dry_run);
 	printf("member:   %" PRIx64 " of cluster %" PRIx64 "\n",
-		   rehearsal.meta.member_id, rehearsal.meta.cluster_id);
+		   dry_run.meta.member_id, dry_run.meta.cluster_id);
 	print_position("tables:", store_draft());
-	dryrun_replay_log(".", &rehearsal);
+	dryrun_replay_log(".", &dry_run);
 
-	set_verdict(VERDICT_FLAWED);
+	set_outcome(OUTCOME_FLAWED);
 	printf("log:      %" PRIu64 " entries from index %" PRIu64 "\n",
-		   rehearsal.last_index + 1 - rehearsal.first_index, rehearsal.first_index);
-	printf("vote:     term %" PRIu64 ", for %" PRIx64 "\n", rehearsal.term,
-		   rehearsal.voted_for);
+		   dry_run.last_index + 1 - dry_run.first_index, dry_run.first_index);
+	printf("vote:     term %" PRIu64 ", for %" PRIx64 "\n", dry_run.term,
+		   dry_run.voted_for);
 	print_position("with log:", store_draft());
 	print_contents(store_draft());
-	nflaws = report_rehearsal(&rehearsal);
-	nflaws += invariants_check(store_draft(), rehearsal.meta.member_id);
+	nflaws = report_dry_run(&dry_run);
+	nflaws += invariants_check(store_draft(), dry_run.meta.member_id);
 	nflaws += verify_pages();
 	nflaws += verify_spool();
 	if (nflaws == 0)
-		set_verdict(VERDICT_SOUND);
+		set_outcome(OUTCOME_VALID);
 }
 
 static void
-set_verdict(Verdict next)
+set_outcome(CheckOutcome next)
 {
-	*verdict = lacks_resources ? VERDICT_UNKNOWN : next;
+	*outcome = lacks_resources ? OUTCOME_UNKNOWN : next;
 }
 
-/* An error of this machine must not make an operator throw sound data away. */
+/* An error of this machine must not make an operator throw valid data away. */
 static void
 on_message(LogLevel level, int64_t at_ms, const char *process,
 		   const char *message)
@@ -85,7 +86,7 @@ on_message(LogLevel level, int64_t at_ms, const char *process,
 		 bytes_has_prefix(bytes_from_cstr(message), "out of memory")))
 	{
 		lacks_resources = true;
-		set_verdict(VERDICT_UNKNOWN);
+		set_outcome(OUTCOME_UNKNOWN);
 	}
 }
 
@@ -98,7 +99,7 @@ print_position(const char *label, const StoreVersion *v)
 		   hash_state(v, false));
 }
 
-/* The answer to HashKV, or to Hash. */
+/* The hash that HashKV, or Hash, would return. */
 static uint32_t
 hash_state(const StoreVersion *v, bool keys_only)
 {
@@ -131,20 +132,20 @@ print_contents(const StoreVersion *v)
 
 /* Returns the number of flaws. */
 static uint64_t
-report_rehearsal(const DryRun *rehearsal)
+report_dry_run(const DryRun *dry_run)
 {
-	if (rehearsal->is_forced)
+	if (dry_run->is_forced)
 		elog_warning("force_new_cluster was interrupted: the next start removes "
 					 "all other members");
-	if (rehearsal->has_differed)
+	if (dry_run->has_differed)
 		elog_write(LOG_LEVEL_ERROR, NULL, "Start the member.  It fetches the "
 				   "state of another one before it serves.",
 				   "this member has differed from the majority");
-	if (rehearsal->undecodable_index != 0)
+	if (dry_run->undecodable_index != 0)
 		elog_write(LOG_LEVEL_ERROR, "The entry has been applied here, but a member "
 				   "that lags may still need it.", NULL, "log entry %" PRIu64
-				   " cannot be decoded", rehearsal->undecodable_index);
-	return (uint64_t) rehearsal->has_differed + (rehearsal->undecodable_index != 0);
+				   " cannot be decoded", dry_run->undecodable_index);
+	return (uint64_t) dry_run->has_differed + (dry_run->undecodable_index != 0);
 }
 
 /* Returns the number of damaged tables. */
@@ -161,7 +162,7 @@ verify_pages(void)
 			continue;
 		elog_write(LOG_LEVEL_ERROR, "Records may be missing, or a later "
 				   "write may fail.", NULL, "the pages of table \"%s\" are not "
-				   "sound: %s", table_name(table), bdb_table_ops.text(NULL, rc));
+				   "valid: %s", table_name(table), bdb_table_ops.text(NULL, rc));
 		ndamaged++;
 	}
 	return ndamaged;

@@ -5,7 +5,7 @@
  *	clavsql.c      options; what to run
  *	input.c      texts to statements (splitter.c), from scripts or the terminal
  *	              (editor.c, history.c, complete.c, candidates.c)
- *	query.c      statements to the server, answers back (connect.c, session.c)
+ *	query.c      statements to the server, results back (connect.c, session.c)
  *	result.c     rows to where they go (table.c, records.c, safetext.c)
  *	command.c    backslash commands (describe.c, help.c)
  */

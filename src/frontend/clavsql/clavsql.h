@@ -48,19 +48,19 @@ typedef struct Session
 extern bool session_connect(Session *session);
 extern void session_close(Session *session);
 
-/* Answers go to this file from now on; the earlier one is closed. */
+/* Results go to this file from now on; the earlier one is closed. */
 extern void session_set_output(Session *session, FILE *out);
 
-/* An error of a command: a message, with the place if it is in a script. */
+/* An error of a command: a message, with file and line if it is in a script. */
 extern void session_fail(Session *session, const char *format,...)
 			__attribute__((format(printf, 2, 3)));
 /* "file:line: " before an error, as compilers write it */
-extern void session_show_place(const Session *session);
+extern void session_show_location(const Session *session);
 
-/* ---- query.c: statements, and what they answer ---- */
+/* ---- query.c: statements, and their results ---- */
 
 /*
- * Run a statement and print its answer or error.  False if it failed.  Ctrl-C
+ * Run a statement and print its result or error.  False if it failed.  Ctrl-C
  * cancels it.
  */
 extern bool query_run(Session *session, const char *statement);
@@ -76,20 +76,20 @@ extern bool query_print(Session *session, const char *format,...)
 extern PGresult *query_ask(Session *session, const char *format,...)
 			__attribute__((format(printf, 2, 3)));
 
-/* ---- result.c: where answers go ---- */
+/* ---- result.c: where results go ---- */
 
-/* How much of an answer is printed already, if it comes in parts. */
-typedef struct Answer
+/* How much of a result is printed already, if it comes in parts. */
+typedef struct PrintProgress
 {
 	uint64_t	nrows;
 	bool		has_begun;
-} Answer;
+} PrintProgress;
 
-/* true if answers should come row by row, because nothing needs all of them */
+/* true if results should come row by row, because nothing needs all of them */
 extern bool result_comes_in_parts(const Session *session);
 
 /* Print rows.  is_last: no others follow. */
-extern void result_print(Session *session, Answer *answer,
+extern void result_print(Session *session, PrintProgress *progress,
 						 const PGresult *result, bool is_last);
 
 /* ---- input.c: texts with statements and commands ---- */

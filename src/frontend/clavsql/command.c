@@ -57,15 +57,15 @@ static const Command commands[] = {
 	{"\\dt", describe_tables, "[BEGINNING]", "the tables"},
 	{"\\d", describe_table, "[TABLE]", "the columns of a table"},
 	{"\\du", describe_users, "[BEGINNING]", "users with their roles"},
-	{"\\dr", describe_roles, "[BEGINNING]", "roles with their rights"},
+	{"\\dr", describe_roles, "[BEGINNING]", "roles with their permissions"},
 	{"\\x", run_expanded, "", "a line for each value, or a table again"},
 	{"\\json", run_json, "", "JSON, or a table again"},
 	{"\\csv", run_csv, "", "CSV, or a table again"},
 	{"\\a", run_unaligned, "", "values with | between them, or a table again"},
 	{"\\t", run_rows_only, "", "rows without names of columns, or with them"},
 	{"\\null", run_null, "[TEXT]", "what stands for a value that is NULL"},
-	{"\\pager", run_pager, "", "show long answers in $PAGER, or at once"},
-	{"\\o", run_output, "[FILE]", "write answers to a file, or to the terminal again"},
+	{"\\pager", run_pager, "", "show long results in $PAGER, or at once"},
+	{"\\o", run_output, "[FILE]", "write results to a file, or to the terminal again"},
 	{"\\i", run_script, "FILE", "run a script"},
 	{"\\g", run_again, "", "run the statement before it, or the last one again"},
 	{"\\watch", run_watch, "[SECONDS]", "run it again and again, until Ctrl-C"},
@@ -168,7 +168,7 @@ run_quit(Session *session, const char *argument UNUSED)
 	session->is_over = true;
 }
 
-/* ---- how answers look ---- */
+/* ---- how results look ---- */
 
 static void
 run_expanded(Session *session, const char *argument UNUSED)
@@ -198,11 +198,11 @@ static void
 toggle_format(Session *session, Format format)
 {
 	static const char *const names[] = {
-		[FORMAT_ALIGNED] = "Answers are tables.",
-		[FORMAT_EXPANDED] = "Answers have a line for each value.",
-		[FORMAT_UNALIGNED] = "Answers are values with | between them.",
-		[FORMAT_CSV] = "Answers are CSV.",
-		[FORMAT_JSON] = "Answers are JSON."
+		[FORMAT_ALIGNED] = "Results are tables.",
+		[FORMAT_EXPANDED] = "Results have a line for each value.",
+		[FORMAT_UNALIGNED] = "Results are values with | between them.",
+		[FORMAT_CSV] = "Results are CSV.",
+		[FORMAT_JSON] = "Results are JSON."
 	};
 
 	session->style.format = session->style.format == format ?
@@ -230,7 +230,7 @@ static void
 run_pager(Session *session, const char *argument UNUSED)
 {
 	session->uses_pager = !session->uses_pager;
-	say(session, session->uses_pager ? "Long answers go to the pager." :
+	say(session, session->uses_pager ? "Long results go to the pager." :
 		"The pager is off.");
 }
 

@@ -1,6 +1,6 @@
 /*
  * complete.c
- *	  What fits at a place in a statement, by the words before it.
+ *	  What fits at a position in a statement, by the words before it.
  */
 #include "server.h"
 

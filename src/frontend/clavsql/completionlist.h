@@ -1,12 +1,12 @@
 /*
  * completionlist.h
- *	  What the Tab key offers: one line for each place in a statement.
+ *	  What the Tab key offers: one line for each position in a statement.
  *
- *	COMPLETION(words before the place, offers)
+ *	COMPLETION(words before the cursor, offers)
  *
- * The first line that matches all words before the place counts.  "_" is any word
- * or string, "..." any number of them, "a|b" one of both.  An offer with @ is
- * a list from candidates.c.  No include guard: expanded where needed.
+ * The first line that matches all words before the cursor counts.  "_" is any
+ * word or string, "..." any number of them, "a|b" one of both.  An offer with @
+ * is a list from candidates.c.  No include guard: expanded where needed.
  */
 
 /* commands of the client */
@@ -19,7 +19,7 @@ COMPLETION("\\_ ...", "")
 
 COMPLETION("", "SELECT GRANT REVOKE CREATE ALTER DROP EXPLAIN SUGGEST AUTH PUT GET DELETE KILL COMPACT CHECKPOINT RELOAD SHOW SET RESET BEGIN COMMIT ROLLBACK COPY @commands")
 
-/* users, roles, rights */
+/* users, roles, permissions */
 COMPLETION("CREATE|DROP", "USER ROLE")
 COMPLETION("CREATE USER _", "PASSWORD NOLOGIN IN")
 COMPLETION("CREATE USER _ ... IN", "ROLE")

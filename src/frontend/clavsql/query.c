@@ -1,9 +1,10 @@
 /*
  * query.c
- *	  Statements, and what they answer.
+ *	  Statements, and their results.
  *
  * The program waits in interrupt_wait(), so that a Ctrl-C becomes a cancel
- * request.  The answer still comes: an error that says so.
+ * request.  The server still responds, with an error that reports the
+ * cancellation.
  */
 #include "server.h"
 
@@ -19,13 +20,13 @@
 #include "interrupt.h"
 #include "safetext.h"
 
-/* after so many without an answer the connection is given up */
+/* after so many without a response the connection is given up */
 #define MAX_CANCELS 3
 
 static char *make_query(PGconn *conn, const char *format, va_list args);
 static PGresult *next_result(Session *session);
 static bool send_cancel(PGconn *conn);
-static bool take_result(Session *session, Answer *answer, PGresult *result);
+static bool take_result(Session *session, PrintProgress *progress, PGresult *result);
 static void copy_out(Session *session);
 static void show_error(Session *session, const char *message);
 static void check_connection(Session *session);
@@ -38,7 +39,7 @@ bool
 query_run(Session *session, const char *statement)
 {
 	int64_t		began_us = clock_monotonic_us();
-	Answer		answer = {0};
+	PrintProgress		progress = {0};
 	PGresult   *result;
 	bool		is_done = true;
 
@@ -53,7 +54,7 @@ query_run(Session *session, const char *statement)
 		PQsetSingleRowMode(session->conn);
 	while ((result = next_result(session)) != NULL)
 	{
-		is_done &= take_result(session, &answer, result);
+		is_done &= take_result(session, &progress, result);
 		PQclear(result);
 	}
 	if (fflush(session->out) != 0)
@@ -195,20 +196,20 @@ send_cancel(PGconn *conn)
 	return is_sent;
 }
 
-/* ---- answers ---- */
+/* ---- results ---- */
 
 /* False if it is an error. */
 static bool
-take_result(Session *session, Answer *answer, PGresult *result)
+take_result(Session *session, PrintProgress *progress, PGresult *result)
 {
 	switch (PQresultStatus(result))
 	{
 		case PGRES_SINGLE_TUPLE:
-			result_print(session, answer, result, false);
+			result_print(session, progress, result, false);
 			return true;
 		case PGRES_TUPLES_OK:
-			result_print(session, answer, result, true);
-			*answer = (Answer) {0};
+			result_print(session, progress, result, true);
+			*progress = (PrintProgress) {0};
 			return true;
 		case PGRES_COMMAND_OK:
 			if (!session->style.rows_only &&
@@ -253,7 +254,7 @@ static void
 show_error(Session *session, const char *message)
 {
 	fflush(session->out);
-	session_show_place(session);
+	session_show_location(session);
 	safetext_print(stderr, message);
 }
 

@@ -52,7 +52,7 @@ records_begin(FILE *out, const Rowset *rows, const Style *style)
 	buf_free(&line);
 }
 
-/* Print one part of an answer. nbefore rows have been printed already. */
+/* Print one part of a result.  nbefore rows have been printed already. */
 void
 records_print(FILE *out, const Rowset *rows, const Style *style,
 			  uint64_t nbefore)

@@ -1,9 +1,9 @@
 /*
  * result.c
- *	  Where answers go: stdout, a file, or a pager if they are longer than the
+ *	  Where results go: stdout, a file, or a pager if they are longer than the
  *	  terminal.
  *
- * For programs the rows are printed as they come, so that the size of an answer
+ * For programs the rows are printed as they come, so that the size of a result
  * does not matter.  A table for people needs all of them for its widths.
  */
 #include "server.h"
@@ -47,9 +47,9 @@ result_comes_in_parts(const Session *session)
 	return session->style.format >= FORMAT_UNALIGNED && !is_for_people(session);
 }
 
-/* Print an answer, or one part of it, in the session's format. */
+/* Print a result, or one part of it, in the session's format. */
 void
-result_print(Session *session, Answer *answer, const PGresult *result,
+result_print(Session *session, PrintProgress *progress, const PGresult *result,
 			 bool is_last)
 {
 	Rowset		rows = rowset_create(result);
@@ -65,13 +65,13 @@ result_print(Session *session, Answer *answer, const PGresult *result,
 		table_print_expanded(out, &rows, &style);
 	else
 	{
-		if (!answer->has_begun)
+		if (!progress->has_begun)
 			records_begin(out, &rows, &style);
-		records_print(out, &rows, &style, answer->nrows);
-		answer->has_begun = true;
-		answer->nrows += rows.nrows;
+		records_print(out, &rows, &style, progress->nrows);
+		progress->has_begun = true;
+		progress->nrows += rows.nrows;
 		if (is_last)
-			records_end(out, &style, answer->nrows);
+			records_end(out, &style, progress->nrows);
 	}
 	if (pager != NULL)
 		pager_close(pager);

@@ -1,6 +1,6 @@
 /*
  * rowset.h
- *	  The rows of an answer, as the files that print them see them.
+ *	  The rows of a result, as the files that print them see them.
  */
 #ifndef CLAVSQL_ROWSET_H
 #define CLAVSQL_ROWSET_H
@@ -75,7 +75,7 @@ extern void table_print_expanded(FILE *out, const Rowset *rows,
 /* ---- records.c: for programs ---- */
 
 /*
- * An answer may come in parts, so that its size does not matter: begin, any
+ * A result may come in parts, so that its size does not matter: begin, any
  * number of rows, end.  For the other formats.
  */
 extern void records_begin(FILE *out, const Rowset *rows, const Style *style);

@@ -17,7 +17,7 @@
 
 #define ESCAPE_BYTES 12			/* "\\U0001f600" and its zero byte */
 
-static bool turns_direction(uint32_t code);
+static bool changes_direction(uint32_t code);
 static size_t write_escape(char out[ESCAPE_BYTES], uint32_t code, bool is_byte);
 
 void
@@ -117,7 +117,7 @@ safetext_next(Bytes text, size_t pos, uint32_t *code, int *columns)
 			*code = *code << 6 | (p[i] & 0x3f);
 	}
 	/* wcwidth() knows no width for control characters, but one for 0 */
-	if (*code != 0 && !turns_direction(*code))
+	if (*code != 0 && !changes_direction(*code))
 		*columns = wcwidth((wchar_t) *code);
 	return n;
 }
@@ -127,7 +127,7 @@ safetext_next(Bytes text, size_t pos, uint32_t *code, int *columns)
  * that a key looks like another one (Unicode Technical Report 36).
  */
 static bool
-turns_direction(uint32_t code)
+changes_direction(uint32_t code)
 {
 	return code == 0x061c || code == 0x200e || code == 0x200f ||
 		(code >= 0x2028 && code <= 0x202e) ||

@@ -3,7 +3,7 @@
  *	  Text of others on a terminal: how wide it is, and what must be escaped.
  *
  * A key or value may have any character, also those that move the cursor,
- * change the title of the window or turn the direction of writing.  On a
+ * change the title of the window or change the direction of writing.  On a
  * terminal they are shown as escapes.  All functions need a UTF-8 locale.
  */
 #ifndef CLAVSQL_SAFETEXT_H

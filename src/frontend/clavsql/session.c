@@ -60,14 +60,14 @@ session_fail(Session *session, const char *format,...)
 	vsnprintf(message, sizeof(message), format, args);
 	va_end(args);
 	fflush(session->out);
-	session_show_place(session);
+	session_show_location(session);
 	safetext_print(stderr, message);
 	fputc('\n', stderr);
 	session->has_failed = true;
 }
 
 void
-session_show_place(const Session *session)
+session_show_location(const Session *session)
 {
 	if (session->source != NULL)
 		fprintf(stderr, "%s:%" PRIu32 ": ", session->source, session->line);

@@ -2,7 +2,7 @@
  * splitter.c
  *	  Finds where a statement ends.
  *
- * The scanner remembers its place, so that a statement of many lines is read
+ * The scanner remembers its position, so that a statement of many lines is read
  * once, not once for each line.  It knows PostgreSQL's strings, names and
  * comments, and no statement: the server judges the rest.
  */

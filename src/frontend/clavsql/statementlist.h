@@ -9,7 +9,7 @@
  */
 STATEMENT("SELECT",
 		  "SELECT columns FROM table [JOIN ...] [WHERE ...] [GROUP BY ...] [ORDER BY ...] [LIMIT n]",
-		  "Ask about keys, users, rights, sessions and the server.  \\dt lists the tables.",
+		  "Query keys, users, permissions, sessions and the server.  \\dt lists the tables.",
 		  "SELECT key, version FROM keys WHERE key LIKE '/app/%' LIMIT 10;")
 STATEMENT("GET",
 		  "GET 'key' | PREFIX 'p' | RANGE 'a' TO 'b' | FROM KEY 'a' | ALL KEYS",
@@ -25,7 +25,7 @@ STATEMENT("DELETE",
 		  "DELETE PREFIX '/app/cache/';")
 STATEMENT("CREATE USER",
 		  "CREATE USER name [PASSWORD 'x'] [NOLOGIN] [IN ROLE role, ...]",
-		  "Add a user.  Without a password he logs in with a certificate.",
+		  "Add a user.  Without a password the user logs in with a certificate.",
 		  "CREATE USER alice PASSWORD 'correct horse' IN ROLE app;")
 STATEMENT("ALTER USER",
 		  "ALTER USER name PASSWORD 'x'",
@@ -37,7 +37,7 @@ STATEMENT("DROP USER",
 		  "DROP USER alice;")
 STATEMENT("CREATE ROLE",
 		  "CREATE ROLE name, ...",
-		  "Add roles.  A role has rights to keys, and users have roles.",
+		  "Add roles.  A role has permissions on keys, and users have roles.",
 		  "CREATE ROLE app;")
 STATEMENT("ALTER ROLE",
 		  "ALTER ROLE name LIMIT {bytes | 'size' | NULL} ON PREFIX 'prefix'",
@@ -57,7 +57,7 @@ STATEMENT("REVOKE",
 		  "REVOKE READ | WRITE | READWRITE ON keys FROM role, ...\n"
 		  "REVOKE role, ... FROM user, ...\n"
 		  "REVOKE TOKEN 'fingerprint'",
-		  "Take rights from a role, roles from users, or end a login.",
+		  "Take permissions from a role, roles from users, or end a login.",
 		  "REVOKE app FROM alice;")
 STATEMENT("EXPLAIN ACCESS",
 		  "EXPLAIN ACCESS user READ | WRITE keys",
@@ -97,7 +97,7 @@ STATEMENT("ALTER SYSTEM",
 		  "ALTER SYSTEM SET log_level = 'debug';")
 STATEMENT("RELOAD",
 		  "RELOAD",
-		  "Read settings, host rules and certificates again.",
+		  "Read settings, HBA rules and certificates again.",
 		  "RELOAD;")
 STATEMENT("SET",
 		  "SET setting = value\nRESET setting",

@@ -346,7 +346,7 @@ connect_tls(Client *client, SSL_CTX *tls, const char *host)
 	} while (errno == EINTR);
 	reason = ERR_reason_error_string(ERR_peek_last_error());
 	return fail(client, "TLS handshake failed",
-				reason != NULL ? reason : "no answer");
+				reason != NULL ? reason : "no response");
 }
 
 /* Sends the preface at once, because a server limits silent connections. */
@@ -563,7 +563,7 @@ on_close(nghttp2_session *session, int32_t stream_id, uint32_t error_code,
 		response.error = "the call ended without a status";
 	else if (call->status == 0 && call->kind == CALL_UNARY &&
 			 !next_message(&cur, &response.message))
-		response.error = "the answer is missing";
+		response.error = "the response is missing";
 	else
 	{
 		response.status = call->status;

@@ -45,7 +45,7 @@ static bool make_ready(Remote *remote);
 static void disconnect(Remote *remote);
 static bool log_in(Remote *remote);
 static bool exchange(Remote *remote, const char *path, Bytes request,
-					 Bytes *answer);
+					 Bytes *response);
 static void submit(Remote *remote, CallKind kind, const char *path,
 				   const Bytes *requests, size_t nrequests);
 static bool check_status(Remote *remote);
@@ -74,14 +74,14 @@ remote_destroy(Remote *remote)
  * No other failure is repeated, because the request may have been executed.
  */
 bool
-remote_call(Remote *remote, const char *path, Bytes request, Bytes *answer)
+remote_call(Remote *remote, const char *path, Bytes request, Bytes *response)
 {
 	if (!make_ready(remote))
 		return false;
-	if (exchange(remote, path, request, answer))
+	if (exchange(remote, path, request, response))
 		return true;
 	return remote->status == REMOTE_UNAUTHENTICATED && make_ready(remote) &&
-		exchange(remote, path, request, answer);
+		exchange(remote, path, request, response);
 }
 
 /* The requests are all that the client sends in this call. */
@@ -97,9 +97,9 @@ remote_begin(Remote *remote, const char *path, const Bytes *requests,
 
 /* Messages that arrived before a failure are returned first. */
 RemoteEvent
-remote_next(Remote *remote, int timeout_ms, Bytes *answer)
+remote_next(Remote *remote, int timeout_ms, Bytes *response)
 {
-	while (!cursor_get_bytes(&remote->unread, answer))
+	while (!cursor_get_bytes(&remote->unread, response))
 	{
 		if (remote->is_over)
 			return check_status(remote) ? REMOTE_END : REMOTE_FAILED;
@@ -195,23 +195,23 @@ log_in(Remote *remote)
 	const char *user = remote->options->user;
 	const char *colon = strchr(user, ':');
 	Buf			message;
-	Bytes		answer;
+	Bytes		response;
 	Bytes		token;
 	Cursor		fields;
-	bool		is_answered;
+	bool		has_response;
 
 	if (colon == NULL)
 		elog_fatal("--user must be name:password");
 	buf_init(&message, NULL);
 	pbwire_put_bytes(&message, 1, bytes_make(user, (size_t) (colon - user)));
 	pbwire_put_bytes(&message, 2, bytes_from_cstr(colon + 1));
-	is_answered = exchange(remote, "/etcdserverpb.Auth/Authenticate",
-						   buf_bytes(&message), &answer);
+	has_response = exchange(remote, "/etcdserverpb.Auth/Authenticate",
+						   buf_bytes(&message), &response);
 	secret_wipe(message.data, message.len);
 	buf_free(&message);
-	if (!is_answered)
+	if (!has_response)
 		return false;
-	fields = cursor_make(answer);
+	fields = cursor_make(response);
 	if (!pbfields_next_of(&fields, FIELD_TOKEN, &token) || token.len == 0 ||
 		token.len >= sizeof(remote->token))
 		return remote_fail(remote, "the server gave no token");
@@ -220,12 +220,12 @@ log_in(Remote *remote)
 	return true;
 }
 
-/* Send one request, and wait for its answer and the end of the call. */
+/* Send one request, and wait for its response and the end of the call. */
 static bool
-exchange(Remote *remote, const char *path, Bytes request, Bytes *answer)
+exchange(Remote *remote, const char *path, Bytes request, Bytes *response)
 {
 	submit(remote, CALL_UNARY, path, &request, 1);
-	return remote_next(remote, REMOTE_TIMEOUT_MS, answer) == REMOTE_MESSAGE;
+	return remote_next(remote, REMOTE_TIMEOUT_MS, response) == REMOTE_MESSAGE;
 }
 
 static void
@@ -252,7 +252,10 @@ check_status(Remote *remote)
 	snprintf(remote->error, sizeof(remote->error), "\"%s\" answered %s: %s",
 			 remote->options->endpoint, strrchr(remote->path, '/') + 1, remote->text);
 
-	/* etcd refuses a JWT with one of these texts after any change of rights. */
+	/*
+	 * etcd refuses a JWT with one of these texts after any change of
+	 * permissions.
+	 */
 	if (strstr(remote->text, "revision of auth store is old") != NULL ||
 		strstr(remote->text, "revision in header is old") != NULL)
 		remote->status = REMOTE_UNAUTHENTICATED;

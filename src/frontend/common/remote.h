@@ -12,7 +12,7 @@
 #include "client.h"
 #include "lib/buf.h"
 
-/* how long a server may be silent when it owes an answer */
+/* how long a server may be silent when it owes a response */
 #define REMOTE_TIMEOUT_MS 60000
 
 /* the status codes of gRPC that tools tell apart */
@@ -40,14 +40,14 @@ typedef struct Remote Remote;
 extern Remote *remote_create(const RemoteOptions *options);
 extern void remote_destroy(Remote *remote);
 
-/* A call with one answer, which is valid until the next call. */
+/* A call with one response, which is valid until the next call. */
 extern bool remote_call(Remote *remote, const char *path, Bytes request,
-						Bytes *answer);
+						Bytes *response);
 
-/* A call with many answers.  Each is valid until the next remote_next(). */
+/* A call with many responses.  Each is valid until the next remote_next(). */
 extern bool remote_begin(Remote *remote, const char *path,
 						 const Bytes *requests, size_t nrequests);
-extern RemoteEvent remote_next(Remote *remote, int timeout_ms, Bytes *answer);
+extern RemoteEvent remote_next(Remote *remote, int timeout_ms, Bytes *response);
 
 /* Log in, if needed.  The token is valid until the next call; NULL: failure. */
 extern const char *remote_token(Remote *remote);

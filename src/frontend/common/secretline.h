@@ -5,7 +5,7 @@
 #ifndef FRONTEND_COMMON_SECRETLINE_H
 #define FRONTEND_COMMON_SECRETLINE_H
 
-/* a token may stand in the place of a password */
+/* a token may be given instead of a password */
 #define SECRETLINE_MAX_BYTES 32768
 
 /*

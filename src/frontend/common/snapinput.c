@@ -138,7 +138,7 @@ snapinput_append_hash(FILE *file)
 
 	if (fflush(file) != 0 || fseeko(file, 0, SEEK_END) != 0)
 		return false;
-	/* snapinput_hash() does not touch the place of the hash */
+	/* snapinput_hash() does not touch the bytes that hold the hash */
 	len = (size_t) ftello(file) + sizeof(hash);
 	data = mmap(NULL, len, PROT_READ, MAP_PRIVATE, fileno(file), 0);
 	if (data == MAP_FAILED)

@@ -28,7 +28,7 @@ static const CtlCommand commands[] = {
 	{"force-new-cluster", ctl_force_new_cluster, "start it as the only member, after the quorum is lost"},
 	{"renew", ctl_cluster_renew, "make new certificates for a cluster of init --cluster"},
 	{"rescue", ctl_rescue, "give root a new password at the next start"},
-	{"hba-check", ctl_hba_check, "show the host rule for a USER from an ADDRESS"},
+	{"hba-check", ctl_hba_check, "show the HBA rule for a USER from an ADDRESS"},
 };
 
 static const CtlCommand *find_command(const char *name);

@@ -1,6 +1,6 @@
 /*
  * ctl_hba.c
- *	  clav_ctl hba-check: which host rule decides about a user from an address?
+ *	  clav_ctl hba-check: which HBA rule applies to a user from an address?
  *
  * Reads the files as the server would at its next start or reload.  It does not
  * ask a running server, so the roles of the user must be named.
@@ -30,8 +30,8 @@ static void print_rules(const Hba *hba, const HbaOrigin *origin, const HbaUser *
 static void explain(const HbaRule *rule);
 
 /*
- * clav_ctl hba-check: show which host rule decides about a user from an
- * address.  Reads the files, and needs no running server.
+ * clav_ctl hba-check: show which HBA rule applies to a user from an address.
+ * Reads the files, and needs no running server.
  */
 int
 ctl_hba_check(const CtlOptions *options)

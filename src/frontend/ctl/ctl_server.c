@@ -388,7 +388,7 @@ signal_server(const CtlOptions *options, int signo, PidFile *pidfile)
 
 /*
  * The owner of the lock file can name any process there.  So root sends the
- * signal with that user's rights only.  False with errno set.
+ * signal with that user's privileges only.  False with errno set.
  */
 static bool
 signal_as_owner(const char *data_dir, pid_t pid, int signo)

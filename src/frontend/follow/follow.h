@@ -17,7 +17,7 @@ typedef struct Side
 {
 	RemoteOptions options;
 	Remote	   *remote;
-	MemContext *answer;			/* reset by each call */
+	MemContext *response;			/* reset by each call */
 } Side;
 
 typedef struct LeaseIds

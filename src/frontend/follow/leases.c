@@ -17,7 +17,7 @@
 
 /* With the default election timeout, the shortest lease has 2 s. */
 #define RENEW_PAUSE_US 300000
-/* renewals on one stream; their answers fit into the buffers of a socket */
+/* renewals on one stream; their responses fit into the buffers of a socket */
 #define RENEW_BATCH 500
 
 static Side *side_of_thread;
@@ -32,16 +32,16 @@ bool
 leases_list(Side *side, MemContext *mcx, LeaseIds *list)
 {
 	Etcdserverpb__LeaseLeasesRequest request = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
-	Etcdserverpb__LeaseLeasesResponse *answer;
+	Etcdserverpb__LeaseLeasesResponse *response;
 
-	answer = side_call(side, "/etcdserverpb.Lease/LeaseLeases", &request.base,
+	response = side_call(side, "/etcdserverpb.Lease/LeaseLeases", &request.base,
 					   &etcdserverpb__lease_leases_response__descriptor);
-	if (answer == NULL)
+	if (response == NULL)
 		return false;
-	list->n = answer->n_leases;
+	list->n = response->n_leases;
 	list->ids = mcx_alloc(mcx, list->n * sizeof(int64_t));
 	for (size_t i = 0; i < list->n; i++)
-		list->ids[i] = answer->leases[i]->id;
+		list->ids[i] = response->leases[i]->id;
 	qsort(list->ids, list->n, sizeof(int64_t), compare_ids);
 	return true;
 }
@@ -149,7 +149,7 @@ renew(Side *side, MemContext *mcx, const int64_t *ids, size_t n)
 {
 	Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
 	Bytes		requests[RENEW_BATCH];
-	Bytes		answer;
+	Bytes		response;
 	RemoteEvent event;
 
 	Assert(n <= RENEW_BATCH);
@@ -161,7 +161,7 @@ renew(Side *side, MemContext *mcx, const int64_t *ids, size_t n)
 	if (!remote_begin(side->remote, "/etcdserverpb.Lease/LeaseKeepAlive", requests, n))
 		return false;
 	do
-		event = remote_next(side->remote, REMOTE_TIMEOUT_MS, &answer);
+		event = remote_next(side->remote, REMOTE_TIMEOUT_MS, &response);
 	while (event == REMOTE_MESSAGE);
 	return event == REMOTE_END;
 }

@@ -46,7 +46,7 @@ static bool begin_watch(Replay *replay);
 static bool step(Replay *replay);
 static bool look_at_both(Replay *replay);
 static bool drop_ended_leases(Replay *replay);
-static bool apply_response(Replay *replay, const Etcdserverpb__WatchResponse *answer);
+static bool apply_response(Replay *replay, const Etcdserverpb__WatchResponse *response);
 static bool apply_revision(Replay *replay, Mvccpb__Event **events, size_t n);
 static Etcdserverpb__TxnResponse *send_txn(Replay *replay, Mvccpb__Event **events, size_t n);
 static Etcdserverpb__RequestOp *make_operation(MemContext *mcx, const Mvccpb__Event *event);
@@ -74,7 +74,7 @@ replay_run(Side *from, Side *to)
 
 /*
  * Read the revision of the copy.  Unless it is the expected one, compare all
- * keys: a transaction whose answer was lost looks like a foreign write.
+ * keys: a transaction whose response was lost looks like a foreign write.
  */
 static bool
 find_position(Replay *replay)
@@ -124,12 +124,12 @@ begin_watch(Replay *replay)
 		interrupt(replay, &replay->watch);
 }
 
-/* Wait for one answer of the watch, and apply it.  False ends the session. */
+/* Wait for one response of the watch, and apply it.  False ends the session. */
 static bool
 step(Replay *replay)
 {
 	Side	   *watch = &replay->watch;
-	Etcdserverpb__WatchResponse *answer = NULL;
+	Etcdserverpb__WatchResponse *response = NULL;
 	Bytes		message;
 
 	if (clock_monotonic_ms() >= replay->next_look_ms && !look_at_both(replay))
@@ -137,7 +137,7 @@ step(Replay *replay)
 	switch (remote_next(watch->remote, LOOK_INTERVAL_MS, &message))
 	{
 		case REMOTE_MESSAGE:
-			answer = side_unpack(watch, message, &etcdserverpb__watch_response__descriptor);
+			response = side_unpack(watch, message, &etcdserverpb__watch_response__descriptor);
 			break;
 		case REMOTE_SILENT:
 			if (clock_monotonic_ms() - replay->progress_ms < REMOTE_TIMEOUT_MS)
@@ -149,7 +149,7 @@ step(Replay *replay)
 		case REMOTE_FAILED:
 			break;
 	}
-	return answer != NULL ? apply_response(replay, answer) : interrupt(replay, watch);
+	return response != NULL ? apply_response(replay, response) : interrupt(replay, watch);
 }
 
 /* Notice a dead server or a foreign write even while etcd has no changes. */
@@ -198,33 +198,35 @@ drop_ended_leases(Replay *replay)
 	return true;
 }
 
-/* An answer has whole revisions, because the watch does not ask for fragments. */
+/*
+ * A response has whole revisions, because the watch does not ask for fragments.
+ */
 static bool
-apply_response(Replay *replay, const Etcdserverpb__WatchResponse *answer)
+apply_response(Replay *replay, const Etcdserverpb__WatchResponse *response)
 {
 	size_t		end = 0;
 
-	if (answer->canceled)
+	if (response->canceled)
 	{
 		(void) remote_fail(replay->watch.remote, "the watch was cancelled: %s",
-						   answer->compact_revision != 0 ? "compacted" : answer->cancel_reason);
+						   response->compact_revision != 0 ? "compacted" : response->cancel_reason);
 		return interrupt(replay, &replay->watch);
 	}
-	if (answer->created)
+	if (response->created)
 	{
 		elog_info("following from revision %" PRId64, replay->revision);
 		replay->is_interrupted = false;
 	}
-	for (size_t first = 0; first < answer->n_events; first = end)
+	for (size_t first = 0; first < response->n_events; first = end)
 	{
-		while (end < answer->n_events && answer->events[end]->kv != NULL &&
-			   answer->events[end]->kv->mod_revision == replay->revision + 1)
+		while (end < response->n_events && response->events[end]->kv != NULL &&
+			   response->events[end]->kv->mod_revision == replay->revision + 1)
 			end++;
 		if (end == first)
 			elog_fatal_hint(NULL, HINT_NEW_COPY,
 							"etcd did not send the revision after %" PRId64,
 							replay->revision);
-		if (!apply_revision(replay, answer->events + first, end - first))
+		if (!apply_revision(replay, response->events + first, end - first))
 			return false;
 	}
 	return true;
@@ -234,9 +236,9 @@ apply_response(Replay *replay, const Etcdserverpb__WatchResponse *answer)
 static bool
 apply_revision(Replay *replay, Mvccpb__Event **events, size_t n)
 {
-	Etcdserverpb__TxnResponse *answer = send_txn(replay, events, n);
+	Etcdserverpb__TxnResponse *response = send_txn(replay, events, n);
 
-	if (answer == NULL && remote_code(replay->to->remote) == REMOTE_NOT_FOUND)
+	if (response == NULL && remote_code(replay->to->remote) == REMOTE_NOT_FOUND)
 	{
 		for (size_t i = 0; i < n; i++)
 		{
@@ -244,16 +246,16 @@ apply_revision(Replay *replay, Mvccpb__Event **events, size_t n)
 				!leases_grant_for_trial(replay->to, events[i]->kv->lease))
 				return interrupt(replay, replay->to);
 		}
-		answer = send_txn(replay, events, n);
+		response = send_txn(replay, events, n);
 	}
-	if (answer == NULL)
+	if (response == NULL)
 		return interrupt(replay, replay->to);
-	if (answer->header == NULL || answer->header->revision != events[0]->kv->mod_revision)
+	if (response->header == NULL || response->header->revision != events[0]->kv->mod_revision)
 		elog_fatal_hint(NULL, HINT_NEW_COPY,
 						"another client has changed the copy after revision %" PRId64,
 						replay->revision);
 	/* The next session finds out whether an earlier try has made this revision. */
-	if (!answer->succeeded)
+	if (!response->succeeded)
 		return false;
 	replay->revision++;
 	replay->progress_ms = clock_monotonic_ms();

@@ -14,7 +14,7 @@ void
 side_open(Side *side)
 {
 	side->remote = remote_create(&side->options);
-	side->answer = mcx_create(NULL, "answer");
+	side->response = mcx_create(NULL, "response");
 }
 
 Bytes
@@ -31,26 +31,26 @@ side_unpack(Side *side, Bytes message, const ProtobufCMessageDescriptor *type)
 {
 	ProtobufCMessage *unpacked;
 
-	mcx_reset(side->answer);
+	mcx_reset(side->response);
 	unpacked = protobuf_c_message_unpack(type, NULL, message.len, message.data);
 	if (unpacked == NULL)
-		(void) remote_fail(side->remote, "the answer is no %s", type->short_name);
+		(void) remote_fail(side->remote, "the response is not a %s", type->short_name);
 	else
-		mcx_on_reset(side->answer, free_message, unpacked);
+		mcx_on_reset(side->response, free_message, unpacked);
 	return unpacked;
 }
 
-/* Returns the answer, which has the given type. */
+/* Returns the response, which has the given type. */
 void *
 side_call(Side *side, const char *path, const ProtobufCMessage *request,
 		  const ProtobufCMessageDescriptor *type)
 {
-	Bytes		answer;
+	Bytes		response;
 
-	mcx_reset(side->answer);
-	if (!remote_call(side->remote, path, side_pack(side->answer, request), &answer))
+	mcx_reset(side->response);
+	if (!remote_call(side->remote, path, side_pack(side->response, request), &response))
 		return NULL;
-	return side_unpack(side, answer, type);
+	return side_unpack(side, response, type);
 }
 
 Etcdserverpb__RangeResponse *
@@ -68,17 +68,17 @@ bool
 side_revision(Side *side, int64_t readable, int64_t *current)
 {
 	Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-	Etcdserverpb__RangeResponse *answer;
+	Etcdserverpb__RangeResponse *response;
 
 	request.key = ALL_KEYS;
 	request.revision = readable;
-	answer = side_range(side, &request);
-	if (answer == NULL)
+	response = side_range(side, &request);
+	if (response == NULL)
 		return false;
-	if (answer->header == NULL || answer->header->revision < 1 ||
-		answer->header->revision > INT64_MAX / 2)
-		return remote_fail(side->remote, "the answer has no revision");
-	*current = answer->header->revision;
+	if (response->header == NULL || response->header->revision < 1 ||
+		response->header->revision > INT64_MAX / 2)
+		return remote_fail(side->remote, "the response has no revision");
+	*current = response->header->revision;
 	return true;
 }
 

@@ -68,17 +68,17 @@ read_timeline(Reader *reader, const ArchiveChoice *choice, uint64_t last_index)
 	uint64_t	known_index;
 	ArchiveRecord record;
 	ArchiveHeader source;
-	EntryPlace	place = {.record = &record,.timeline = choice->timelines[0]};
+	EntryLocation	location = {.record = &record,.timeline = choice->timelines[0]};
 
 	while (expected <= last_index && archive_scan_next(scan, &record, &source))
 	{
-		check_gap(reader, place.timeline, expected, record.entry.index - 1);
-		reader->on_entry(reader->arg, &record.entry, &place);
+		check_gap(reader, location.timeline, expected, record.entry.index - 1);
+		reader->on_entry(reader->arg, &record.entry, &location);
 		expected = record.entry.index + 1;
 	}
 	known_index = archive_scan_end(scan);
 	if (expected <= last_index)
-		check_gap(reader, place.timeline, expected, known_index);
+		check_gap(reader, location.timeline, expected, known_index);
 }
 
 /* Entries before the timeline's first file are no gap: a cleanup removes them. */

@@ -107,7 +107,7 @@ void
 describe_entry(Line *line, const DecodedEntry *entry, bool with_values)
 {
 	uint64_t	origin;
-	uint64_t	ticket;
+	uint64_t	sequence;
 
 	line_uint(line, "index", entry->log->index);
 	line_uint(line, "term", entry->log->term);
@@ -122,11 +122,11 @@ describe_entry(Line *line, const DecodedEntry *entry, bool with_values)
 		show_identity(line, &entry->op.identity);
 		line_optional(line, "base_index", (int64_t) entry->op.base_index);
 	}
-	if (raft_entry_is_forwarded(entry->log, &origin, &ticket))
+	if (raft_entry_is_forwarded(entry->log, &origin, &sequence))
 	{
 		line_open(line, "forwarded", '{');
 		line_id(line, "origin", origin);
-		line_uint(line, "ticket", ticket);
+		line_uint(line, "sequence", sequence);
 		line_close(line, '}');
 	}
 }
@@ -424,7 +424,7 @@ show_login_uses(Line *line, Bytes uses)
 static void
 show_member_change(Line *line, const MemberChangeOp *change)
 {
-	Cursor		witnesses = cursor_make(change->witnesses);
+	Cursor		voters = cursor_make(change->witnesses);
 	uint64_t	id;
 
 	line_id(line, "member", change->id);
@@ -434,8 +434,8 @@ show_member_change(Line *line, const MemberChangeOp *change)
 	line_flag(line, "strict", change->is_strict);
 	line_optional(line, "max_learners", change->max_learners);
 	line_optional(line, "silent_voters", change->nsilent);
-	line_open(line, "witnesses", '[');
-	while (cursor_get_u64(&witnesses, &id))
+	line_open(line, "active_voters", '[');
+	while (cursor_get_u64(&voters, &id))
 		line_id(line, NULL, id);
 	line_close(line, ']');
 }

@@ -85,10 +85,10 @@ static void take_option(Dump *dump, int option);
 static uint64_t parse_index(const char *text);
 static Bytes parse_bytes(const char *text, MemContext *mcx);
 static void parse_kinds(char *list, Filter *filter);
-static void take_entry(void *arg, const LogEntry *log, const EntryPlace *place);
+static void take_entry(void *arg, const LogEntry *log, const EntryLocation *location);
 static void print_entry(Dump *dump, const DecodedEntry *entry,
-						const EntryPlace *place);
-static void describe_record(Line *line, const EntryPlace *place);
+						const EntryLocation *location);
+static void describe_record(Line *line, const EntryLocation *location);
 static void count_entry(Count *count, const LogEntry *log, bool is_replaced);
 static void print_stats(Dump *dump);
 static void print_count(Line *line, const char *kind, const Count *count);
@@ -254,47 +254,47 @@ parse_kinds(char *list, Filter *filter)
 
 /* Reader.on_entry.  No filter hides the message about an undecodable entry. */
 static void
-take_entry(void *arg, const LogEntry *log, const EntryPlace *place)
+take_entry(void *arg, const LogEntry *log, const EntryLocation *location)
 {
 	Dump	   *dump = arg;
 	DecodedEntry entry;
 
 	mcx_reset(dump->entry_mcx);
 	entry = describe_decode(log, dump->entry_mcx);
-	if (entry.kind == KIND_UNDECODABLE && !place->is_replaced)
+	if (entry.kind == KIND_UNDECODABLE && !location->is_replaced)
 	{
 		fflush(stdout);
-		if (place->record != NULL)
+		if (location->record != NULL)
 			warnx("entry %" PRIu64 " of timeline " ARCHIVE_TIMELINE " cannot be decoded; "
-				  "a newer release may have written it", log->index, place->timeline);
+				  "a newer release may have written it", log->index, location->timeline);
 		else
 			warnx("entry %" PRIu64 " at offset %" PRIu64 " of \"%s\" cannot be "
 				  "decoded; a newer release may have written it", log->index,
-				  place->offset, place->path);
+				  location->offset, location->path);
 		dump->reader.has_damage = true;
 	}
 	if (!filter_accepts(&dump->filter, &entry))
 		return;
-	count_entry(&dump->counts[entry.kind], log, place->is_replaced);
-	count_entry(&dump->total, log, place->is_replaced);
+	count_entry(&dump->counts[entry.kind], log, location->is_replaced);
+	count_entry(&dump->total, log, location->is_replaced);
 	if (!dump->is_stats)
-		print_entry(dump, &entry, place);
+		print_entry(dump, &entry, location);
 }
 
 static void
-print_entry(Dump *dump, const DecodedEntry *entry, const EntryPlace *place)
+print_entry(Dump *dump, const DecodedEntry *entry, const EntryLocation *location)
 {
 	Line	   *line = &dump->line;
 
 	line_begin(line);
-	line_flag(line, "replaced", place->is_replaced);
-	if (place->record != NULL)
-		describe_record(line, place);
+	line_flag(line, "replaced", location->is_replaced);
+	if (location->record != NULL)
+		describe_record(line, location);
 	describe_entry(line, entry, dump->with_values);
 	if (dump->with_offsets)
 	{
-		line_id(line, "segment", place->segment);
-		line_uint(line, "offset", place->offset);
+		line_id(line, "segment", location->segment);
+		line_uint(line, "offset", location->offset);
 		line_uint(line, "record_bytes", segment_record_size(entry->log->data.len));
 	}
 	print_line(line);
@@ -302,17 +302,17 @@ print_entry(Dump *dump, const DecodedEntry *entry, const EntryPlace *place)
 
 /* The time is one word that clav_restore accepts as a target. */
 static void
-describe_record(Line *line, const EntryPlace *place)
+describe_record(Line *line, const EntryLocation *location)
 {
 	char		text[TIMETEXT_BYTES];
 
-	snprintf(text, sizeof(text), ARCHIVE_TIMELINE, place->timeline);
+	snprintf(text, sizeof(text), ARCHIVE_TIMELINE, location->timeline);
 	line_word(line, "timeline", text);
-	timetext_write(place->record->time_ms, text);
+	timetext_write(location->record->time_ms, text);
 	*strchr(text, ' ') = 'T';
 	line_word(line, "time", text);
-	line_int(line, "revision_after", place->record->revision);
-	line_flag(line, "refused", place->record->is_refused);
+	line_int(line, "revision_after", location->record->revision);
+	line_flag(line, "refused", location->record->is_refused);
 }
 
 static void

@@ -7,7 +7,7 @@
  *
  * A server may be writing the log, and the reader takes no lock:
  * - A read may miss one batch and see the next, which looks like damage.  So
- *	 damage counts only if a second read ends at the same place.
+ *	 damage counts only if a second read ends at the same offset.
  * - The server renames a segment before it uses the file again.  So the bytes
  *	 count only if the name still exists after the read.
  * - The server's writes bypass the page cache (raft/log_io.c).  These reads do
@@ -50,7 +50,7 @@ typedef struct Delivery
 {
 	const Reader *reader;
 	const SegmentFile *file;
-	EntryPlace	place;
+	EntryLocation	location;
 } Delivery;
 
 static void add_directory(Reader *reader, const char *path);
@@ -150,7 +150,7 @@ add_directory(Reader *reader, const char *path)
 	closedir(dir);
 }
 
-/* A file without a sound header is added too, so that it leaves no gap. */
+/* A file without a valid header is added too, so that it leaves no gap. */
 static void
 add_file(Reader *reader, SegmentFile file)
 {
@@ -224,7 +224,7 @@ read_segment(Reader *reader, SegmentFile *file, Buf *room)
 	Delivery	delivery = {
 		.reader = reader,
 		.file = file,
-		.place = {file->path, file->number, SEGMENT_HEADER_BYTES, false},
+		.location = {file->path, file->number, SEGMENT_HEADER_BYTES, false},
 	};
 	SegmentScan scan;
 	SegmentScan again;
@@ -253,9 +253,9 @@ deliver(void *arg, const LogEntry *entry)
 {
 	Delivery   *d = arg;
 
-	d->place.is_replaced = entry->index > d->file->last_valid;
-	d->reader->on_entry(d->reader->arg, entry, &d->place);
-	d->place.offset += segment_record_size(entry->data.len);
+	d->location.is_replaced = entry->index > d->file->last_valid;
+	d->reader->on_entry(d->reader->arg, entry, &d->location);
+	d->location.offset += segment_record_size(entry->data.len);
 }
 
 /* Damage among replaced entries is harmless. */

@@ -8,7 +8,7 @@
 #include "raft/log.h"
 #include "raftworker/archive/archive.h"
 
-typedef struct EntryPlace
+typedef struct EntryLocation
 {
 	const char *path;
 	uint64_t	segment;
@@ -18,13 +18,13 @@ typedef struct EntryPlace
 	/* in an archive, instead of the fields above; else NULL and 0 */
 	const ArchiveRecord *record;
 	uint64_t	timeline;
-} EntryPlace;
+} EntryLocation;
 
 typedef struct Reader
 {
-	/* set by the caller; entry and place are valid during the call */
+	/* set by the caller; entry and location are valid during the call */
 	void		(*on_entry) (void *arg, const LogEntry *entry,
-							 const EntryPlace *place);
+							 const EntryLocation *location);
 	void	   *arg;
 	MemContext *mcx;
 	uint64_t	timeline;		/* of an archive; 0: all */
@@ -44,7 +44,9 @@ typedef struct Reader
 
 /* Add a segment, a directory of segments, or a data directory. */
 extern void reader_add(Reader *reader, const char *path);
-/* Call on_entry for all sound entries, in the order in which they were written. */
+/*
+ * Call on_entry for all valid entries, in the order in which they were written.
+ */
 extern void reader_run(Reader *reader);
 
 /* The same for directories of an archive, and a range of indexes. */

@@ -138,7 +138,7 @@ recover_run(Recovery *recovery, const char *path, Bytes file, bool skip_hash_che
 	fflush(stdout);
 	elog_write(LOG_LEVEL_WARNING, NULL, "Repeat those changes before clients connect. "
 			   "clav_logdump --archive DIR --start INDEX lists the archived ones.",
-			   "any users, passwords and rights that were withdrawn after index %" PRIu64
+			   "any users, passwords and permissions that were withdrawn after index %" PRIu64
 			   " are valid again", p.index);
 	return file;
 }

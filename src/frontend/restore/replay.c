@@ -38,7 +38,10 @@ static bool changes_snapshot(LogOpKind kind);
 static void void_tokens(StoreVersion *draft);
 static void write_snapshot(const StoreVersion *v, const SnapMeta *meta, Buf *out);
 
-/* Check the snapshot and load it into the open, empty store.  FATAL if it is not sound. */
+/*
+ * Check the snapshot and load it into the open, empty store.  FATAL if it is
+ * not valid.
+ */
 void
 replay_begin(const char *path, Bytes file, SnapMeta *meta)
 {

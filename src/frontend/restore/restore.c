@@ -273,7 +273,7 @@ set_setting(const char *name, const char *value)
 
 /* ---- before anything is written ---- */
 
-/* FATAL unless the whole snapshot is sound and its revision can be bumped. */
+/* FATAL unless the whole snapshot is valid and its revision can be bumped. */
 static void
 check_file(const Options *options, Bytes file, SnapMeta *meta,
 		   uint64_t counts[8])

@@ -22,7 +22,7 @@ typedef struct BoltFile
 } BoltFile;
 
 /* Key and value borrow from the file.  Returns NULL, or a reason to stop. */
-typedef const char *(*BoltCallbacks) (void *arg, Bytes key, Bytes value);
+typedef const char *(*BoltRecordFn) (void *arg, Bytes key, Bytes value);
 
 /* Do these first bytes of a file look like bbolt, in either byte order? */
 extern bool bolt_has_magic(Bytes start);
@@ -30,7 +30,7 @@ extern bool bolt_has_magic(Bytes start);
 /* Both return NULL, or why the file cannot be used. */
 extern const char *bolt_open(BoltFile *bolt, Bytes file);
 extern const char *bolt_scan(const BoltFile *bolt, const char *bucket,
-							 BoltCallbacks visit, void *arg);
+							 BoltRecordFn visit, void *arg);
 
 /* ---- writing (boltwrite.c) ---- */
 

@@ -24,7 +24,7 @@ typedef struct Scan
 {
 	const BoltFile *bolt;
 	uint32_t	flags;			/* that all elements of leaves must have */
-	BoltCallbacks visit;
+	BoltRecordFn visit;
 	void	   *arg;
 	Bytes		last_key;
 	size_t		entered_bytes;
@@ -74,8 +74,8 @@ bolt_has_magic(Bytes start)
 }
 
 /*
- * Both meta pages must be sound.  bbolt is content with one, but that may be the
- * older one, and then the last changes are lost without a message.
+ * Both meta pages must be valid.  bbolt is content with one, but that may be
+ * the older one, and then the last changes are lost without a message.
  */
 const char *
 bolt_open(BoltFile *bolt, Bytes file)
@@ -93,7 +93,7 @@ bolt_open(BoltFile *bolt, Bytes file)
 
 /* Call visit for each key of the bucket, in order.  The bucket must exist. */
 const char *
-bolt_scan(const BoltFile *bolt, const char *bucket, BoltCallbacks visit, void *arg)
+bolt_scan(const BoltFile *bolt, const char *bucket, BoltRecordFn visit, void *arg)
 {
 	Bucket		found = {.name = bucket};
 	Scan		names = {.bolt = bolt, .flags = BOLT_IS_BUCKET,

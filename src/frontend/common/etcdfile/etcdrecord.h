@@ -45,7 +45,7 @@ typedef struct EtcdMeta
 	uint64_t	auth_revision;
 } EtcdMeta;
 
-/* BoltVisitors for these two buckets; arg is an EtcdMeta */
+/* BoltRecordFn callbacks for these two buckets; arg is an EtcdMeta */
 extern const char *etcdrecord_take_meta(void *arg, Bytes key, Bytes value);
 extern const char *etcdrecord_take_auth(void *arg, Bytes key, Bytes value);
 

@@ -79,7 +79,7 @@ etcdsource_open(EtcdSource *source, const char *path, bool skip_hash_check)
 }
 
 void
-etcdsource_scan(const EtcdSource *source, const char *bucket, BoltCallbacks visit,
+etcdsource_scan(const EtcdSource *source, const char *bucket, BoltRecordFn visit,
 				void *arg)
 {
 	const char *problem = bolt_scan(&source->bolt, bucket, visit, arg);
@@ -146,9 +146,10 @@ check_stop(const EtcdSource *source, MemContext *mcx)
 
 	/*
 	 * etcd 3.4 saves its index only when keys change.  So changes of users and
-	 * leases, and refused requests, follow the index after a clean stop too.  The
-	 * database has them if etcd wrote it after it closed the log.  Copying can
-	 * fake these times, so a Put that no rights can have refused still counts.
+	 * leases, and refused requests, follow the index after a clean stop too.
+	 * The database has them if etcd wrote it after it closed the log.  Copying
+	 * can fake these times, so a Put that cannot have been refused for lack of
+	 * permissions still counts.
 	 */
 	if (!meta->is_index_exact && (wal.first_put == 0 || meta->auth_enabled) &&
 		is_not_older(mcx_printf(mcx, "%s/" DATABASE, source->path), log_dir))

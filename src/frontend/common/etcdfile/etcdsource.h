@@ -19,11 +19,13 @@ typedef struct EtcdSource
 /* Is this a directory, or a file that begins as etcd's files do? */
 extern bool etcdsource_is_at(const char *path);
 
-/* These end the program with a message if the source is unsound or incomplete. */
+/*
+ * These end the program with a message if the source is damaged or incomplete.
+ */
 extern void etcdsource_open(EtcdSource *source, const char *path,
 							bool skip_hash_check);
 extern void etcdsource_scan(const EtcdSource *source, const char *bucket,
-							BoltCallbacks visit, void *arg);
+							BoltRecordFn visit, void *arg);
 
 extern void etcdsource_close(EtcdSource *source);
 

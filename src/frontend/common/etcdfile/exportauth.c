@@ -108,7 +108,7 @@ exportauth_write(BoltWriter *bolt, Bytes root_hash, MemContext *mcx)
 				   "certificate, run this again with --root-password-file.",
 				   "no administrator can log in to etcd with a password");
 	if (v->auth_enabled)
-		elog_warning("etcd has no host rules, modules or limits per user; if they "
+		elog_warning("etcd has no HBA rules, modules or limits per user; if they "
 					 "restrict a user here, revoke that user's roles");
 }
 
@@ -184,7 +184,7 @@ put_hash(AuthExport *export, const UserEntry *user)
 
 /*
  * A predefined role that was never added is left out.  Otherwise the user would
- * get the rights of a later role with that name.
+ * get the permissions of a later role with that name.
  */
 static void
 put_grants(AuthExport *export, const UserEntry *user)
@@ -197,7 +197,7 @@ put_grants(AuthExport *export, const UserEntry *user)
 		bool		is_root = bytes_equal_cstr(role, AUTH_ROOT_ROLE);
 
 		if (!is_root && auth_role_is_predefined(role))
-			elog_warning("user %s loses the predefined rights of role %s",
+			elog_warning("user %s loses the predefined permissions of role %s",
 						 etcdrecord_quote(export->mcx, cowitem_key(&user->item)),
 						 etcdrecord_quote(export->mcx, role));
 		if (is_root ||

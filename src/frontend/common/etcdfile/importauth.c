@@ -87,7 +87,7 @@ take_role(void *arg, Bytes name, Bytes value)
 		auth_apply(import->state, &op, NULL) != ERR_NONE)
 		return BAD_ROLE;
 	if (!bytes_equal(role, name))
-		elog_warning("role %s is renamed to %s: its name would give more rights "
+		elog_warning("role %s is renamed to %s: its name would give more permissions "
 					 "here", etcdrecord_quote(import->mcx, name),
 					 etcdrecord_quote(import->mcx, role));
 	while (problem == NULL && pbfields_next_of(&cur, ETCD_ROLE_PERM, &permission))

@@ -15,7 +15,7 @@
 
 static bool get_value(Cursor *cur, PbField *field);
 
-/* The cursor moves only if the whole field is sound. */
+/* The cursor moves only if the whole field is well-formed. */
 bool
 pbfields_next(Cursor *cur, PbField *field)
 {
