@@ -1,6 +1,6 @@
 /*
  * conditions.c
- *	  What a rule may ask about the user, the address and the time.
+ *	  Conditions of a rule on the user, the client's address and the time.
  *
  * All addresses are held as IPv6, those of IPv4 as ::ffff:192.0.2.7 (RFC 4291,
  * section 2.5.5.2), so that one comparison does for both.
@@ -81,7 +81,7 @@ client_make(const ClavSubject *subject)
 
 	client.is_local = strcmp(address, "local") == 0;
 	if (!client.is_local && !parse_address(address, &client.address))
-		client.fault = "the address of the client makes no sense";
+		client.fault = "the address of the client is malformed";
 	return client;
 }
 

@@ -1,6 +1,6 @@
 /*
  * conditions.h
- *	  What a rule may ask about the user, his address and the time.
+ *	  Conditions of a rule on the user, the client's address and the time.
  */
 #ifndef ABAC_CONDITIONS_H
 #define ABAC_CONDITIONS_H
@@ -42,7 +42,7 @@ typedef struct Condition
 	};
 } Condition;
 
-/* For whom the rules are asked. */
+/* The client for which the rules are evaluated. */
 typedef struct Client
 {
 	const ClavSubject *subject;
@@ -58,7 +58,7 @@ typedef struct Client
 extern const char *condition_set_pattern(Condition *condition, const char *word);
 extern const char *condition_set_address(Condition *condition, const char *word);
 
-/* client->fault is set if the address makes no sense. */
+/* client->fault is set if the address is malformed. */
 extern Client client_make(const ClavSubject *subject);
 
 /* Does the condition hold at this time?  If that cannot be decided, client->fault is set. */

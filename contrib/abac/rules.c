@@ -8,7 +8,7 @@
  *	condition := ("if" | "unless") ("user" USER | "role" ROLE | "address" ADDRESS)
  *	           | ("during" | "outside") DAYS TIMES ZONE
  *
- * Each kind of word has one place in a rule, so a key or a user may be named
+ * Each kind of word has one position in a rule, so a key or a user may be named
  * like any of them.  The text is cut into words in place.
  */
 /* system */
@@ -239,13 +239,13 @@ parse_window(Parser *parser, Condition *condition)
 static bool
 has_control_character(const Parser *parser)
 {
-	Parser		place = *parser;
+	Parser		scan = *parser;
 
-	for (; *place.at != '\0'; skip(&place, 1))
+	for (; *scan.at != '\0'; skip(&scan, 1))
 	{
-		place.word_column = place.column;
-		if ((unsigned char) *place.at < ' ' && *place.at != '\t')
-			return !fail(&place, "here is a control character");
+		scan.word_column = scan.column;
+		if ((unsigned char) *scan.at < ' ' && *scan.at != '\t')
+			return !fail(&scan, "here is a control character");
 	}
 	return false;
 }

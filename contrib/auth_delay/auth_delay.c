@@ -5,9 +5,9 @@
  * Wrong passwords are counted for each user and address, and for each address.
  * Too many within a while lock the user out from that address, or the whole
  * address, for a time that doubles with each lock.  Other addresses are not
- * concerned, so that a stranger cannot lock out a user who is elsewhere.
+ * concerned, so that an attacker cannot lock out a user who is elsewhere.
  *
- * Can a stranger make the module forget a lock, by wrong passwords for many
+ * Can an attacker make the module forget a lock, by wrong passwords for many
  * invented names?  Entries with a lock are kept apart from others (suspects.c),
  * so an attacker would have to lock as many pairs of user and address as half
  * of the memory holds: `attempts` wrong passwords for each.  From one address
@@ -26,7 +26,8 @@
  *
  * Root is never locked out on the local socket, which the file system protects,
  * so that there is always a way in.  Root on a loopback address is locked out
- * like others: proxies and tunnels connect from there, for strangers.
+ * like others: proxies and tunnels connect from there, on behalf of remote
+ * clients.
  */
 /* system */
 #include <arpa/inet.h>

@@ -1,6 +1,6 @@
 /*
  * suspects.c
- *	  Who has shown wrong passwords: a memory of fixed size.
+ *	  A table of fixed size with the clients that have sent wrong passwords.
  *
  *	new --> passing (at least half) --> forgotten
  *	           |            ^
@@ -8,10 +8,10 @@
  *	           v            |
  *	          kept (at most half)
  *
- * Strangers can invent as many names as they like.  Each one takes an entry, so
- * in a single queue they would push out the entries that matter.  Here they
- * only push out other entries that pass.  See auth_delay.c for what it costs to
- * push out one that is kept.
+ * Unauthenticated clients can invent as many names as they like.  Each one
+ * takes an entry, so in a single queue they would push out the entries that
+ * matter.  Here they only push out other entries that pass.  See auth_delay.c
+ * for what it costs to push out one that is kept.
  *
  * An entry has a hash of its name, because names can be long.  The hash has a
  * secret key, so that nobody can choose names that fall into one bucket.

@@ -1,6 +1,6 @@
 /*
  * suspects.h
- *	  Who has shown wrong passwords: a memory of fixed size.
+ *	  A table of fixed size with the clients that have sent wrong passwords.
  */
 #ifndef AUTH_DELAY_SUSPECTS_H
 #define AUTH_DELAY_SUSPECTS_H
@@ -37,7 +37,7 @@ extern bool suspects_init(size_t max_suspects);
 
 /* NULL: this name is not in memory. */
 extern Suspect *suspects_find(const char *name);
-/* A new entry takes the place of the oldest that is not kept. */
+/* A new entry replaces the oldest one that is not kept. */
 extern Suspect *suspects_find_or_add(const char *name);
 
 /* Keep this entry when others are forgotten.  It is now the newest of those that are kept. */

@@ -8,8 +8,9 @@
  * A name without roles is a user who is stored in the server.
  *
  * A login with an unknown name must take as long as one with a wrong password,
- * or strangers could find out names.  So the password is then compared with a
- * decoy: the hash of some user whose method and cost are those of most lines.
+ * or unauthenticated clients could find out names.  So the password is then
+ * compared with a decoy: the hash of some user whose method and cost are those
+ * of most lines.
  */
 /* system */
 #include <stdio.h>
@@ -56,7 +57,10 @@ start(void)
 	return true;
 }
 
-/* Read changed files again, and then have the server check all grants. */
+/*
+ * Read changed files again, and then have the server revalidate the identities
+ * that the module has given.
+ */
 static int64_t
 work(void)
 {
@@ -102,8 +106,8 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 /* ---- files ---- */
 
 /*
- * A majority vote: each hash confirms the one chosen so far, or takes away one
- * confirmation.  If more than half of the hashes are alike, one of these remains.
+ * A majority vote: each hash adds a vote for the one chosen so far, or takes
+ * one away.  If more than half of the hashes are alike, one of these remains.
  */
 static void
 choose_decoy(void)
@@ -144,7 +148,7 @@ fault_of_token(const TableLine *line)
 /* ---- logins ---- */
 
 /*
- * The search does not take constant time.  A stranger could at most learn the
+ * The search does not take constant time.  An attacker could at most learn the
  * SHA-256 of a token from that, and nobody can compute a random token from its
  * SHA-256.
  */

@@ -6,7 +6,8 @@
  *	    {"token": "...", "address": "..."}
  *	<-- {"user": "...", "roles": ["..."], "expires": 1790000000, "stored": false}
  *
- * README has the whole protocol.  cache.c keeps answers if the operator wants that.
+ * README has the whole protocol.  cache.c keeps responses if the operator wants
+ * that.
  */
 
 /* system */
@@ -32,19 +33,19 @@ static const ClavSetting settings[] = {
 	{"key_file", CLAV_FILE, "", "Its private key."},
 	{"insecure", CLAV_BOOL, "off",
 		"Allow http to other machines: passwords can be read on the way."},
-	{"timeout_ms", CLAV_INT, "3000", "How long an answer may take.", 1, 60000},
+	{"timeout_ms", CLAV_INT, "3000", "How long a response may take.", 1, 60000},
 	{"cache_seconds", CLAV_INT, "0",
 		"How long the service is not asked again about credentials that it has accepted.",
 	0, 86400},
 	{"on_failure", CLAV_STRING, "refuse",
-		"\"cached\": use an older answer if the service does not answer."},
+		"\"cached\": use an older response if the service does not respond."},
 	{"stale_seconds", CLAV_INT, "300", "How old that may be.", 0, 30 * 86400},
 	{NULL, CLAV_STRING, NULL, NULL}
 };
 
 static const ClavMetric metrics[] = {
 	{"requests_total", "Requests to the service."},
-	{"cached_total", "Logins that were decided by a cached answer."},
+	{"cached_total", "Logins that were decided by a cached response."},
 	{NULL, NULL}
 };
 
@@ -56,8 +57,8 @@ static void free_and_wipe(void *memory);
 static bool has_password(const ClavLogin *login);
 static char *write_request(const ClavLogin *login);
 static ClavResult ask(const char *request, const CacheId *id, ClavGrant *grant);
-static ClavResult send_request(const char *request, HttpsResponse *answer);
-static ClavResult give(const char *answer, ClavGrant *grant, int64_t *expires_s);
+static ClavResult send_request(const char *request, HttpsResponse *response);
+static ClavResult fill_grant(const char *response, ClavGrant *grant, int64_t *expires_s);
 
 /* Check the settings and set up the cache. */
 static bool
@@ -82,15 +83,14 @@ start(void)
 }
 
 /*
- * Answer from the cache if its entry is recent enough; otherwise ask the
- * service.
+ * Use the cached response if it is recent enough; otherwise call the service.
  */
 static ClavResult
 authenticate(const ClavLogin *login, ClavGrant *grant)
 {
 	char	   *request = write_request(login);
 	CacheId		id;
-	const char *answer;
+	const char *response;
 	int64_t		expires_s;
 	ClavResult	result = CLAV_UNAVAILABLE;
 
@@ -101,10 +101,10 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 	}
 	if (!cache_id(request, &id))
 		clav_log(CLAV_ERROR, "OpenSSL cannot make an HMAC");
-	else if ((answer = cache_find(&id, clav_setting_int("cache_seconds"))) != NULL)
+	else if ((response = cache_find(&id, clav_setting_int("cache_seconds"))) != NULL)
 	{
 		clav_count("cached_total", 1);
-		result = give(answer, grant, &expires_s);
+		result = fill_grant(response, grant, &expires_s);
 	}
 	else
 		result = ask(request, &id, grant);
@@ -191,41 +191,41 @@ write_request(const ClavLogin *login)
 }
 
 /*
- * Ask the service and update the cache.  With on_failure=cached, an older
- * answer counts while the service is unavailable.
+ * Call the service and update the cache.  With on_failure=cached, an older
+ * response counts while the service is unavailable.
  */
 static ClavResult
 ask(const char *request, const CacheId *id, ClavGrant *grant)
 {
-	HttpsResponse answer;
+	HttpsResponse response;
 	const char *old_response = NULL;
 	int64_t		expires_s;
-	ClavResult	result = send_request(request, &answer);
+	ClavResult	result = send_request(request, &response);
 
 	if (result == CLAV_OK)
 	{
-		result = give(answer.text, grant, &expires_s);
+		result = fill_grant(response.text, grant, &expires_s);
 		if (result == CLAV_OK && (uses_old_responses || clav_setting_int("cache_seconds") > 0))
-			cache_put(id, answer.text, expires_s);
+			cache_put(id, response.text, expires_s);
 	}
 	else if (result != CLAV_UNAVAILABLE)
 		cache_remove(id);
 	else if (uses_old_responses)
 		old_response = cache_find(id, clav_setting_int("stale_seconds"));
-	free(answer.text);
+	free(response.text);
 	if (old_response == NULL)
 		return result;
-	clav_log(CLAV_WARNING, "an older answer of the service lets a client in");
+	clav_log(CLAV_WARNING, "an older response of the service lets a client in");
 	clav_count("cached_total", 1);
-	return give(old_response, grant, &expires_s);
+	return fill_grant(old_response, grant, &expires_s);
 }
 
 /*
- * Send the request, and translate the HTTP status of the answer.
+ * Send the request, and translate the HTTP status of the response.
  * CLAV_UNAVAILABLE after clav_log().
  */
 static ClavResult
-send_request(const char *request, HttpsResponse *answer)
+send_request(const char *request, HttpsResponse *response)
 {
 	HttpsRequest https = {
 		.url = clav_setting("url"),
@@ -238,9 +238,9 @@ send_request(const char *request, HttpsResponse *answer)
 	};
 
 	clav_count("requests_total", 1);
-	if (!https_ask(&https, answer))
+	if (!https_request(&https, response))
 		return CLAV_UNAVAILABLE;
-	switch (answer->status)
+	switch (response->status)
 	{
 		case 200:
 			return CLAV_OK;
@@ -251,20 +251,20 @@ send_request(const char *request, HttpsResponse *answer)
 		case 404:
 			return CLAV_NOT_MINE;
 		default:
-			clav_log(CLAV_WARNING, "the service answers with status %ld", answer->status);
+			clav_log(CLAV_WARNING, "the service responds with status %ld", response->status);
 			return CLAV_UNAVAILABLE;
 	}
 }
 
 /*
- * Fill the grant from the service's answer.  CLAV_UNAVAILABLE after clav_log()
- * if it is malformed.  Then the grant may have some roles already, so no other
- * answer may be tried.
+ * Fill the grant from the service's response.  CLAV_UNAVAILABLE after
+ * clav_log() if it is malformed.  Then the grant may have some roles already,
+ * so no other response may be tried.
  */
 static ClavResult
-give(const char *answer, ClavGrant *grant, int64_t *expires_s)
+fill_grant(const char *response, ClavGrant *grant, int64_t *expires_s)
 {
-	json_t	   *json = json_loads(answer, JSON_REJECT_DUPLICATES, NULL);
+	json_t	   *json = json_loads(response, JSON_REJECT_DUPLICATES, NULL);
 	const char *user = claim_user(json_object_get(json, "user"));
 	const json_t *stored = json_object_get(json, "stored");
 	const json_t *expires = json_object_get(json, "expires");
@@ -290,7 +290,7 @@ give(const char *answer, ClavGrant *grant, int64_t *expires_s)
 	json_decref(json);
 	if (fault != NULL)
 	{
-		clav_log(CLAV_WARNING, "the service's answer is malformed: %s", fault);
+		clav_log(CLAV_WARNING, "the service's response is malformed: %s", fault);
 		return CLAV_UNAVAILABLE;
 	}
 	if (time(NULL) < *expires_s)

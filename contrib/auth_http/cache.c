@@ -6,8 +6,8 @@
  * this process only, so passwords cannot be guessed from a copy of the memory
  * without the key.
  *
- * Each request has one place in the table, and takes it from the one that was
- * there before.  So the table is bounded without a list of what to throw away.
+ * Each request has one slot in the table, and replaces the entry that was there
+ * before.  So the table is bounded without a list of what to throw away.
  */
 
 /* system */
@@ -26,20 +26,20 @@
 /* this module */
 #include "cache.h"
 
-#define PLACES 1024
+#define SLOTS 1024
 
 typedef struct Entry
 {
 	CacheId		id;
-	char	   *answer;			/* NULL: the place is free */
+	char	   *response;			/* NULL: the slot is free */
 	int64_t		put_ms;			/* by clock_now_ms() */
 	int64_t		expires_s;		/* since 1970 */
 } Entry;
 
 static uint8_t key[32];
-static Entry entries[PLACES];
+static Entry entries[SLOTS];
 
-static Entry *place_of(const CacheId *id);
+static Entry *slot_of(const CacheId *id);
 static bool is_of(const Entry *entry, const CacheId *id);
 
 bool
@@ -63,22 +63,22 @@ cache_id(const char *request, CacheId *id)
 const char *
 cache_find(const CacheId *id, int64_t seconds)
 {
-	const Entry *entry = place_of(id);
+	const Entry *entry = slot_of(id);
 
 	return is_of(entry, id) && clock_now_ms() - entry->put_ms < seconds * 1000 &&
-		time(NULL) < entry->expires_s ? entry->answer : NULL;
+		time(NULL) < entry->expires_s ? entry->response : NULL;
 }
 
-/* Store a copy of the answer, replacing the entry at its place. */
+/* Store a copy of the response, replacing the entry in its slot. */
 void
-cache_put(const CacheId *id, const char *answer, int64_t expires_s)
+cache_put(const CacheId *id, const char *response, int64_t expires_s)
 {
-	Entry	   *entry = place_of(id);
+	Entry	   *entry = slot_of(id);
 
-	free(entry->answer);
+	free(entry->response);
 	*entry = (Entry) {
 		.id = *id,
-		.answer = strdup(answer),
+		.response = strdup(response),
 		.put_ms = clock_now_ms(),
 		.expires_s = expires_s,
 	};
@@ -87,23 +87,23 @@ cache_put(const CacheId *id, const char *answer, int64_t expires_s)
 void
 cache_remove(const CacheId *id)
 {
-	Entry	   *entry = place_of(id);
+	Entry	   *entry = slot_of(id);
 
 	if (!is_of(entry, id))
 		return;
-	free(entry->answer);
-	entry->answer = NULL;
+	free(entry->response);
+	entry->response = NULL;
 }
 
 static Entry *
-place_of(const CacheId *id)
+slot_of(const CacheId *id)
 {
-	return &entries[(id->mac[0] << 8 | id->mac[1]) % PLACES];
+	return &entries[(id->mac[0] << 8 | id->mac[1]) % SLOTS];
 }
 
 static bool
 is_of(const Entry *entry, const CacheId *id)
 {
-	return entry->answer != NULL &&
+	return entry->response != NULL &&
 		CRYPTO_memcmp(entry->id.mac, id->mac, sizeof(id->mac)) == 0;
 }

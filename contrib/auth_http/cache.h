@@ -21,13 +21,13 @@ extern bool cache_start(void);
 extern bool cache_id(const char *request, CacheId *id);
 
 /*
- * The answer, if it is younger than so many seconds and has not expired; NULL otherwise.  It
- * is valid until the next call of cache_put() or cache_remove().
+ * The response, if it is younger than so many seconds and has not expired; NULL
+ * otherwise.  It is valid until the next call of cache_put() or cache_remove().
  */
 extern const char *cache_find(const CacheId *id, int64_t seconds);
 
-/* Keep an answer.  It expires at a time in seconds since 1970. */
-extern void cache_put(const CacheId *id, const char *answer, int64_t expires_s);
+/* Keep a response.  It expires at a time in seconds since 1970. */
+extern void cache_put(const CacheId *id, const char *response, int64_t expires_s);
 extern void cache_remove(const CacheId *id);
 
 #endif							/* CACHE_H */

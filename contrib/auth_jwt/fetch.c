@@ -140,7 +140,10 @@ discover(const Fetch *fetch)
 	return result;
 }
 
-/* The body of an answer with status 200, which the caller frees; NULL after clav_log(). */
+/*
+ * The body of a response with status 200, which the caller frees; NULL after
+ * clav_log().
+ */
 static char *
 get(const Fetch *fetch, const char *url, size_t *bytes)
 {
@@ -154,18 +157,18 @@ get(const Fetch *fetch, const char *url, size_t *bytes)
 		.timeout_ms = MAX(fetch->deadline_ms - clock_now_ms(), 1),
 		.max_bytes = fetch->max_bytes,
 	};
-	HttpsResponse answer;
+	HttpsResponse response;
 
 	clav_count("fetches_total", 1);
-	if (!https_ask(&request, &answer))
+	if (!https_request(&request, &response))
 		return NULL;
-	*bytes = answer.text_bytes;
-	if (answer.status == 200)
-		return answer.text;
-	clav_log(CLAV_WARNING, "the issuer answers with status %ld%s", answer.status,
+	*bytes = response.text_bytes;
+	if (response.status == 200)
+		return response.text;
+	clav_log(CLAV_WARNING, "the issuer responds with status %ld%s", response.status,
 			 request.bearer_token == fetch->bearer_token ? "" :
 			 "; the host in \"jwks_uri\" gets the bearer token only if jwks_url names it");
-	free(answer.text);
+	free(response.text);
 	return NULL;
 }
 

@@ -193,7 +193,7 @@ parse(const char *text, size_t bytes)
 
 /*
  * Replace all keys, and take ownership of new_jwks.  If a key is gone, the
- * server checks all grants again.
+ * server revalidates the identities that the module has given.
  */
 static void
 take_keys(json_t *new_jwks)

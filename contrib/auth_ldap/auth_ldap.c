@@ -34,7 +34,7 @@ static const ClavSetting settings[] = {
 	{"insecure", CLAV_BOOL, "off", "Allow to send passwords to other machines without encryption."},
 	{"timeout_ms", CLAV_INT, "3000", "Time for connecting and for each operation; divided by the number of servers.", 1, 600000},
 	{"prefix", CLAV_STRING, "", "Text before the user name in the name of the entry, such as uid=."},
-	{"suffix", CLAV_STRING, "", "Text after the user name in the name of his entry."},
+	{"suffix", CLAV_STRING, "", "Text after the user name in the name of the user's entry."},
 	{"basedn", CLAV_STRING, "", "Search the user below this entry, instead of prefix and suffix."},
 	{"binddn", CLAV_STRING, "", "Search as this entry; default: anonymously."},
 	{"bindpasswd_file", CLAV_FILE, "", "File whose first line is the password of binddn."},

@@ -24,7 +24,7 @@
 #define SYSTEM_CA_FILE "/etc/ssl/certs/ca-certificates.crt"
 
 #define MAX_MESSAGE_BYTES (256 * 1024)
-/* in the answer to one search: entries, and references to other servers */
+/* in the response to one search: entries, and references to other servers */
 #define MAX_MESSAGES (FOUND_LIMIT + 500)
 
 /* Has directory_open() got as far as TLS? */
@@ -220,7 +220,7 @@ forget_connection(LDAP *ld, Sockbuf *sb, struct ldap_conncb *self)
 }
 
 /*
- * Add answers to found until it is full or the search is over.  Returns its
+ * Add responses to found until it is full or the search is over.  Returns its
  * result.
  */
 static int

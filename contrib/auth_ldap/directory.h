@@ -2,9 +2,9 @@
  * directory.h
  *	  Connections to LDAP servers.
  *
- * Each function is done after about the time that directory_init() has set; only looking
- * up the address of a host may take longer.  If a server gives no proper answer, the
- * function has called clav_log().
+ * Each function is done after about the time that directory_init() has set;
+ * only looking up the address of a host may take longer.  If a server gives no
+ * valid response, the function has called clav_log().
  */
 #ifndef AUTH_LDAP_DIRECTORY_H
 #define AUTH_LDAP_DIRECTORY_H

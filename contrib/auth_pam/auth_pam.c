@@ -27,8 +27,8 @@ static const ClavSetting settings[] = {
 };
 
 static pam_handle_t *begin(const char *user, const char *password);
-static int	answer(int n, const struct pam_message **prompts,
-				   struct pam_response **answers, void *password);
+static int	converse(int n, const struct pam_message **prompts,
+				   struct pam_response **responses, void *password);
 static void ignore_delay(int result, unsigned usec, void *password);
 static int	check(pam_handle_t *pam, const char *address);
 static ClavResult result_of(pam_handle_t *pam, int rc);
@@ -88,7 +88,7 @@ begin(const char *user, const char *password)
 {
 	const char *service = clav_setting("service");
 	const char *confdir = clav_setting("confdir");
-	struct pam_conv conversation = {.conv = answer,.appdata_ptr = (void *) password};
+	struct pam_conv conversation = {.conv = converse,.appdata_ptr = (void *) password};
 	pam_handle_t *pam = NULL;
 	int			rc = pam_start_confdir(service, user, &conversation,
 									   confdir[0] == '\0' ? NULL : confdir, &pam);
@@ -101,26 +101,26 @@ begin(const char *user, const char *password)
 }
 
 /*
- * Called by PAM modules with questions for the user.  The password answers
- * those whose answers are hidden; questions for anything else get an empty
- * answer.  The PAM module wipes and frees the answers.  It takes NULL for a
+ * The conversation function, which PAM modules call with prompts for the user.
+ * A prompt without echo gets the password, and a prompt with echo an empty
+ * response.  The PAM module wipes and frees the responses.  It takes NULL for a
  * failure.
  */
 static int
-answer(int n, const struct pam_message **prompts, struct pam_response **answers,
+converse(int n, const struct pam_message **prompts, struct pam_response **responses,
 	   void *password)
 {
 	if (n <= 0 || n > PAM_MAX_NUM_MSG)
 		return PAM_CONV_ERR;
-	*answers = calloc((size_t) n, sizeof(**answers));
-	if (*answers == NULL)
+	*responses = calloc((size_t) n, sizeof(**responses));
+	if (*responses == NULL)
 		return PAM_BUF_ERR;
 	for (int i = 0; i < n; i++)
 	{
 		if (prompts[i]->msg_style == PAM_PROMPT_ECHO_OFF)
-			(*answers)[i].resp = strdup(password);
+			(*responses)[i].resp = strdup(password);
 		else if (prompts[i]->msg_style == PAM_PROMPT_ECHO_ON)
-			(*answers)[i].resp = strdup("");
+			(*responses)[i].resp = strdup("");
 	}
 	return PAM_SUCCESS;
 }

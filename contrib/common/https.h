@@ -25,7 +25,7 @@ typedef struct HttpsRequest
 	const char *cert_file;		/* to show to the service */
 	const char *key_file;
 	int64_t		timeout_ms;		/* for the request as a whole */
-	size_t		max_bytes;		/* of the answer's body */
+	size_t		max_bytes;		/* of the response's body */
 } HttpsRequest;
 
 typedef struct HttpsResponse
@@ -35,10 +35,10 @@ typedef struct HttpsResponse
 	size_t		text_bytes;
 } HttpsResponse;
 
-/* the answer so far */
+/* the response so far */
 typedef struct HttpsReceiver
 {
-	HttpsResponse *answer;
+	HttpsResponse *response;
 	size_t		max_bytes;
 	bool		is_too_long;
 } HttpsReceiver;
@@ -100,61 +100,62 @@ static inline size_t
 https_receive(char *data, size_t size, size_t n, void *context)
 {
 	HttpsReceiver *receiver = context;
-	HttpsResponse *answer = receiver->answer;
+	HttpsResponse *response = receiver->response;
 	size_t		bytes = size * n;
 	char	   *text;
 
-	if (bytes > receiver->max_bytes - answer->text_bytes)
+	if (bytes > receiver->max_bytes - response->text_bytes)
 	{
 		receiver->is_too_long = true;
 		return 0;
 	}
-	text = realloc(answer->text, answer->text_bytes + bytes + 1);
+	text = realloc(response->text, response->text_bytes + bytes + 1);
 	if (text == NULL)
 		return 0;
-	memcpy(text + answer->text_bytes, data, bytes);
-	answer->text = text;
-	answer->text_bytes += bytes;
-	text[answer->text_bytes] = '\0';
+	memcpy(text + response->text_bytes, data, bytes);
+	response->text = text;
+	response->text_bytes += bytes;
+	text[response->text_bytes] = '\0';
 	return bytes;
 }
 
 /*
- * Ask, and wait for the whole answer, whatever its status is.  Redirects are not
- * followed.  Returns false after clav_log() if there is no answer; then there is nothing
- * to free.  The caller has checked that the URL may be http.
+ * Send the request and wait for the whole response, whatever its status is.
+ * Redirects are not followed.  Returns false after clav_log() if there is no
+ * response; then there is nothing to free.  The caller has checked that the URL
+ * may be http.
  */
 static inline bool
-https_ask(const HttpsRequest *request, HttpsResponse *answer)
+https_request(const HttpsRequest *request, HttpsResponse *response)
 {
 	CURL	   *curl = https_handle();
 	struct curl_slist *headers = curl_slist_append(NULL, "Content-Type: application/json");
 	char		detail[CURL_ERROR_SIZE] = "";
-	HttpsReceiver receiver = {.answer = answer,.max_bytes = request->max_bytes};
+	HttpsReceiver receiver = {.response = response,.max_bytes = request->max_bytes};
 	CURLcode	error = CURLE_FAILED_INIT;
 
-	*answer = (HttpsResponse) {.text = calloc(1, 1)};
-	if (curl != NULL && headers != NULL && answer->text != NULL &&
+	*response = (HttpsResponse) {.text = calloc(1, 1)};
+	if (curl != NULL && headers != NULL && response->text != NULL &&
 		https_set_options(curl, request, headers) &&
 		curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, detail) == CURLE_OK &&
 		curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, https_receive) == CURLE_OK &&
 		curl_easy_setopt(curl, CURLOPT_WRITEDATA, &receiver) == CURLE_OK)
 		error = curl_easy_perform(curl);
 	if (error == CURLE_OK)
-		error = curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &answer->status);
+		error = curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &response->status);
 	if (curl != NULL)
 		curl_easy_reset(curl);	/* it points to this function's variables */
 	curl_slist_free_all(headers);
 	if (error == CURLE_OK)
 		return true;
 	if (receiver.is_too_long)
-		clav_log(CLAV_WARNING, "the service's answer is longer than %zu bytes",
+		clav_log(CLAV_WARNING, "the service's response is longer than %zu bytes",
 				 request->max_bytes);
 	else
-		clav_log(CLAV_WARNING, "the service does not answer: %s",
+		clav_log(CLAV_WARNING, "the service does not respond: %s",
 				 detail[0] != '\0' ? detail : curl_easy_strerror(error));
-	free(answer->text);
-	answer->text = NULL;
+	free(response->text);
+	response->text = NULL;
 	return false;
 }
 

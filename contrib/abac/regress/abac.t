@@ -20,13 +20,13 @@ def rules(*lines):
 
 def limits(module, user, *roles, address='192.0.2.7'):
     """The result, and (deny or allow, access, key, end) for each range; see src/include/common/policy.h."""
-    answer = module.ask('limit', user, roles=roles, address=address)
-    reader = Reader(answer.limits[1:])
+    report = module.ask('limit', user, roles=roles, address=address)
+    reader = Reader(report.limits[1:])
     found = []
     while reader.data:
         flags = reader.number('B')
         found.append(('allow' if flags & 4 else 'deny', ACCESS[flags & 3], reader.bytes(), reader.bytes()))
-    return answer.result, found
+    return report.result, found
 
 
 def keys(module, *args, **others):
@@ -62,7 +62,7 @@ def test_rules():
     for address in ('', 'x', '1.2.3', '10.0.0.1.1', '10.0.0.1/8', ':' * 100, '1' * 1000):
         module.log = ''
         result = limits(module, 'ann', 'ops', address=address)[0]
-        TAP.ok(result == 'unavailable' and 'makes no sense' in module.log, 'no access from %.20r' % address, module.log)
+        TAP.ok(result == 'unavailable' and 'is malformed' in module.log, 'no access from %.20r' % address, module.log)
     TAP.equal(module.stop(), 0, 'ends with the socket')
 
 
@@ -124,9 +124,9 @@ def test_recheck():
                                        'deny read key a for user bob outside Sun-Sat %s-%s UTC' % (times[1], times[2]),
                                        'deny read key a for user eve during Sun-Sat %s-%s UTC' % (times[2], times[3])))
     for user in ('ann', 'bob'):
-        answer = module.ask('limit', user)
-        end = answer.recheck + time.time()
-        TAP.ok((end + 1) % 60 < 3, 'asked again for %s when the minute ends' % user, answer)
+        report = module.ask('limit', user)
+        end = report.recheck + time.time()
+        TAP.ok((end + 1) % 60 < 3, 'asked again for %s when the minute ends' % user, report)
     TAP.equal(module.ask('limit', 'eve').recheck, 0, 'and not for later windows')
     module.stop()
 
@@ -141,7 +141,7 @@ def test_changes():
 
     rules('deny read key c for all', 'deny read key d fro all')
     TAP.ok(module.wait_for(lambda: 'stay in force' in module.log) and
-           path('rules') + ', line 2, column 17: expected for' in module.log, 'a mistake is logged with its place',
+           path('rules') + ', line 2, column 17: expected for' in module.log, 'a mistake is logged with its position',
            module.log)
     TAP.equal(keys(module, 'ann'), 'b', 'the old rules stay')
     for what, text, words in (('an empty file', '', 'newline'), ('half a file', 'deny read key c for all', 'newline'),

@@ -54,7 +54,7 @@ def test_lines():
     TAP.equal([module.counts['failures_total'], len(events('plain'))], [9, 2], 'the file stays as it was')
     TAP.equal(module.ask('audit', event=' {"a":"%s"} ' % ('x' * 60000)).result, 'ok', 'a large event, and spaces around')
     TAP.equal(keep(module, keys=[{'access': 'read', 'key': 'a\0', 'range_end': '\0'}]), 'ok', 'zero bytes, as in a read of all keys')
-    TAP.equal(module.ask('audit', event='{"a":1}\n{"a":2}').result, 'ok', 'two events in one question')
+    TAP.equal(module.ask('audit', event='{"a":1}\n{"a":2}').result, 'ok', 'two events in one request')
     TAP.equal([event['seq'] for event in events('plain')], [1, 2, 3, 4, 5, 6], 'all have numbers')
     TAP.equal(module.stop(), 0, 'ends with the socket')
 

@@ -29,8 +29,8 @@ def write(file, *lines, mode=0o600):
     modulehost.write(file, ''.join(line + '\n' for line in lines), mode)
 
 
-def who(answer):
-    return answer.result, answer.user, answer.is_stored, answer.roles
+def who(report):
+    return report.result, report.user, report.is_stored, report.roles
 
 
 def start_fails(words, what, *lines):
@@ -128,7 +128,7 @@ def test_changes():
            'a new token is good soon')
     write(TOKENS)
     TAP.ok(module.wait_for(lambda: module.login(token=TOKEN).result == 'not mine'),
-           'and void soon after it was removed')
+           'and invalid soon after it was removed')
     module.stop()
 
 

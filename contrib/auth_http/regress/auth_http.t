@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # build: asan
-"""A web service decides who the client is: its answers, its failures, and the cache."""
+"""A web service decides who the client is: its responses, its failures, and the cache."""
 import json
 import os
 import sys
@@ -16,7 +16,7 @@ ALICE = {'user': 'alice', 'password': 'secret'}
 
 
 class Identities:
-    """The identity service.  .reply replaces its answer, .pause delays it."""
+    """The identity service.  .reply replaces its response, .pause delays it."""
 
     def __init__(self):
         self.reply = None
@@ -27,8 +27,8 @@ class Identities:
         time.sleep(self.pause)
         self.seen = json.loads(body)
         if self.reply:
-            status, answer = self.reply
-            return status, answer if isinstance(answer, (str, bytes)) else json.dumps(answer)
+            status, content = self.reply
+            return status, content if isinstance(content, (str, bytes)) else json.dumps(content)
         if self.seen.get('token') == 'a-token-of-alice' or self.seen.get('password') == 'secret':
             return 200, json.dumps({'user': 'alice', 'roles': ['reader', 'writer']})
         return 403, ''
@@ -36,16 +36,16 @@ class Identities:
 
 def check(module, name, result, log='', **login):
     module.log = ''
-    answer = module.login(**(login or ALICE))
-    TAP.ok(answer.result == result and log in module.log and 'secret' not in module.log, name,
-           '%s, log: %s' % (answer.result, module.log))
-    return answer
+    report = module.login(**(login or ALICE))
+    TAP.ok(report.result == result and log in module.log and 'secret' not in module.log, name,
+           '%s, log: %s' % (report.result, module.log))
+    return report
 
 
-def check_answers(identities, service):
+def check_responses(identities, service):
     module = Module('auth_http', url=service.url, ca_file=path('ca.pem'))
-    answer = check(module, 'a name and a password', 'ok')
-    TAP.equal((answer.user, answer.is_stored, answer.roles, answer.expires), ('alice', False, ['reader', 'writer'], 0),
+    report = check(module, 'a name and a password', 'ok')
+    TAP.equal((report.user, report.is_stored, report.roles, report.expires), ('alice', False, ['reader', 'writer'], 0),
               'the service names the user and the roles')
     TAP.equal(identities.seen, dict(ALICE, address='192.0.2.7'), 'it was asked with the address')
     check(module, 'a token', 'ok', token='a-token-of-alice')
@@ -65,20 +65,20 @@ def check_answers(identities, service):
             ('a string is one role', {'user': 'bob', 'roles': 'Linux root users'}, ('ok', 'bob', False, ['Linux root users'], 0)),
             ('a user without roles', {'user': 'bob', 'stored': False}, ('ok', 'bob', False, [], 0))):
         identities.reply = 200, reply
-        answer = module.login(**ALICE)
-        TAP.equal((answer.result, answer.user, answer.is_stored, answer.roles, answer.expires), want, name)
-    check_bad_answers(identities, module)
+        report = module.login(**ALICE)
+        TAP.equal((report.result, report.user, report.is_stored, report.roles, report.expires), want, name)
+    check_bad_responses(identities, module)
     module.stop()
 
 
-def check_bad_answers(identities, module):
+def check_bad_responses(identities, module):
     good = {'user': 'alice', 'roles': ['reader']}
     for name, status, reply, result, log in (
             ('status 401', 401, good, 'refused', 'refuses'), ('status 404', 404, good, 'not mine', ''),
             ('status 500', 500, good, 'unavailable', 'status 500'), ('status 201', 201, good, 'unavailable', 'status 201'),
             ('a redirect', 302, good, 'unavailable', 'status 302'),
             ('nothing', 200, '', 'unavailable', 'malformed'), ('a list', 200, [good], 'unavailable', 'malformed'),
-            ('half an answer', 200, '{"user": "alice"', 'unavailable', 'malformed'),
+            ('half a response', 200, '{"user": "alice"', 'unavailable', 'malformed'),
             ('two users', 200, '{"user": "alice", "user": "root"}', 'unavailable', 'malformed'),
             ('no user', 200, {'roles': ['root']}, 'unavailable', '"user"'),
             ('an empty user', 200, {'user': ''}, 'unavailable', '"user"'),
@@ -94,7 +94,7 @@ def check_bad_answers(identities, module):
             ('10000 brackets', 200, '[' * 10000, 'unavailable', 'malformed'),
             ('more than 64 kB', 200, json.dumps(good) + ' ' * 65536, 'unavailable', 'longer than 65536 bytes')):
         identities.reply = status, reply
-        check(module, 'the service answers with ' + name, result, log)
+        check(module, 'the service responds with ' + name, result, log)
     identities.reply = None
 
 
@@ -102,7 +102,7 @@ def check_failures(identities, service):
     module = Module('auth_http', url=service.url, ca_file=path('ca.pem'), timeout_ms=300)
     identities.pause = 1
     begin = time.monotonic()
-    check(module, 'the service is slow', 'unavailable', 'does not answer')
+    check(module, 'the service is slow', 'unavailable', 'does not respond')
     TAP.ok(time.monotonic() - begin < 0.9 * claviger.SLOW, 'the module does not wait longer than timeout_ms')
     identities.pause = 0
     check(module, 'and is well again', 'ok')
@@ -126,7 +126,7 @@ def check_client_certificate(identities):
     check(module, 'the module shows its certificate', 'ok')
     module.stop()
     module = Module('auth_http', **options)
-    check(module, 'without one the service does not answer', 'unavailable', 'does not answer')
+    check(module, 'without one the service does not respond', 'unavailable', 'does not respond')
     module.stop()
     service.stop()
 
@@ -142,13 +142,13 @@ def check_cache(identities):
     check(module, 'another address', 'ok', address='192.0.2.8', **ALICE)
     TAP.equal(service.requests, 4, 'are asked about each time')
     identities.reply = 403, ''
-    check(module, 'a user is locked out: the answer counts for cache_seconds', 'ok')
+    check(module, 'a user is locked out: the response counts for cache_seconds', 'ok')
     time.sleep(2)
     check(module, 'and no longer', 'refused')
     identities.reply = 200, {'user': 'alice', 'expires': int(time.time()) + 2}
-    check(module, 'an answer that expires', 'ok')
+    check(module, 'a response that expires', 'ok')
     identities.reply = 200, {'user': 'bob', 'roles': ['%036d' % i for i in range(200)]}
-    check(module, 'an answer with 200 groups', 'ok', user='bob', password='x')
+    check(module, 'a response with 200 groups', 'ok', user='bob', password='x')
     identities.reply = 403, ''
     check(module, 'is kept, too', 'ok', user='bob', password='x')
     time.sleep(2)
@@ -163,16 +163,16 @@ def check_cache(identities):
     revoked = {'user': 'bob', 'password': 'secret'}
     modules[0].login(**revoked)
     identities.reply = 403, ''
-    check(modules[0], 'on_failure=cached: the service is asked while it answers', 'refused', **revoked)
+    check(modules[0], 'on_failure=cached: the service is asked while it responds', 'refused', **revoked)
     service.stop()
     time.sleep(1)
-    check(modules[0], 'it is stopped: the old answer lets the client in', 'ok', 'older answer')
-    check(modules[0], 'but not one whom it has refused since', 'unavailable', 'does not answer', **revoked)
+    check(modules[0], 'it is stopped: the old response lets the client in', 'ok', 'older response')
+    check(modules[0], 'but not one whom it has refused since', 'unavailable', 'does not respond', **revoked)
     check(modules[0], 'nor one with another password', 'unavailable', user='alice', password='other')
-    check(modules[1], 'on_failure=refuse: nobody gets in after cache_seconds', 'unavailable', 'does not answer')
-    check(modules[2], 'nor without a cache', 'unavailable', 'does not answer')
+    check(modules[1], 'on_failure=refuse: nobody gets in after cache_seconds', 'unavailable', 'does not respond')
+    check(modules[2], 'nor without a cache', 'unavailable', 'does not respond')
     time.sleep(2)
-    check(modules[0], 'nor after stale_seconds', 'unavailable', 'does not answer')
+    check(modules[0], 'nor after stale_seconds', 'unavailable', 'does not respond')
     for module in modules:
         module.stop()
     identities.reply = None
@@ -200,7 +200,7 @@ def main():
     make_certificates()
     identities = Identities()
     service = Service(identities)
-    check_answers(identities, service)
+    check_responses(identities, service)
     check_failures(identities, service)
     check_client_certificate(identities)
     check_cache(identities)

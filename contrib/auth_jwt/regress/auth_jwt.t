@@ -100,10 +100,10 @@ def jwks(*keys):
 
 def check(module, name, text, result, log=''):
     module.log = ''
-    answer = module.login(token=text)
-    TAP.ok(answer.result == result and log in module.log and text not in module.log, name,
-           '%s, log: %s' % (answer.result, module.log))
-    return answer
+    report = module.login(token=text)
+    TAP.ok(report.result == result and log in module.log and text not in module.log, name,
+           '%s, log: %s' % (report.result, module.log))
+    return report
 
 
 def check_algorithms():
@@ -153,8 +153,8 @@ def check_vectors():
 def check_claims(key):
     now = int(time.time())
     module = Module('auth_jwt', jwks_file=write('one.jwks', jwks(key)), issuer=ISSUER, audience='claviger')
-    answer = check(module, 'a good token', token(payload=claims(exp=now + 600)), 'ok')
-    TAP.equal((answer.user, answer.is_stored, answer.roles, answer.expires), ('alice', True, [], now + 610),
+    report = check(module, 'a good token', token(payload=claims(exp=now + 600)), 'ok')
+    TAP.equal((report.user, report.is_stored, report.roles, report.expires), ('alice', True, [], now + 610),
               'is of a stored user until it expires')
     TAP.equal([module.login(user='token', password=token()).result, module.login(user=token(), password='x').result,
                module.login(user='alice', password='secret').result], ['ok', 'ok', 'not mine'],
@@ -198,7 +198,7 @@ def check_forgeries(module, key):
             ('without alg', '.'.join((b64({'kid': 'rsa'}), root, signature)), bad, 'not allowed'),
             ('with HS256 and the public key as secret', '.'.join((mac_head, root, mac)), bad, 'not allowed'),
             ('with crit', token(crit=['b64'], b64=False), bad, 'member crit'),
-            ('with its own key', token('stranger', jwk=key, kid='rsa'), bad, 'signature is wrong'),
+            ('with its own key', token('foreign', jwk=key, kid='rsa'), bad, 'signature is wrong'),
             ('with a claim twice', '.'.join((head, b64(twice.encode()), signature)), bad, 'twice'),
             ('with alg twice', '.'.join((b64(b'{"alg":"RS256","alg":"none"}'), root, signature)), bad, 'twice'),
             ('with claims that are no JSON', '.'.join((head, b64(b'{"iss'), signature)), bad, 'no JSON object'),
@@ -221,8 +221,8 @@ def check_roles():
     module = Module('auth_jwt', roles_claim='realm_access.roles', user_claim='email', **options)
     for roles, want in ((['kv-reader', 'kv-writer', 'admin', 'kv-'], ['reader', 'writer']),
                         ('kv-Linux kv-root users', ['Linux kv-root users']), ([], []), (None, [])):
-        answer = module.login(token=token(payload=claims(email='a@b.example', realm_access={'roles': roles})))
-        TAP.equal((answer.result, answer.user, answer.is_stored, answer.roles), ('ok', 'a@b.example', False, want),
+        report = module.login(token=token(payload=claims(email='a@b.example', realm_access={'roles': roles})))
+        TAP.equal((report.result, report.user, report.is_stored, report.roles), ('ok', 'a@b.example', False, want),
                   'roles %s' % roles)
     for roles, result, log in ((7, 'refused', 'roles_claim'), ([['kv-reader']], 'refused', 'roles_claim'),
                                ({'kv-reader': 1}, 'refused', 'roles_claim')):
@@ -230,8 +230,8 @@ def check_roles():
               token(payload=claims(email='a', realm_access={'roles': roles})), result, log)
     module.stop()
     module = Module('auth_jwt', roles_claim='https://example.org/roles', **options)
-    answer = module.login(token=token(payload=claims(**{'https://example.org/roles': 'kv-reader'})))
-    TAP.equal(answer.roles, ['reader'], 'a claim with dots in its name')
+    report = module.login(token=token(payload=claims(**{'https://example.org/roles': 'kv-reader'})))
+    TAP.equal(report.roles, ['reader'], 'a claim with dots in its name')
     module.stop()
     module = Module('auth_jwt', roles_claim='scope', roles_separator=' ', **options)
     for scope, want in (('kv-reader  admin kv-writer', ['reader', 'writer']), (['kv-a kv-root'], ['a kv-root'])):
@@ -301,35 +301,35 @@ def check_file(one, two):
 
 
 def check_url(one, two):
-    state = {'answer': (200, jwks(one)), 'pause': 0}
+    state = {'response': (200, jwks(one)), 'pause': 0}
 
-    def answer(handler, body):
+    def respond(handler, body):
         time.sleep(state['pause'])
-        return state['answer']
+        return state['response']
 
-    service = Service(answer)
+    service = Service(respond)
     options = dict(jwks_url=service.url, ca_file=path('ca.pem'), timeout_ms=500)
-    first, second, strange = token('rsa'), token('two', 'ES256'), token('stranger', 'RS256')
+    first, second, foreign = token('rsa'), token('two', 'ES256'), token('foreign', 'RS256')
     module = Module('auth_jwt', refetch_seconds=2, **options)
     check(module, 'keys from a URL', first, 'ok')
-    check(module, 'an unknown key', strange, 'refused')
-    state['answer'] = 200, jwks(one, two)
+    check(module, 'an unknown key', foreign, 'refused')
+    state['response'] = 200, jwks(one, two)
     check(module, 'a new key leads to no new request at once', second, 'refused', 'no key that fits')
     TAP.equal(service.requests, 2, 'one request at the start, one for the first unknown key')
     time.sleep(2)
     check(module, 'but after refetch_seconds', second, 'ok')
     begin = time.monotonic()
     for _ in range(100):
-        module.login(token=strange)
-    TAP.ok(service.requests <= 3 + (time.monotonic() - begin) / 2, 'strangers cannot flood the issuer', service.requests)
+        module.login(token=foreign)
+    TAP.ok(service.requests <= 3 + (time.monotonic() - begin) / 2, 'unauthenticated clients cannot flood the issuer', service.requests)
 
     for name, wrong in (('status 500', (500, jwks(one))), ('a redirect', (302, '')), ('no JSON', (200, '<html>')),
-                        ('a long answer', (200, '[' * 300000)), ('too many keys', (200, jwks(*[one] * 101)))):
-        state['answer'] = wrong
+                        ('a long response', (200, '[' * 300000)), ('too many keys', (200, jwks(*[one] * 101)))):
+        state['response'] = wrong
         fresh = Module('auth_jwt', **options)
-        check(fresh, 'nobody gets in if the URL answers with ' + name, first, 'unavailable', 'cannot be read')
+        check(fresh, 'nobody gets in if the URL responds with ' + name, first, 'unavailable', 'cannot be read')
         fresh.stop()
-    state.update(answer=(200, jwks(one)), pause=2)
+    state.update(response=(200, jwks(one)), pause=2)
     fresh = Module('auth_jwt', **options)
     begin = time.monotonic()
     check(fresh, 'nor if it is slow', first, 'unavailable', 'cannot be read')
@@ -349,8 +349,8 @@ def check_url(one, two):
 def check_stopped_url(one):
     service = Service(lambda handler, body: (200, jwks(one)))
     module = Module('auth_jwt', jwks_url=service.url, ca_file=path('ca.pem'), refetch_seconds=1, max_stale_seconds=4)
-    known, unknown = token(), token('stranger', 'RS256')
-    check(module, 'the URL answers', known, 'ok')
+    known, unknown = token(), token('foreign', 'RS256')
+    check(module, 'the URL responds', known, 'ok')
     service.stop()
     time.sleep(1)
     check(module, 'it is gone: an unknown key may be new', unknown, 'unavailable', 'unknown key')
@@ -382,7 +382,7 @@ def check_discovery(one):
     """Both services have the keys, and note the header Authorization of each request."""
     document, seen = {}, []
 
-    def answer(handler, body):
+    def respond(handler, body):
         seen.append((handler.server, handler.path, handler.headers['Authorization']))
         if handler.path == '/realm/.well-known/openid-configuration':
             return 200, json.dumps(document)
@@ -392,11 +392,11 @@ def check_discovery(one):
         document.update(dict(issuer=issuer, jwks_uri=service.url + 'keys'), **changes)
         seen.clear()
         module = Module('auth_jwt', issuer=issuer, ca_file=path('ca.pem'), bearer_token_file=path('bearer'))
-        answer = module.login(token=text)
-        TAP.ok(answer.result == result and log in module.log and 'secret' not in module.log, name, (answer, module.log))
+        report = module.login(token=text)
+        TAP.ok(report.result == result and log in module.log and 'secret' not in module.log, name, (report, module.log))
         module.stop()
 
-    service, other, plain = Service(answer), Service(answer), Service(answer, certificate=None)
+    service, other, plain = Service(respond), Service(respond), Service(respond, certificate=None)
     issuer = service.url + 'realm/'
     text = token(payload=claims(iss=issuer))
     write('bearer', 'secret-1\n')
@@ -418,7 +418,7 @@ def check_discovery(one):
     module = Module('auth_jwt', jwks_url=other.url, ca_file=path('ca.pem'), bearer_token_file=path('bearer'))
     module.login(token=text)
     write('bearer', 'secret-2')
-    module.login(token=token('stranger'))
+    module.login(token=token('foreign'))
     TAP.equal(seen, [(other, '/', 'Bearer secret-1'), (other, '/', 'Bearer secret-2')], 'jwks_url gets the current token of the file')
     module.stop()
     for each in (service, other, plain):
@@ -428,7 +428,7 @@ def check_discovery(one):
 def main():
     make_certificates()
     one, two = make_key('rsa', 'RSA'), make_key('two', 'P-256')
-    openssl('genpkey', *RSA, '-out', path('stranger.key'))
+    openssl('genpkey', *RSA, '-out', path('foreign.key'))
     check_algorithms()
     check_vectors()
     check_claims(one)

@@ -119,7 +119,7 @@ member: cn=service,dc=test
 
 
 def module(options, *command, secret=''):
-    """What clav_module prints (the answer), and its log lines."""
+    """What clav_module prints, and its log lines."""
     run = try_module('auth_ldap', options, *command, secret=secret)
     if secret and secret in run.stdout + run.stderr or run.returncode < 0:
         TAP.ok(False, 'the password is not logged, and the module does not crash', '%r' % run)
@@ -127,9 +127,9 @@ def module(options, *command, secret=''):
 
 
 def check(what, options, user, password, want, log=''):
-    answer, lines = module(options, 'login', user, secret=password)
-    TAP.ok(answer == want and (log in lines if log else lines == ''), what,
-           'got:  %r, %r\nwant: %r, %r' % (answer, lines, want, log))
+    report, lines = module(options, 'login', user, secret=password)
+    TAP.ok(report == want and (log in lines if log else lines == ''), what,
+           'got:  %r, %r\nwant: %r, %r' % (report, lines, want, log))
 
 
 def stored(user):
@@ -158,7 +158,7 @@ class Slapd:
         self.process.wait()
 
 
-# ---- servers that answer what a test wants ----
+# ---- servers that send what a test wants ----
 
 def ber(tag, *parts):
     body = b''.join(parts)
@@ -186,10 +186,10 @@ def entry(dn, *attributes):
 
 
 class Fake:
-    """Answers each request by answer(operation, its text): a list of messages, or bytes to be sent as they are."""
+    """Responds to each request with respond(operation, its text): a list of messages, or bytes to be sent as they are."""
 
-    def __init__(self, answer):
-        self.answer = answer
+    def __init__(self, respond):
+        self.respond = respond
         self.requests = []
         self.socket = socket.create_server(('127.0.0.1', 0))
         self.uri = 'ldap://127.0.0.1:%d' % self.socket.getsockname()[1]
@@ -208,11 +208,11 @@ class Fake:
     def reply(self, connection, request):
         number, operation = value_of(value_of(request)[0])
         self.requests.append(operation[0])
-        answers = self.answer(operation[0], request)
-        if isinstance(answers, bytes):
-            connection.sendall(answers)
+        responses = self.respond(operation[0], request)
+        if isinstance(responses, bytes):
+            connection.sendall(responses)
             return
-        for each in answers:
+        for each in responses:
             connection.sendall(ber(0x30, ber(2, number), each))
 
 
@@ -256,8 +256,8 @@ def test_spellings(plain):
     for what, options in ('prefix', NAMES), ('search', either):
         process = Module('auth_ldap', uri=plain, **options)
         for password, want in ('alice-pw', 'ok'), ('wrong', 'refused'):
-            answers = [process.login(name, password) for name in ('Alice', 'alice ', '\uff41lice')]
-            TAP.equal({(answer.result, answer.user) for answer in answers}, {(want, 'alice')},
+            reports = [process.login(name, password) for name in ('Alice', 'alice ', '\uff41lice')]
+            TAP.equal({(report.result, report.user) for report in reports}, {(want, 'alice')},
                       "%s: the directory's spelling, if the result is %s" % (what, want))
         process.stop()
     check('an entry with two names', dict(USERS, uri=plain), 'names', 'two-pw', 'refused', 'one user name')
@@ -299,18 +299,18 @@ def test_tls(slapd):
 
 
 def test_bad_servers(good):
-    def answers(what, answer, log, options=USERS, want='unavailable'):
-        fake = Fake(answer)
+    def check_fake(what, respond, log, options=USERS, want='unavailable'):
+        fake = Fake(respond)
         start = time.monotonic()
         check(what, dict(options, uri=fake.uri, timeout_ms=500), 'alice', 'alice-pw', want, log)
         took = time.monotonic() - start
         TAP.ok(took < 2 * claviger.SLOW, 'in time', 'took %.1f s' % took)
         return fake
 
-    slow = answers('a server that says nothing', lambda *_: b'', 'Timed out', NAMES)
+    slow = check_fake('a server that says nothing', lambda *_: b'', 'Timed out', NAMES)
     check('ldaps: a server that says nothing', dict(NAMES, uri=slow.uri.replace('ldap:', 'ldaps:'), timeout_ms=500),
           'alice', 'alice-pw', 'unavailable', 'encrypting')
-    answers('a server that stops in a message', lambda *_: b'\x30\x0c\x02', 'bind failed', NAMES)
+    check_fake('a server that stops in a message', lambda *_: b'\x30\x0c\x02', 'bind failed', NAMES)
     check('the next server is asked', dict(NAMES, uri=slow.uri + '  ' + good, timeout_ms=1000), 'alice', 'alice-pw',
           stored('alice'), 'Timed out')
     process = Module('auth_ldap', **dict(NAMES, uri=slow.uri + ' ' + good, timeout_ms=1000))
@@ -321,22 +321,22 @@ def test_bad_servers(good):
     uris = ['ldap://127.0.0.1:%d' % each.getsockname()[1] for each in silent] + [good]
     process = Module('auth_ldap', **dict(NAMES, uri=' '.join(uris), timeout_ms=int(3000 * claviger.SLOW)))
     start = time.monotonic()
-    answer, took = process.login('alice', 'alice-pw').result, time.monotonic() - start
-    TAP.ok(answer == 'ok' and took < 4 * claviger.SLOW, 'the third server is reached within module_timeout',
-           '%s after %.1f s' % (answer, took))
+    report, took = process.login('alice', 'alice-pw').result, time.monotonic() - start
+    TAP.ok(report == 'ok' and took < 4 * claviger.SLOW, 'the third server is reached within module_timeout',
+           '%s after %.1f s' % (report, took))
     process.stop()
-    answers('an answer that is not LDAP', lambda *_: b'HTTP/1.1 200 OK\r\n\r\n', 'bind failed', NAMES)
-    answers('a message of 1 GB', lambda *_: b'\x30\x84\x40\x00\x00\x00\x02\x01\x01', 'bind failed', NAMES)
-    answers('a message that ends too early', lambda *_: ber(0x30, ber(2, b'\x01'), b'\x61\x20\x0a'), 'bind failed',
+    check_fake('a response that is not LDAP', lambda *_: b'HTTP/1.1 200 OK\r\n\r\n', 'bind failed', NAMES)
+    check_fake('a message of 1 GB', lambda *_: b'\x30\x84\x40\x00\x00\x00\x02\x01\x01', 'bind failed', NAMES)
+    check_fake('a message that ends too early', lambda *_: ber(0x30, ber(2, b'\x01'), b'\x61\x20\x0a'), 'bind failed',
             NAMES)
-    answers('an error text with the password', lambda _, request: [result(BIND_DONE, 80, request)], 'bind failed',
+    check_fake('an error text with the password', lambda _, request: [result(BIND_DONE, 80, request)], 'bind failed',
             NAMES)
-    answers('a referral', lambda *_: [result(BIND_DONE, 10)], 'Referral', NAMES)
-    answers('an account that is locked', lambda operation, _: [result(BIND_DONE if operation == BIND else SEARCH_DONE, 53)], '', NAMES, 'refused')
-    fake = answers('an entry without a name', search_finds(entry(b'')), 'search failed')
+    check_fake('a referral', lambda *_: [result(BIND_DONE, 10)], 'Referral', NAMES)
+    check_fake('an account that is locked', lambda operation, _: [result(BIND_DONE if operation == BIND else SEARCH_DONE, 53)], '', NAMES, 'refused')
+    fake = check_fake('an entry without a name', search_finds(entry(b'')), 'search failed')
     TAP.ok(BIND not in fake.requests, 'no password is sent for it')
-    answers('a search that is not finished', lambda *_: [entry(b'uid=alice')], 'Timed out')
-    answers('a search without end', lambda *_: [ber(0x73, ber(4, b'ldap://x'))] * 2000, 'Size limit')
+    check_fake('a search that is not finished', lambda *_: [entry(b'uid=alice')], 'Timed out')
+    check_fake('a search without end', lambda *_: [ber(0x73, ber(4, b'ldap://x'))] * 2000, 'Size limit')
 
     groups = dict(NAMES, group_basedn='dc=test')
 
@@ -347,18 +347,18 @@ def test_bad_servers(good):
         user, found = search_finds(entry(b'uid=alice,ou=people,dc=test')), search_finds(*entries)
         return lambda operation, request: (found if b'member' in request else user)(operation, request)
 
-    answers('a role with a zero byte', groups_are(group(b'root\0x')), 'search failed', groups)
-    answers('a name that is too long for a role', groups_are(group(b'x' * 1025, b'y')), '', groups, 'ok: user alice, roles: y')
+    check_fake('a role with a zero byte', groups_are(group(b'root\0x')), 'search failed', groups)
+    check_fake('a name that is too long for a role', groups_are(group(b'x' * 1025, b'y')), '', groups, 'ok: user alice, roles: y')
     names = ['SG-Application-Platform-Team-%03d' % i for i in range(200)]
-    answers('200 groups', groups_are(*[group(name.encode()) for name in names]), '', groups,
+    check_fake('200 groups', groups_are(*[group(name.encode()) for name in names]), '', groups,
             'ok: user alice, roles: ' + ' '.join(names))
-    answers('1000 groups', groups_are(group(*[b'%d' % i for i in range(1000)])), 'groups or more', groups, 'refused')
+    check_fake('1000 groups', groups_are(group(*[b'%d' % i for i in range(1000)])), 'groups or more', groups, 'refused')
 
 
 def test_settings():
     def refuses(what, log, **options):
-        answer, lines = module(options, 'start')
-        TAP.ok(answer == 'refused' and log in lines, what, '%r, %r' % (answer, lines))
+        report, lines = module(options, 'start')
+        TAP.ok(report == 'refused' and log in lines, what, '%r, %r' % (report, lines))
 
     refuses('start: no users', 'where the users are', uri='ldaps://x')
     refuses('start: users in two ways', 'where the users are', uri='ldaps://x', basedn='x', prefix='x')

@@ -94,8 +94,8 @@ def test_logins(module):
     def result(password, user='alice', **login):
         return module.login(user=user, password=password, **login).result
 
-    answer = module.login(user='alice', password='right')
-    TAP.equal((answer.result, answer.user, answer.is_stored), ('ok', 'alice', True), 'a right password')
+    report = module.login(user='alice', password='right')
+    TAP.equal((report.result, report.user, report.is_stored), ('ok', 'alice', True), 'a right password')
     begin = time.monotonic()
     TAP.equal(result('wrong'), 'refused', 'a wrong password')
     TAP.ok(time.monotonic() - begin < 5, 'the next login need not wait for a delay that PAM wishes')
@@ -106,22 +106,22 @@ def test_logins(module):
               'other refusals')
     TAP.equal(module.log, '', 'refusals need no line in the log')
     for code, log in (SYSTEM_ERR, 'System error'), (AUTHINFO_UNAVAIL, 'cannot retrieve authentication info'):
-        answer = result(str(code))
-        TAP.ok(answer == 'unavailable' and log in module.log, 'a failure: ' + log, answer + ' ' + module.log)
+        report = result(str(code))
+        TAP.ok(report == 'unavailable' and log in module.log, 'a failure: ' + log, report + ' ' + module.log)
     TAP.equal([result('address'), result('address', address='192.0.2.8'), result('address', address='local')],
               ['ok', 'refused', 'refused'], 'PAM knows the address of the client')
     TAP.equal(module.login(user='alice', password='rename').user, 'renamed', 'PAM decides about the name')
-    TAP.equal(result('code'), 'ok', 'the password is no answer to a question that is not for it')
+    TAP.equal(result('code'), 'ok', 'the password is not given to a prompt for something else')
     TAP.equal([result('right', 'x' * 257), module.login(token='right').result], ['not mine'] * 2, 'tokens are not sent')
 
 
 def test_roles():
     module = start('good', role='reader,writer')
-    answer = module.login(user='alice', password='right')
-    TAP.equal((answer.result, answer.is_stored, answer.roles), ('ok', False, ['reader', 'writer']),
+    report = module.login(user='alice', password='right')
+    TAP.equal((report.result, report.is_stored, report.roles), ('ok', False, ['reader', 'writer']),
               'with roles, the user need not be stored')
-    answer = module.login(user='alice', password='wrong')
-    TAP.equal((answer.result, answer.roles), ('refused', []), 'and a wrong password gets none')
+    report = module.login(user='alice', password='wrong')
+    TAP.equal((report.result, report.roles), ('refused', []), 'and a wrong password gets none')
     module.stop()
 
 
@@ -130,8 +130,8 @@ def test_spellings():
     options = os.environ.get('ASAN_OPTIONS', '') + ':verify_asan_link_order=0'
     with unittest.mock.patch.dict(os.environ, LD_PRELOAD=path('users.so'), ASAN_OPTIONS=options):
         module = start('good')
-    answers = [module.login(*login) for login in (('ALICE', 'right'), ('Alice', 'wrong'), ('Bob', 'right'), ('broken', 'right'))]
-    TAP.equal([(answer.result, answer.user) for answer in answers],
+    reports = [module.login(*login) for login in (('ALICE', 'right'), ('Alice', 'wrong'), ('Bob', 'right'), ('broken', 'right'))]
+    TAP.equal([(report.result, report.user) for report in reports],
               [('ok', 'alice'), ('refused', 'alice'), ('ok', 'Bob'), ('unavailable', '')], "the system's spelling of a name")
     module.stop()
 
@@ -140,8 +140,8 @@ def test_broken():
     for name, want, log in ('deny', 'refused', ''), ('missing', 'unavailable', 'Module is unknown'):
         service(name, 'pam_%s.so' % name)
         module = start(name)
-        answer = module.login(user='alice', password='right').result
-        TAP.ok(answer == want and log in module.log, 'a stack with pam_%s.so' % name, answer + ' ' + module.log)
+        report = module.login(user='alice', password='right').result
+        TAP.ok(report == want and log in module.log, 'a stack with pam_%s.so' % name, report + ' ' + module.log)
         module.stop()
     module = start('none')
     TAP.ok(not module.started and 'does not start the service "none"' in module.log, 'start: no such service',
@@ -152,18 +152,18 @@ def test_broken():
 def test_hanging():
     module = start('good')
     try:
-        answer = module.login(user='alice', password='hang', seconds=1).result
+        report = module.login(user='alice', password='hang', seconds=1).result
     except TimeoutError:
-        answer = 'none'
-    TAP.equal(answer, 'none', 'a stack that hangs gives no answer')
+        report = 'none'
+    TAP.equal(report, 'none', 'a stack that hangs gives no reply')
     module.process.kill()           # as the server does
     module.stop()
     module = start('good')
     try:
-        answer = module.login(user='alice', password='crash').result
+        report = module.login(user='alice', password='crash').result
     except EOFError:
-        answer = 'none'
-    TAP.equal(answer, 'none', 'nor does one that crashes')
+        report = 'none'
+    TAP.equal(report, 'none', 'nor does one that crashes')
     module.stop()
 
 

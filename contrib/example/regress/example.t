@@ -12,9 +12,9 @@ TAP = claviger.Tap()
 
 
 def test_logins():
-    module = Module('example', password_file=write('guests', 'welcome\nsecond line\n'), role='visitor')
-    answer = module.login('guest-ann', 'welcome')
-    TAP.equal((answer.result, answer.user, answer.is_stored, answer.roles), ('ok', 'guest-ann', False, ['visitor']),
+    module = Module('example', password_file=write('guests', 'welcome\nsecond line\n'), role='reader')
+    report = module.login('guest-ann', 'welcome')
+    TAP.equal((report.result, report.user, report.is_stored, report.roles), ('ok', 'guest-ann', False, ['reader']),
               'a guest gets the role')
     for password in '', 'Welcome', 'welcom', 'welcome ', 'welcome\n', 'second line', 'x' * 10000:
         TAP.equal(module.login('guest-ann', password).result, 'refused', 'refused: %r' % password[:12])

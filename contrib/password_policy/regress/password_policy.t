@@ -15,13 +15,13 @@ CRACKLIB = '/var/cache/cracklib/cracklib_dict'
 
 
 def good(module, password, what, user='alice'):
-    answer = module.ask('check_password', user, password)
-    TAP.ok(answer.result == 'ok' and answer.text == '', 'good: ' + what, answer)
+    report = module.ask('check_password', user, password)
+    TAP.ok(report.result == 'ok' and report.text == '', 'good: ' + what, report)
 
 
 def bad(module, password, reason, what, user='alice'):
-    answer = module.ask('check_password', user, password)
-    TAP.ok(answer.result == 'refused' and answer.text == 'the password must ' + reason, 'refused: ' + what, answer)
+    report = module.ask('check_password', user, password)
+    TAP.ok(report.result == 'refused' and report.text == 'the password must ' + reason, 'refused: ' + what, report)
 
 
 def start_fails(words, what, **options):
@@ -94,8 +94,8 @@ def test_cracklib():
     bad(module, 'R3fr1gerator', 'be harder to guess: it is based on a dictionary word', 'a word with digits')
     good(module, 'vK3 trumpet over marble', 'a long name', user='n' * 1024)
     os.truncate(copy + '.pwi', 3)
-    answer = module.ask('check_password', 'alice', 'vK3 trumpet over marble')
-    TAP.ok(answer.result == 'unavailable' and 'cracklib does not work' in module.log,
+    report = module.ask('check_password', 'alice', 'vK3 trumpet over marble')
+    TAP.ok(report.result == 'unavailable' and 'cracklib does not work' in module.log,
            'no change of passwords while its dictionary is damaged', module.log)
     TAP.ok('trumpet' not in module.log, 'the password is not logged')
     module.stop()
