@@ -57,18 +57,18 @@ def bench_command(server, *args):
 def bench(server, op, connections, seconds, *more):
     before, switches = server.cpu_seconds(), context_switches()
     result = run(bench_command(server, '-o', op, '-c', connections, '-t', seconds, *more))
-    # 1: some requests failed; the number stands in the answer
+    # 1: some requests failed; the number is in the report
     if result.returncode > 1 or not result.stdout:
         sys.exit('clav_bench on %s: %s%s' % (server.name, result.stdout, result.stderr))
-    answer = json.loads(result.stdout)
-    answer['switches'] = (context_switches() - switches) / max(1, answer['requests'])
+    report = json.loads(result.stdout)
+    report['switches'] = (context_switches() - switches) / max(1, report['requests'])
     time.sleep(0.3)         # what backends used counts when they are reaped
-    answer['cpu_us'] = (server.cpu_seconds() - before) * 1e6 / max(1, answer['requests'])
-    return answer
+    report['cpu_us'] = (server.cpu_seconds() - before) * 1e6 / max(1, report['requests'])
+    return report
 
 
-def medians(answers, *names):
-    return {n: statistics.median(a[n] for a in answers) for n in names}
+def medians(reports, *names):
+    return {n: statistics.median(a[n] for a in reports) for n in names}
 
 
 class Report:
