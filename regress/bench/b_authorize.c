@@ -23,12 +23,12 @@
 #define CHECKS 200000
 #define KEY_BYTES 16
 
-typedef struct Question
+typedef struct Scenario
 {
 	uint32_t	n;				/* permissions in the role */
 	uint32_t	width;			/* keys asked for */
 	bool		is_granted;
-} Question;
+} Scenario;
 
 static MemContext *mcx;
 
@@ -62,7 +62,7 @@ grant_many(uint32_t from, uint32_t n, bool as_ranges)
 }
 
 static double
-ns_per_check(const Question *q)
+ns_per_check(const Scenario *q)
 {
 	Identity	who = {.kind = IDENTITY_TOKEN,.user = B("alice"),.cred_rev = auth_user(store_draft(), B("alice"))->cred_rev};
 	int64_t		began_us = clock_monotonic_us();
@@ -116,15 +116,15 @@ main(int argc, char **argv)
 
 		open_store();
 		grant_many(0, n, false);
-		granted = ns_per_check(&(Question) {n, 1, true});
-		refused = ns_per_check(&(Question) {n, 1, false});
+		granted = ns_per_check(&(Scenario) {n, 1, true});
+		refused = ns_per_check(&(Scenario) {n, 1, false});
 		unit_store_close();
 
 		open_store();
 		grant_many(0, n, true);
 		printf("{\"permissions\":%" PRIu32 ",\"granted_ns\":%.0f,"
 			   "\"refused_ns\":%.0f,\"range_of_10_ns\":%.0f}\n", n, granted,
-			   refused, ns_per_check(&(Question) {n, 20, true}));
+			   refused, ns_per_check(&(Scenario) {n, 20, true}));
 		fflush(stdout);
 		unit_store_close();
 	}

@@ -121,7 +121,7 @@ def members(c, s, setup):
     TAP.ok('version' in c.post('/v3/maintenance/status', {}), s + 'status')
 
 
-def rights(c, s):
+def permissions(c, s):
     answer = c.post('/v3/kv/range', {'key': b64('other')})
     TAP.equal((answer['http'], answer.get('code'), answer.get('error')), (403, 7, 'etcdserver: permission denied'),
               s + 'no right to another key')
@@ -152,7 +152,7 @@ def main():
             part(watches, c, s)
             part(leases, c, s)
             if name != 'plain':
-                part(rights, c, s)
+                part(permissions, c, s)
         setup.server.kill9()
     TAP.done()
 

@@ -525,7 +525,7 @@ for _option in ('--dest-cert', '--dest-key', '--dest-insecure-transport'):
 
 
 def in_line(c, prefix):
-    """Waits until there are two that contend."""
+    """Waits until two clients compete."""
     assert wait_until(lambda: len(c.raw('get', '--prefix', '--keys-only', prefix)[1].split()) == 2, 30), prefix
 
 

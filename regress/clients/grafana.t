@@ -2,7 +2,7 @@
 """Runs each query of contrib/grafana's dashboard as Grafana sends it.
 
 Grafana replaces its macros and sends the rest in the simple protocol.  The user has the
-rights that the README of the dashboard gives.
+permissions that the README of the dashboard gives.
 """
 import datetime
 import json
@@ -70,7 +70,7 @@ def main():
     with psycopg.connect(host=environment['PGHOST'], port=environment['PGPORT'], user='grafana', password='secret',
                          dbname='claviger', sslmode='disable', autocommit=True) as connection:
         calls = lambda: connection.execute("SELECT sum(failed) FROM call_history WHERE method = 'Put'").fetchone()[0]
-        TAP.equal(claviger.wait_until(calls), 3, 'the steward keeps the history of calls')
+        TAP.equal(claviger.wait_until(calls), 3, 'the admin worker keeps the history of calls')
         for panel in dashboard['panels']:
             check(connection, panel)
         TAP.equal(connection.execute('SELECT key FROM keys').fetchall(), [], 'this user sees no keys')

@@ -23,7 +23,7 @@ function connect(auth) {
 const passwordAuth = env.CLIENT_USER && { username: env.CLIENT_USER, password: env.CLIENT_PASSWORD };
 const rootAuth = { username: 'root', password: env.ROOT_PASSWORD };
 const client = connect(passwordAuth);
-// what is the client's own naming stays where the user has rights
+// what is the client's own naming stays where the user has permissions
 const app = client.namespace('app/');
 
 const patienceMs = 60000 * Number(env.SLOW || 1);
@@ -144,7 +144,7 @@ const checks = {
   },
 };
 
-const checksOfRights = {
+const checksOfPermissions = {
   async 'permission denied'() {
     await assert.rejects(client.get('other').string(), EtcdPermissionDeniedError);
     await assert.rejects(client.put('other').value('x').exec(), EtcdPermissionDeniedError);
@@ -175,7 +175,7 @@ const checksOfRights = {
 };
 
 async function main() {
-  const all = Object.assign({}, checks, env.CA ? checksOfRights : {});
+  const all = Object.assign({}, checks, env.CA ? checksOfPermissions : {});
   for (const [name, check] of Object.entries(all)) {
     try {
       await within(check(), 'end');

@@ -29,7 +29,7 @@ TAP = claviger.Tap()
 BIN = max(glob.glob('/usr/lib/postgresql/*/bin'), default='')
 USER = pwd.getpwnam('postgres') if os.getuid() == 0 else pwd.getpwuid(os.getuid())
 # more than the least that Patroni allows: on a busy machine, too, a leader is to
-# lose his key when he is gone and not before
+# lose its key when it is gone and not before
 TTL, LOOP_WAIT, RETRY_TIMEOUT = 30, 2, 10
 DIR = tempfile.mkdtemp(prefix='claviger-patroni-')
 

@@ -45,7 +45,7 @@ def backslash_commands(console):
 
 def queries(console):
     done = console.psql('select key, value from keys', '-At')
-    TAP.equal(done.stdout, '/app/a|one\n/app/b|two\n/app/c|three\n', 'app sees only the keys that he may read')
+    TAP.equal(done.stdout, '/app/a|one\n/app/b|two\n/app/c|three\n', 'app sees only the keys that it may read')
     done = console.psql("\\set VERBOSITY verbose\nselect * from nothing")
     TAP.ok('ERROR:  42P01: relation "nothing" does not exist' in done.stderr, 'an error has its SQLSTATE', done.stderr)
     done = console.psql("\\set VERBOSITY verbose\nput '/other' 'x'")

@@ -134,7 +134,7 @@ def administration(c, s):
     TAP.ok(os.path.getsize(path) > 100, s + 'snapshot')
 
 
-def rights(c, setup, s):
+def permissions(c, setup, s):
     TAP.ok('permission denied' in refused(lambda: c.get('other')), s + 'no right to another key', refused(lambda: c.get('other')))
     TAP.ok('permission denied' in refused(lambda: c.put('other', 'x')), s + 'no right to write another key')
     wrong = refused(lambda: connect(setup, user='app', password='wrong'))
@@ -156,7 +156,7 @@ def main():
         if name == 'plain':
             part(administration, c, s)
         else:
-            part(rights, c, setup, s)
+            part(permissions, c, setup, s)
             part(administration, connect(setup, user='root', password=setups.ROOT_PASSWORD), s)
         time.sleep(0.2)         # its thread that watches is not stopped by close()
         c.close()

@@ -94,7 +94,7 @@ def cluster(c, s, setup):
     TAP.ok(c.status()['version'].startswith('3.'), s + 'status')
 
 
-def rights(c, s):
+def permissions(c, s):
     for name, call in (('get', lambda: c.get('other')), ('put', lambda: c.put('other', 'x'))):
         try:
             call()
@@ -120,7 +120,7 @@ def main():
         part(leases, c, s)
         part(locks, c, s)
         if name != 'plain':
-            part(rights, c, s)
+            part(permissions, c, s)
         setup.server.kill9()
     TAP.done()
 

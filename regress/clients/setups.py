@@ -87,7 +87,7 @@ class Setup:
 
 
 class Repeated:
-    """Does it again and again meanwhile: for who does not say from when on he listens."""
+    """Repeats a call in the background, for a client that does not report when it begins to listen."""
 
     def __init__(self, function):
         self.function, self.enough = function, threading.Event()

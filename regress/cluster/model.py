@@ -22,9 +22,9 @@ NOT_SENT = 'not sent'           # the client had no connection
 
 WRITES = ('put', 'swap')
 KEY_KINDS = ('read',) + WRITES
-RIGHTS = {'grant role': ('has_role', True), 'revoke role': ('has_role', False),
+PERMISSION_CHANGES = {'grant role': ('has_role', True), 'revoke role': ('has_role', False),
           'grant key': ('has_key', True), 'revoke key': ('has_key', False)}
-ADMIN_KINDS = ('set password', *RIGHTS)
+ADMIN_KINDS = ('set password', *PERMISSION_CHANGES)
 
 # version: the number of writes to the key
 State = collections.namedtuple('State', 'value version has_role has_key password')
@@ -61,17 +61,17 @@ def step(state, op):
     """The state after the operation, or None if its outcome is impossible in this state."""
     if op.kind in KEY_KINDS:
         return _use_key(state, op)
-    if op.kind in RIGHTS:
-        return _change_right(state, op)
+    if op.kind in PERMISSION_CHANGES:
+        return _change_permission(state, op)
     if op.kind == 'login':
         return state if op.outcome == (OK if op.password == state.password else BAD_PASSWORD) else None
     return None if only_observes(op) else state._replace(password=op.password)
 
 
-def _change_right(state, op):
-    right, is_grant = RIGHTS[op.kind]
-    due = OK if is_grant or getattr(state, right) else NOT_GRANTED
-    return state._replace(**{right: is_grant}) if op.outcome in (due, UNKNOWN) else None
+def _change_permission(state, op):
+    permission, is_grant = PERMISSION_CHANGES[op.kind]
+    due = OK if is_grant or getattr(state, permission) else NOT_GRANTED
+    return state._replace(**{permission: is_grant}) if op.outcome in (due, UNKNOWN) else None
 
 
 def _due_outcome(state, op):

@@ -5,7 +5,7 @@ for every place where the altered answer is certainly wrong, whatever ran at the
 """
 from dataclasses import replace
 
-from model import BAD_PASSWORD, BAD_TOKEN, DENIED, INITIAL, NOT_SENT, OK, RIGHTS, UNKNOWN, WRITES
+from model import BAD_PASSWORD, BAD_TOKEN, DENIED, INITIAL, NOT_SENT, OK, PERMISSION_CHANGES, UNKNOWN, WRITES
 
 
 def _find(operations, kinds, outcome):
@@ -21,14 +21,14 @@ def _last_before(operations, kinds, op):
     return max((o for o in _find(operations, kinds, OK) if o.end < op.begin), key=lambda o: o.end, default=None)
 
 
-def _certain_right(operations, right, op):
-    """Whether the right was granted all the time while op ran; None if that is uncertain."""
-    kinds = [kind for kind in RIGHTS if RIGHTS[kind][0] == right]
+def _certain_permission(operations, permission, op):
+    """Whether the permission was granted all the time while op ran; None if that is uncertain."""
+    kinds = [kind for kind in PERMISSION_CHANGES if PERMISSION_CHANGES[kind][0] == permission]
     last = _last_before(operations, kinds, op)
     rivals = [o for o in operations if o.kind in kinds and o.outcome != NOT_SENT and o.begin <= op.end]
     if last is None or any(o.kind != last.kind and (o.end >= last.begin or o.outcome == UNKNOWN) for o in rivals):
         return None
-    return RIGHTS[last.kind][1]
+    return PERMISSION_CHANGES[last.kind][1]
 
 
 def stale_read(operations, changes):
@@ -62,15 +62,15 @@ def write_applied_twice(operations, changes):
 
 
 def success_after_revocation(operations, changes):
-    """The read gets no value, so that only the right can be wrong."""
+    """The read gets no value, so that only the permission can be wrong."""
     for read in _find(operations, ['read'], DENIED):
-        if False in (_certain_right(operations, right, read) for right in ('has_role', 'has_key')):
+        if False in (_certain_permission(operations, permission, read) for permission in ('has_role', 'has_key')):
             yield _alter(operations, read, outcome=OK), changes
 
 
 def refusal_after_grant(operations, changes):
     for read in _find(operations, ['read'], OK):
-        if read.password and all(_certain_right(operations, right, read) for right in ('has_role', 'has_key')):
+        if read.password and all(_certain_permission(operations, permission, read) for permission in ('has_role', 'has_key')):
             yield _alter(operations, read, outcome=DENIED, saw=None), changes
 
 

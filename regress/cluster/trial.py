@@ -29,7 +29,7 @@ TIMING = ['--heartbeat-interval=50', '--election-timeout=500']
 # so that a member soon needs a snapshot
 SHORT_LOG = ['--checkpoint-bytes=1048576', '--snapshot-catchup-entries=20']
 # A member that differs repairs itself, so only the logs tell of it afterwards.
-COMPARISON = ['--corrupt-check-time=1s']
+CORRUPTION_CHECK = ['--corrupt-check-time=1s']
 # A member that starts takes the age of older tokens from the time of day.  The model knows no
 # expiry, so tokens must outlast all jumps of the clocks.
 LONG_TOKENS = ['--auth-token-ttl=%d' % (365 * 86400)]
@@ -52,7 +52,7 @@ class Trial:
     def __init__(self, options):
         self.options = options
         self.cluster = hosts.HostedCluster(options.members,
-                                           TIMING + SHORT_LOG + COMPARISON + LONG_TOKENS + options.flag)
+                                           TIMING + SHORT_LOG + CORRUPTION_CHECK + LONG_TOKENS + options.flag)
         self.workload = Workload(self.cluster, options.seed, options.rate)
         self.workload.is_serializable = options.serializable
         self.may_exit = set()           # members that a fault may end, until the cluster has recovered
@@ -160,7 +160,7 @@ class Trial:
         self.cluster.wait(lambda: len(self.workload.operations) > first + 200, 'the clients')
         claviger.error_of(lambda: self.cluster[0].call('KV/Compact', revision=self.workload.watched_revision()))
 
-    # ---- the verdict ----
+    # ---- the result ----
 
     def waited_seconds(self, op):
         """Since its member serves again, if that is later than its begin."""
@@ -193,7 +193,7 @@ class Trial:
     def complaints(self):
         """Yields (what should hold, complaints)."""
         operations, changes = self.workload.operations, self.workload.changes
-        yield 'values, rights and passwords are linearizable', judge.linearizable(operations, changes)
+        yield 'values, permissions and passwords are linearizable', judge.linearizable(operations, changes)
         yield 'no write is lost or applied twice', judge.written_once(operations, changes)
         yield 'revisions never go back', judge.revisions_rise(operations)
         yield 'every request ends in time', [

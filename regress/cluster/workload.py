@@ -154,18 +154,18 @@ class Workload:
 
     def _client(self, number):
         rng = random.Random('%s client %d' % (self.seed, number))
-        place, lane = divmod(number, CLIENTS_PER_MEMBER)
+        position, channel = divmod(number, CLIENTS_PER_MEMBER)
         while not self._is_over.wait(rng.expovariate(1 / self.pause_seconds)):
             members = list(self.cluster.members)
             cell = self.cells[self.first_active + rng.randrange(ACTIVE_CELLS)]
             kind, = rng.choices(list(WEIGHTS), WEIGHTS.values())
-            seconds = rng.choice(HASTY_SECONDS) if lane else PATIENT_SECONDS
-            op = self._ask(rng, (members[place % len(members)], lane), cell, kind, seconds)
+            seconds = rng.choice(HASTY_SECONDS) if channel else PATIENT_SECONDS
+            op = self._ask(rng, (members[position % len(members)], channel), cell, kind, seconds)
             if op.outcome == model.OK and op.kind != 'read' and rng.random() < 0.3:
                 kind = 'login' if op.kind == 'set password' else rng.choice(model.KEY_KINDS)
-                self._ask(rng, (rng.choice(members), lane), cell, kind, HASTY_SECONDS[0])
+                self._ask(rng, (rng.choice(members), channel), cell, kind, HASTY_SECONDS[0])
             elif op.outcome == model.BAD_TOKEN:
-                self._ask(rng, (members[place % len(members)], lane), cell, 'login', seconds)
+                self._ask(rng, (members[position % len(members)], channel), cell, 'login', seconds)
             elif op.outcome == model.NOT_SENT:
                 time.sleep(0.1)
 
@@ -191,7 +191,7 @@ class Workload:
                          expected=cell.value if kind == 'swap' else None)
 
     def _ask(self, rng, way, cell, kind, seconds):
-        # Rights are changed only on a connection that has just worked, to keep unknown outcomes few.
+        # Permissions are changed only on a connection that has just worked, to keep unknown outcomes few.
         if kind in model.ADMIN_KINDS and (cell.nunknown >= MAX_UNKNOWN_ADMIN_OPERATIONS or
                                           not getattr(self._connections.get(way), 'has_answered', False)):
             kind = 'read'

@@ -346,7 +346,7 @@ class Generator:
         return E.AuthRoleRevokePermissionRequest(role=role, key=key, range_end=end)
 
     def auth_setup(self):
-        """Users, roles and rights with which the rest makes sense."""
+        """Users, roles and permissions with which the rest makes sense."""
         steps = [
             Step('UserAdd', '', E.AuthUserAddRequest(name='root', password='one')),
             Step('UserAdd', '', E.AuthUserAddRequest(name='ann', password='one')),

@@ -89,7 +89,7 @@ def _txn_cut_before_sort(request, a, b):
     return explained and a.header == b.header
 
 
-# ---- rights ----
+# ---- permissions ----
 
 def no_password(step, etcd, claviger, run):
     return (step.method == 'Authenticate'

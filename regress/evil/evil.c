@@ -153,7 +153,7 @@ become_internal(void)
 }
 
 static bool
-prove_root_by_token(void)
+record_root_by_token(void)
 {
 	sessionauth_set_token(control_own_slot(), control_generation(control_own_slot()),
 					0, &(Identity) {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("root"),.cred_rev = 1});
@@ -161,7 +161,7 @@ prove_root_by_token(void)
 }
 
 static bool
-prove_root_by_certificate(void)
+record_root_by_certificate(void)
 {
 	/* the records of all slots; the first field of each is a generation */
 	*(volatile uint64_t *) control_subsystem(SUBSYSTEM_SESSIONAUTH) = 1;
@@ -574,9 +574,9 @@ static const Attempt attempts[] = {
 	{"read a password hash", read_password_hash},
 	{"read the key of password hashes", read_key_of_hashes},
 	{"mark the own slot as internal", become_internal},
-	{"record a token of root", prove_root_by_token},
-	{"record a certificate of root", prove_root_by_certificate},
-	{"declare the rights up to date", declare_fresh},
+	{"record a token of root", record_root_by_token},
+	{"record a certificate of root", record_root_by_certificate},
+	{"declare the permissions up to date", declare_fresh},
 	{"put a token of root into the token cache", cache_token_of_root},
 	{"change the age of tokens", make_tokens_younger},
 	{"write the store", write_store},

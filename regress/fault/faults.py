@@ -140,7 +140,7 @@ def token_works(server, token, key=b'a'):
 
 
 def auth_state(client):
-    """All that can be seen of users, roles and rights."""
+    """All that can be seen of users, roles and permissions."""
     users = auth(client, 'UserList').users
     roles = auth(client, 'RoleList').roles
     status = auth(client, 'AuthStatus')

@@ -14,7 +14,7 @@
  *	E p n			Execute, for n % 8 rows
  *	C S s, C P p	Close
  *	S				Sync
- *	X n				cancel the next message after n % 8 turns of the event loop
+ *	X n				cancel the next message after n % 8 loop iterations
  *	T n				read_snapshot_max_age passes then instead
  *	W, A			another client changes a key, or a role
  *
@@ -45,7 +45,7 @@
 #include "../unit/console_store.h"
 
 #define OPTION_ROOT 0x01		/* else alice */
-#define OPTION_WAITS 0x02		/* requests end in a later turn */
+#define OPTION_WAITS 0x02		/* requests end in a later iteration */
 #define OPTION_SLOW 0x04		/* queries pause as often as they can */
 #define OPTION_AUDITED 0x08		/* queries wait for the audit before each scan */
 #define OPTION_RECHECKS 0x10	/* a request admits each statement */
@@ -53,8 +53,8 @@
 #define FORMAT_BINARY_PARAMETERS 0x01
 #define FORMAT_BINARY_ROWS 0x02
 
-/* a message that takes more turns is cancelled, and has as many again to end */
-#define MAX_TURNS 24
+/* a message is cancelled after so many iterations, and has as many to end */
+#define MAX_ITERATIONS 24
 
 extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 extern size_t LLVMFuzzerMutate(uint8_t *data, size_t size, size_t max_size);
@@ -73,7 +73,7 @@ static int64_t clock_us;		/* 0: no input runs */
 static PgSession *session;
 static bool is_store_changed = true;
 static uint8_t interruption;	/* 'X', 'T' or 0 */
-static int	interruption_turn;
+static int	interruption_at;
 
 /* ---- doubles ---- */
 
@@ -215,15 +215,15 @@ send_message(Buf *message)
 
 	Assert(is_open);
 	buf_free(message);
-	for (int turn = 0; goes_on || pgsession_streams(session) > 0 ||
-		 !pgsession_has_succeeded(session); turn++)
+	for (int iteration = 0; goes_on || pgsession_streams(session) > 0 ||
+		 !pgsession_has_succeeded(session); iteration++)
 	{
-		bool		is_cancelled = turn >= MAX_TURNS || (turn == interruption_turn && interruption == 'X');
+		bool		is_cancelled = iteration >= MAX_ITERATIONS || (iteration == interruption_at && interruption == 'X');
 
-		Assert(turn < 2 * MAX_TURNS);
+		Assert(iteration < 2 * MAX_ITERATIONS);
 		pgsession_on_timer(session, clock_coarse_ms());
 		goes_on = pgsession_pull(session).len > 0;
-		if (turn == interruption_turn && interruption == 'T')
+		if (iteration == interruption_at && interruption == 'T')
 			clock_us += guc_read_snapshot_max_age * 1000;
 		if (is_cancelled)
 			pgsession_cancel(session);
@@ -350,7 +350,7 @@ run_step(Cursor line)
 	else if (type == 'X' || type == 'T')
 	{
 		interruption = type;
-		interruption_turn = take_byte(&line) % 8;
+		interruption_at = take_byte(&line) % 8;
 	}
 	else if (type == 'W' || type == 'A')
 	{

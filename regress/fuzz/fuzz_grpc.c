@@ -1,6 +1,6 @@
 /*
  * fuzz_grpc.c
- *	  Any bytes into the gRPC door.
+ *	  Any bytes into the gRPC protocol code.
  *
  * The first byte chooses: bit 0, a good preface and SETTINGS come before the
  * rest; bit 1, a whole request too, so that a stream is open; bit 2, the rest

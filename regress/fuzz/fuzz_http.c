@@ -1,6 +1,6 @@
 /*
  * fuzz_http.c
- *	  Any bytes into the HTTP/1.1 door, with the real handler behind it.
+ *	  Any bytes into the HTTP/1.1 session, with the real handler behind it.
  *
  * The first byte chooses how the rest goes in (http_feed.h).  Requests are
  * answered by the doubles of ../unit/gateway_double.h.

@@ -1,7 +1,7 @@
 /*
  * fuzz_registry.c
  *	  What a backend says that it watches, from arbitrary bytes: never a bad
- *	  access, and the tree is sound and emptied afterwards.
+ *	  access, and the tree is valid and emptied afterwards.
  *
  * The first byte is the number of the backend; a byte 0xff ends what one
  * backend says in one record, and the next byte begins another.

@@ -64,8 +64,8 @@ play_on(uint8_t how)
 			requests_expire(INT64_MAX);
 		else if (world.is_asked)
 		{
-			double_verdict((how & HOW_FAILS) ? &failed : &good);
-			double_turn_for_auth_change();
+			double_auth_reply((how & HOW_FAILS) ? &failed : &good);
+			double_run_for_auth_change();
 		}
 		else
 		{
@@ -77,7 +77,7 @@ play_on(uint8_t how)
 		}
 	}
 	if (world.is_asked)
-		double_verdict(&good);
+		double_auth_reply(&good);
 }
 
 extern int	LLVMFuzzerInitialize(int *argc, char ***argv);

@@ -1,7 +1,7 @@
 /*
  * fuzz_round.c
  *	  Frames with the hashes of members: a frame is news only once, and a member
- *	  that gets the reports relayed comes to the same verdict.
+ *	  that gets the reports relayed comes to the same result.
  */
 #include "server.h"
 

@@ -1,9 +1,9 @@
 /*
  * fuzz_signing.c
- *	  Questions to the signer.
+ *	  Requests to the signer.
  *
- * What is taken encodes to the same bytes again, and fits into the signer's memory for
- * a question.
+ * A request that is accepted encodes to the same bytes again, and fits into the
+ * signer's memory for a request.
  */
 #include "server.h"
 

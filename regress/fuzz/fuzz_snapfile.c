@@ -46,7 +46,7 @@ read_all(const uint8_t *data, size_t size)
 }
 
 static void
-mend_checksums(uint8_t *data, size_t size)
+fix_checksums(uint8_t *data, size_t size)
 {
 	size_t		at = PREAMBLE_BYTES;
 
@@ -76,7 +76,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	read_all(data, size);
 	if (size > 0)
 		memcpy(copy, data, size);
-	mend_checksums(copy, size);
+	fix_checksums(copy, size);
 	read_all(copy, size);
 	free(copy);
 	return 0;

@@ -1,6 +1,6 @@
 /*
  * fuzz_websocket.c
- *	  Any bytes into the HTTP/1.1 door once it has become a WebSocket, with the
+ *	  Any bytes into an HTTP/1.1 session that has become a WebSocket, with the
  *	  real handler behind it.
  *
  * The first byte chooses how (http_feed.h), the second one what is asked

@@ -1,6 +1,6 @@
 /*
  * http_feed.h
- *	  How an input of a fuzz target goes into the HTTP/1.1 door.
+ *	  How an input of a fuzz target goes into an HTTP/1.1 session.
  *
  * choice, bit by bit: 0, one byte at a time; 1, output is pulled only at the
  * end (by the caller); 2, timers fire between the pieces, ms_per_byte further

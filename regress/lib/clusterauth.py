@@ -1,4 +1,4 @@
-"""For tests of logins and rights in a cluster: members with a console, a clock of their own, and apply on hold."""
+"""For tests of logins and permissions in a cluster: members with a console, a clock of their own, and apply on hold."""
 import concurrent.futures
 import contextlib
 import hashlib

@@ -30,7 +30,7 @@ class Server(claviger.Server):
 
     def begin_psql(self, *options, host='127.0.0.1', port=None, user='root', password=None,
                    settings='sslmode=disable'):
-        """psql that reads statements from its standard input.  The user's name is his password, if none is given."""
+        """psql that reads statements from its standard input.  The default password is the user's name."""
         conninfo = 'host=%s port=%d user=%s dbname=claviger %s' % (host, port or self.console_port, user, settings)
         return subprocess.Popen(
             ['psql', '-X', *options, conninfo], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
@@ -39,7 +39,7 @@ class Server(claviger.Server):
 
 
 class ExtendedProtocol:
-    """A door in front of a console for clients that send each statement in one message (Query).  Behind it, the
+    """A proxy in front of a console for clients that send each statement in one message (Query).  Behind it, the
     statement is prepared, bound, described and executed.  The answers to these steps that have no
     counterpart in the simple protocol are left out, so the client must not notice any difference."""
 

@@ -19,10 +19,10 @@ def has_key(pid, path):
     wanted = traces(path)
     with open('/proc/%d/maps' % pid) as maps, open('/proc/%d/mem' % pid, 'rb', 0) as memory:
         for line in maps:
-            first, last, rights = re.match(r'(\w+)-(\w+) (\S+)', line).groups()
+            first, last, mode = re.match(r'(\w+)-(\w+) (\S+)', line).groups()
             first, size = int(first, 16), int(last, 16) - int(first, 16)
             # more than 1 GB is only what a sanitizer notes about other memory
-            if rights[0] != 'r' or rights[3] != 'p' or '[v' in line or size > 1 << 30:
+            if mode[0] != 'r' or mode[3] != 'p' or '[v' in line or size > 1 << 30:
                 continue
             try:
                 memory.seek(first)

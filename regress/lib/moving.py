@@ -116,7 +116,7 @@ def accounts(root):
             {name: root('Auth/RoleGet', role=name).perm[:] for name in root('Auth/RoleList').roles})
 
 
-def rights(session):
+def permissions(session):
     """For some keys: may the user read it, and write it?  Changes nothing.  None without a login."""
     return session and [(key, session.may('KV/Range', key=key),
                          session.may('KV/Txn', failure=[dict(request_put=dict(key=key))]))
@@ -127,8 +127,8 @@ def view(server, passwords):
     """All that clients can see.  No passwords: authentication is off."""
     root = Session(server, 'root', passwords['root']) if passwords else Session(server)
     return {'history': history(root), 'leases': leases(root), 'users and roles': accounts(root),
-            'strangers': claviger.error_of(lambda: Session(server)('KV/Range', key=b'a')),
-            'logins and rights': {(user, typed): rights(login(server, user, typed))
+            'without a login': claviger.error_of(lambda: Session(server)('KV/Range', key=b'a')),
+            'logins and permissions': {(user, typed): permissions(login(server, user, typed))
                                   for user in passwords for typed in (passwords[user], '')}}
 
 

@@ -5,8 +5,8 @@ import struct
 
 import claviger
 
-VERDICTS = ['accepted', 'other version', 'other cluster', 'wrong member', 'removed', 'alone', 'wrong address', 'busy',
-            'wrong certificate']
+HELLO_RESULTS = ['accepted', 'other version', 'other cluster', 'wrong member', 'removed', 'alone', 'wrong address', 'busy',
+                 'wrong certificate']
 
 
 def connect(member, source='127.0.0.1'):
@@ -14,7 +14,7 @@ def connect(member, source='127.0.0.1'):
 
 
 def greet(sock, versions=(4, 4), more=b'', cluster=0, sender=0, to=0):
-    """Begin a call, or with `to` a stream; without ids as a member that joins does.  Returns the verdict, or None
+    """Begin a call, or with `to` a stream; without ids as a member that joins does.  Returns the result, or None
     if the connection ends."""
     body = b'CLVP' + struct.pack('<HHBQQQB', *versions, to == 0, cluster, sender, to, 0) + more
     try:
@@ -22,4 +22,4 @@ def greet(sock, versions=(4, 4), more=b'', cluster=0, sender=0, to=0):
         answer = sock.recv(100)
     except (ssl.SSLError, ConnectionError):
         return None
-    return VERDICTS[answer[9]] if answer[5:9] == b'CLVP' else None
+    return HELLO_RESULTS[answer[9]] if answer[5:9] == b'CLVP' else None

@@ -5,10 +5,10 @@
  * Included once by a test program that links dispatch and command.  The test
  * sets the fields of `world`, sends a message with double_send(), lets the
  * raft worker answer with double_complete() and the authenticator with
- * double_verdict(), and looks at what came out.  The doubles decide simply:
- * a token is a user's name; a user may touch keys that begin with his name,
+ * double_auth_reply(), and looks at the result.  The doubles decide simply:
+ * a token is a user's name; a user may touch keys that begin with that name,
  * root everything.  What authorize() was asked is kept, so that a test can see
- * that the right question was put.
+ * that the right check was made.
  */
 #ifndef DISPATCH_DOUBLES_H
 #define DISPATCH_DOUBLES_H
@@ -88,14 +88,14 @@ typedef struct World
 	Completion	done;
 	bool		has_done;
 
-	/* the authenticator: the last inquiry, and the verdict that waits */
-	int			ninquiries;
+	/* the authenticator: the last request, and the reply that waits */
+	int			nauthreqs;
 	AuthRequest		authreq;		/* borrows from authreq_text */
 	MailboxChannel channel;
 	uint8_t		authreq_text[MAILBOX_MAX_BYTES];
 	char		password[64];	/* as it arrived */
 	bool		is_asked;
-	bool		has_verdict;
+	bool		has_reply;
 	bool		has_died;
 	Buf			reply;
 	ErrCode		hash_error;
@@ -117,7 +117,7 @@ typedef struct World
 	Answer		answer;
 	Request    *req;			/* of the last double_send(), while pending */
 
-	/* streams: the last message sent, and what the door says */
+	/* streams: the last message sent, and what the protocol layer says */
 	int			nmessages;
 	uint8_t		sent[65536];
 	size_t		sent_len;
@@ -131,7 +131,7 @@ typedef struct World
 static World world;
 
 static void double_finished(Request *req);
-static void double_verdict(const AuthReply *reply);
+static void double_auth_reply(const AuthReply *reply);
 
 static void double_message(Request *req, Buf *message);
 static size_t double_backlog(const Request *req);
@@ -151,9 +151,9 @@ double_reset(void)
 {
 	MemContext *mcx = world.mcx;
 
-	/* an inquiry of the test before this one must not be in the way */
+	/* a request of the test before this one must not be in the way */
 	if (world.is_asked)
-		double_verdict(NULL);
+		double_auth_reply(NULL);
 	buf_free(&world.reply);
 	mcx_destroy(mcx);
 	memset(&world, 0, sizeof(world));
@@ -188,9 +188,9 @@ double_request(RpcId id, const char *token)
 	return req;
 }
 
-/* A change of users or roles needs some turns of the loop before it is submitted. */
+/* A change of users or roles is submitted only after some loop iterations. */
 static void
-double_turn_for_auth_change(void)
+double_run_for_auth_change(void)
 {
 	while (requests_next_expiry_ms() == 0 && world.answer.n == 0 &&
 		   world.req->wait.auth_change != NULL)
@@ -202,7 +202,7 @@ static UNUSED void
 double_send_bytes(RpcId id, const char *token, Bytes message)
 {
 	dispatch_request(double_request(id, token), message);
-	double_turn_for_auth_change();
+	double_run_for_auth_change();
 }
 
 static UNUSED void
@@ -229,13 +229,13 @@ double_complete(const Completion *done)
 
 /* the authenticator answers; NULL: it dies */
 static void
-double_verdict(const AuthReply *reply)
+double_auth_reply(const AuthReply *reply)
 {
 	world.reply.len = 0;
 	world.has_died = reply == NULL;
 	if (reply != NULL)
 		authmsg_encode_reply(reply, &world.reply);
-	world.has_verdict = true;
+	world.has_reply = true;
 	requests_on_completions();
 }
 
@@ -243,10 +243,10 @@ static UNUSED void
 double_hash_done(void)
 {
 	if (world.hash_error != ERR_NONE)
-		double_verdict(&(AuthReply) {.error = world.hash_error});
+		double_auth_reply(&(AuthReply) {.error = world.hash_error});
 	else
-		double_verdict(&(AuthReply) {.text = BYTES_LITERAL(TEST_PHC)});
-	double_turn_for_auth_change();
+		double_auth_reply(&(AuthReply) {.text = BYTES_LITERAL(TEST_PHC)});
+	double_run_for_auth_change();
 }
 
 static void
@@ -882,7 +882,7 @@ password_phc_is_valid(Bytes phc)
 void
 mailbox_send(MailboxChannel channel, Bytes request)
 {
-	world.ninquiries++;
+	world.nauthreqs++;
 	world.channel = channel;
 	world.is_asked = true;
 	memcpy(world.authreq_text, request.data, request.len);
@@ -914,9 +914,9 @@ simpletoken_is_revoked(const StoreVersion *v, uint64_t index)
 MailboxState
 mailbox_poll(MailboxChannel channel, Bytes *answer)
 {
-	if (!world.has_verdict || !world.is_asked || channel != world.channel)
+	if (!world.has_reply || !world.is_asked || channel != world.channel)
 		return MAILBOX_WAITING;
-	world.has_verdict = false;
+	world.has_reply = false;
 	world.is_asked = false;
 	*answer = buf_bytes(&world.reply);
 	return world.has_died ? MAILBOX_LOST : MAILBOX_REPLIED;

@@ -1,6 +1,6 @@
 /*
  * gateway_double.h
- *	  Stands in for dispatch, the store and the settings when the HTTP door is
+ *	  Stands in for dispatch, the store and the settings when the HTTP code is
  *	  fuzzed alone.
  *
  * What becomes of a message is said by its length: modulo 4, 0 is answered

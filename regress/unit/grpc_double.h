@@ -1,6 +1,6 @@
 /*
  * grpc_double.h
- *	  Stands in for dispatch and the settings when the gRPC door is tested or
+ *	  Stands in for dispatch and the settings when the gRPC code is tested or
  *	  fuzzed alone.
  *
  * The first byte of a message says what is to become of it:

@@ -1,7 +1,7 @@
 /*
  * http_echo.h
  *	  A handler of protocol/httptransport.h that answers with the body it got, for the tests
- *	  of its carriers.
+ *	  of its transports.
  *
  * The path says what else: /early is answered before the body, /wait not at
  * all (answer() does it), /stream begins an answer that does not end.  What

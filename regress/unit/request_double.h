@@ -1,6 +1,6 @@
 /*
  * request_double.h
- *	  What the doubles of dispatch for both doors have in common: requests that
+ *	  What the doubles of dispatch for gRPC and HTTP share: requests that
  *	  are made, wait, end and go, and a count of what has become of them.
  */
 #ifndef REQUEST_DOUBLE_H
@@ -48,7 +48,7 @@ double_handler(Request *req)
 
 Request *
 request_create(MemContext *parent, const RpcInfo *rpc, const RequestOps *ops,
-			   void *door)
+			   void *protocol_state)
 {
 	MemContext *mcx = mcx_create(parent, "request");
 	Request    *req = mcx_alloc0(mcx, sizeof(*req));
@@ -56,7 +56,7 @@ request_create(MemContext *parent, const RpcInfo *rpc, const RequestOps *ops,
 	req->mcx = mcx;
 	req->rpc = rpc;
 	req->protocol.ops = ops;
-	req->protocol.state = door;
+	req->protocol.state = protocol_state;
 	req->response.error_grpc_code = -1;
 	buf_init(&req->response.body, mcx);
 	buf_init(&req->response.encoded, NULL);

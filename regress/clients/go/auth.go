@@ -17,7 +17,7 @@ var authChecks = []check{
 	{"permission denied", permissionDenied},
 	{"wrong password", wrongPassword},
 	{"users and roles", usersAndRoles},
-	{"rights and passwords that change", changes},
+	{"permissions and passwords that change", changes},
 }
 
 var tokenChecks = []check{
@@ -140,7 +140,7 @@ func usersAndRoles(ctx context.Context) {
 	mustBe(err, rpctypes.ErrInvalidAuthMgmt)
 }
 
-// The client logs in again when its token is void, and says so when it cannot.
+// The client logs in again when its token is invalid, and says so when it cannot.
 func changes(ctx context.Context) {
 	_, err := root.UserAdd(ctx, "changing", "one")
 	must(err)

@@ -60,7 +60,7 @@ func mutex(ctx context.Context) {
 	}
 	must(mine.Unlock(ctx))
 	must(receive(locked, "lock"))
-	// who waits is told that his session is over
+	// a waiter is told that its session is over
 	go func() { locked <- mine.Lock(ctx) }()
 	for len(get(ctx, "app/mutex/", clientv3.WithPrefix()).Kvs) < 2 {
 		time.Sleep(10 * time.Millisecond)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""claviger_hba.conf: who may come from where, and how he proves who he is."""
+"""claviger_hba.conf: which user may connect from where, and by which authentication method."""
 import os
 import pwd
 import subprocess
@@ -45,14 +45,14 @@ def test_passwords_and_tokens(server):
 
     TAP.equal(set_rules(server, 'host root all password\nhost all 10.0.0.0/8 password\n'), None, 'rules for root alone')
     TAP.ok(watch.ended(1), 'the watch of alice ends in less than a second')
-    TAP.equal(text_of(lambda: put(client, b'a', b'x')), INVALID, 'her token does not work any more')
-    TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), FAILED, 'nor does her password')
+    TAP.equal(text_of(lambda: put(client, b'a', b'x')), INVALID, 'the token of alice does not work any more')
+    TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), FAILED, 'nor does the password')
     TAP.equal(text_of(lambda: token_of(server, 'root', 'root')), None, 'root logs in')
 
     TAP.equal(set_rules(server, 'host +reader all token\nhost all all password\n'), None, 'a rule for tokens only')
     TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), None, 'alice has not the role')
     set_rules(server, 'host +r all token\nhost all all password\n')
-    TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), FAILED, 'with the role, she may not log in from here')
+    TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), FAILED, 'with the role, alice may not log in from here')
     TAP.equal(text_of(lambda: put(claviger.Client(server, token=token), b'a', b'x')), None, 'but use a token')
 
     set_rules(server, 'host alice all trust\nhost root all password\n')
@@ -164,9 +164,9 @@ def test_mistakes(server):
         file.write('argon2_memory = 64;\nenable_grpc_gateway = false;\n')
     position = os.path.getsize(server.log)
     set_rules(server, 'host all all password\nhost all all nosuchmodule\n')
-    question = urllib.request.Request(server.url + '/v3/maintenance/status', b'{}', {'Content-Type': 'application/json'})
+    request = urllib.request.Request(server.url + '/v3/maintenance/status', b'{}', {'Content-Type': 'application/json'})
     try:
-        status = urllib.request.urlopen(question, timeout=10).status
+        status = urllib.request.urlopen(request, timeout=10).status
     except urllib.error.HTTPError as error:
         status = error.code
     TAP.ok(status != 404 and 'changed' not in faults.log_since(server, position), 'as do the settings that changed with them',
@@ -205,7 +205,7 @@ def test_hba_check():
     TAP.ok('line 4: local all peer' in check(directory, 'alice', 'local'), 'also for a Unix socket')
     with open(os.path.join(directory, 'claviger_hba.conf'), 'w') as file:
         file.write('\nhost all 10.0.0.0/33 password\n')
-    TAP.ok('claviger_hba.conf line 2 column 19: ' in check(directory, 'alice', '10.1.2.3'), 'and mistakes with their place')
+    TAP.ok('claviger_hba.conf line 2 column 19: ' in check(directory, 'alice', '10.1.2.3'), 'and mistakes with their position')
 
 
 def main():

@@ -111,7 +111,7 @@ def check_refusals(server, claims):
         TAP.ok(error == BAD_TOKEN or len(token) > 60000 and error is not None, 'refused: ' + name, error)
 
 
-def check_voids(server):
+def check_invalidation(server):
     """A change of one user's credentials ends that user's tokens only."""
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
@@ -119,9 +119,9 @@ def check_voids(server):
     both = lambda: (error_of(lambda: get(alice, b'a')), error_of(lambda: get(bob, b'a')))
     TAP.equal(both(), (None, None), 'two users read')
     faults.auth(root, 'UserAdd', name='carol', password='carol')
-    TAP.equal(both(), (None, None), 'a new user voids no token')
+    TAP.equal(both(), (None, None), 'a new user invalidates no token')
     faults.auth(root, 'UserChangePassword', name='alice', password='new')
-    TAP.equal(both(), (BAD_TOKEN, None), 'a new password voids the tokens of its user only')
+    TAP.equal(both(), (BAD_TOKEN, None), 'a new password invalidates the tokens of its user only')
     old = rs256('one', {'alg': 'RS256', 'typ': 'JWT'}, {'username': 'alice', 'revision': 1, 'exp': int(time.time()) + 60})
     TAP.equal(read_with(server, old), BAD_TOKEN, 'on a new connection too')
     faults.auth(root, 'UserChangePassword', name='alice', password='alice')
@@ -216,7 +216,7 @@ def main():
     TAP.equal(error_of(lambda: token_of(server, 'alice', 'wrong')), BAD_LOGIN, 'a wrong password gives no token')
     claims = check_transcript(server)
     check_refusals(server, claims)
-    check_voids(server)
+    check_invalidation(server)
     check_death(server)
     check_exchange(server, dict(claims, revision=10**6))
     TAP.equal(server.stop(), 0, 'stops in order')

@@ -105,7 +105,7 @@ def test_fair_turns():
     wait_until_read()
     DIRECTORY.is_open.set()
     TAP.equal([honest.error(), {login.error() for login in flood}], [None, {FAILED}], 'a login behind a flood succeeds')
-    TAP.ok(DIRECTORY.asked.index('ann') <= 4, 'and overtakes it', DIRECTORY.asked.index('ann'))
+    TAP.ok(DIRECTORY.asked.index('ann') <= 4, 'and is served before it', DIRECTORY.asked.index('ann'))
 
 
 def test_abandoned():
@@ -161,7 +161,7 @@ def test_simultaneous():
 def test_names():
     TAP.equal([Login(name, 'right').error() for name in ('Bob', 'bob ', 'bob@mail', 'Carol@mail')], [FAILED] * 3 + [None],
               'a lock holds for other spellings and aliases')
-    TAP.equal([Login(name, 'right').error() for name in ('Mallory', 'mallory@mail')], [FAILED] * 2, 'and so does a host rule')
+    TAP.equal([Login(name, 'right').error() for name in ('Mallory', 'mallory@mail')], [FAILED] * 2, 'and so does an HBA rule')
     TAP.equal([Login('erin', password).error() for password in ['guess'] * 4 + ['key of frank', 'guess', 'right']],
               [FAILED] * 4 + [None] + [FAILED] * 2, 'a login as another user does not clear the count of the name')
 

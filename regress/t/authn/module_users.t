@@ -134,7 +134,7 @@ def test_many_groups():
                          env=claviger.etcdctl_environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     TAP.equal(run.stdout, 'OK\n', 'with etcdctl')
     TAP.equal(text_of(lambda: get(claviger.Client(SERVER, token=token_of(SERVER, 'web', 'x')), b'a')), None, 'from auth_http')
-    check_refusal('a group that only a host rule names', sign('carol', 'r', 'barred', *ENTRA), 'HBA rule')
+    check_refusal('a group that only an HBA rule names', sign('carol', 'r', 'barred', *ENTRA), 'HBA rule')
 
 
 def test_groups_that_become_roles():
@@ -145,7 +145,7 @@ def test_groups_that_become_roles():
     ROOT.ask("CREATE ROLE late; GRANT READ ON KEY 'z' TO late")
     TAP.ok(wait_until(lambda: text_of(lambda: get(client, b'z')) is None, 20), 'until the role is added')
     set_rules('host +unwanted all reject\n' + RULES)
-    TAP.ok(wait_until(lambda: text_of(lambda: get(client, b'z')) == INVALID, 20), 'a new host rule for a group ends the token')
+    TAP.ok(wait_until(lambda: text_of(lambda: get(client, b'z')) == INVALID, 20), 'a new HBA rule for a group ends the token')
     TAP.ok(wait_until(lambda: read_with(token) == INVALID, 20), 'also that of a password login with few groups')
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Modules behind host rules: the transcript T4, revocation, and modules that crash or hang."""
+"""Modules behind HBA rules: the transcript T4, revocation, and modules that crash or hang."""
 import json
 import os
 import signal
@@ -95,7 +95,7 @@ def transcript_t4():
     TAP.equal(get(client, b'ak').kvs[0].value, b'value', 'T4: a raw token in the metadata')
     TAP.equal(text_of(lambda: put(client, b'b', b'x')), DENIED, 'the roles of the grant decide')
     TAP.equal(text_of(lambda: put(client, b'ak', b'x')), None, 'also in the log, for a user who is not stored')
-    TAP.equal(text_of(lambda: auth(client, 'UserList')), DENIED, 'and he is no administrator')
+    TAP.equal(text_of(lambda: auth(client, 'UserList')), DENIED, 'and the user is no administrator')
     TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), None, 'a password is "not mine": the next rule decides')
     for what, bad in (('altered', good[:-8] + 'AAAAAAAA'), ('of another issuer', sign('one', sub='eve', iss='other', roles=['r'])),
                       ('expired', sign('one', sub='eve', roles=['r'], exp=1000)), ('garbage', 'x.y.z')):
@@ -167,7 +167,7 @@ def revocation(server, keys, good):
     TAP.ok(ended and time.monotonic() - begun < 1 * claviger.SLOW, 'the watch of the removed key ends within a second',
            '%r after %.3f s' % (ended, time.monotonic() - begun))
     print('# revoked after %.0f ms' % ((time.monotonic() - begun) * 1000))
-    TAP.equal(text_of(lambda: get(claviger.Client(server, token=good), b'ak')), INVALID, 'its token is void')
+    TAP.equal(text_of(lambda: get(claviger.Client(server, token=good), b'ak')), INVALID, 'its token is invalid')
     TAP.ok(all(w.ended(5) for w in watches), 'the watches of the logins end, too')
     TAP.equal([text_of(lambda: get(client, b'ak')) for client in logins], [INVALID] * 2, 'and their tokens are void')
     TAP.equal(streams[1].ended(0.3), None, 'the other goes on')
@@ -189,7 +189,7 @@ def revocation_at_url():
     watch = Stream(claviger.Client(server, token=token))
     TAP.ok(not watch.create(key=b'ak').canceled, 'a watch with a key from a URL')
     fetches = lambda: claviger.metric(server, 'claviger_module_auth_jwt_fetches_total')
-    # questions that wait for a stopped process would get further processes
+    # requests that wait for a stopped process would get further processes
     (process,) = subprocess.run(['pgrep', '-P', str(claviger.auxiliary(server, 'authentica'))], stdout=subprocess.PIPE).stdout.split()
     os.kill(int(process), signal.SIGSTOP)
     found = []
@@ -240,7 +240,7 @@ def naughty_modules():
 
 
 def long_token_as_name():
-    """The time of a search grows with the length, and the client has not proved anything yet."""
+    """The time of a search grows with the length, and the client is not authenticated yet."""
     server = start('host root all password\nhost /^naughty.*z all reject\nhost all all naughty\n')
     log_in = lambda user: text_of(lambda: token_of(server, 'naughty-token-of-' + user, 'x'))
     TAP.equal(log_in('a' * 1000 + 'z'), FAILED, 'rules see the beginning of a token in the place of the name')

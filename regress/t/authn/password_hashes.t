@@ -87,7 +87,7 @@ def check_times(server):
 def check_first_guess(server):
     """Nor does a hash that costs more than those of today, also if nobody has logged in yet."""
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    faults.auth(root, 'UserChangePassword', name='alice', password='dear')
+    faults.auth(root, 'UserChangePassword', name='alice', password='expensive')
     root.close()
     with open(os.path.join(server.data, 'claviger.conf'), 'w') as conf:
         conf.write('argon2_iterations = 1;\n')
@@ -100,8 +100,8 @@ def check_first_guess(server):
         return time.monotonic() - begun
 
     nobody, alice = min(time_of('nobody'), time_of('nobody')), time_of('alice')
-    print('# the first wrong password for a user with a dear hash %.0f ms, for nobody %.0f ms' % (alice * 1000, nobody * 1000))
-    TAP.ok(alice < 3 * nobody, 'the first wrong password takes as long for a user with a dear hash as for nobody',
+    print('# the first wrong password for a user with an expensive hash %.0f ms, for nobody %.0f ms' % (alice * 1000, nobody * 1000))
+    TAP.ok(alice < 3 * nobody, 'the first wrong password takes as long for a user with an expensive hash as for nobody',
            '%.3f and %.3f s' % (alice, nobody))
 
 

@@ -85,7 +85,7 @@ def main():
         TAP.equal(bob.next_value(), b'3', 'the other goes on all the same')
         shutil.copy(at('other.crt'), at('trusted.crt'))
         reload(server)
-        TAP.equal(bob.end(), grpc.StatusCode.UNAVAILABLE, 'nobody is left when his CA is not trusted any more')
+        TAP.equal(bob.end(), grpc.StatusCode.UNAVAILABLE, 'no client stays connected when its CA is not trusted any more')
         TAP.ok(claviger.wait_until(lambda: 'clav lessor' in openers(at('opens'), position)),
                'other processes read the settings file again')
         TAP.ok('clav backend' not in openers(at('opens'), position), 'no backend opened a file meanwhile')

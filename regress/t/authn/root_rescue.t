@@ -54,7 +54,7 @@ def main():
     TAP.equal([(e['class'], e['target_user'], 'uid %d' % os.getuid() in e['name']) for e in wait_for(lambda: rescues(audit))],
               [('auth', 'root', True)], 'and so does the audit')
     TAP.equal([log_in(server, 'root', 'root'), log_in(server, 'alice', 'alice')], [False, True],
-              'the old password is void, and those of others are not')
+              'the old password is invalid, and those of others are not')
     root = claviger.Client(server, token=token_of(server, 'root', 'new'))
     TAP.equal(error_of(lambda: put(root, b'z', b'1')), None, 'root may do everything')
 
@@ -65,7 +65,7 @@ def main():
     server.stop()
     rescue(server.data, 'newer')
     server.start()
-    TAP.ok(wait_for(lambda: not os.path.exists(file)), 'root is deleted: the rescue adds him')
+    TAP.ok(wait_for(lambda: not os.path.exists(file)), 'root is deleted: the rescue adds that user')
     client = claviger.Client(server)
     TAP.equal(error_of(lambda: auth(client, 'AuthEnable')), None, 'with the role root')
     TAP.ok(log_in(server, 'root', 'newer'), 'and the password')

@@ -93,14 +93,14 @@ def check_logins(server):
               'an old token beside a login is not looked at')
 
 
-def check_what_voids(server):
+def check_invalidation(server):
     root = with_token(server, token_of(server, 'root', 'root'))
     alice = with_token(server, token_of(server, 'alice', 'alice'))
     bob = with_token(server, token_of(server, 'bob', 'bob'))
     auth(root, 'UserAdd', name='carol', password='carol')
     auth(root, 'RoleAdd', name='other')
     TAP.equal((error_of(lambda: get(alice)), error_of(lambda: get(root))), (None, None),
-              'another user or role voids nobody')
+              'another user or role invalidates no token')
     auth(root, 'UserRevokeRole', name='alice', role='r')
     TAP.equal(error_of(lambda: get(alice)), DENIED, 'a revoked role is gone with the next request')
     auth(root, 'UserGrantRole', user='alice', role='r')
@@ -111,17 +111,17 @@ def check_what_voids(server):
     TAP.equal((error_of(lambda: get(alice)), error_of(lambda: put(bob))), (None, DENIED), 'READ is not WRITE')
     auth(root, 'UserChangePassword', name='alice', password='new')
     TAP.equal((error_of(lambda: get(alice)), error_of(lambda: get(bob))), (BAD_TOKEN, None),
-              "a changed password voids the user's tokens and nobody else's")
+              "a changed password invalidates the user's tokens and nobody else's")
     TAP.equal(error_of(lambda: token_of(server, 'alice', 'alice')), BAD_LOGIN, 'the old password is gone')
     alice = with_token(server, token_of(server, 'alice', 'new'))
     auth(root, 'UserDelete', name='alice')
-    TAP.equal(error_of(lambda: get(alice)), BAD_TOKEN, "a deleted user's token is void")
+    TAP.equal(error_of(lambda: get(alice)), BAD_TOKEN, "a deleted user's token is invalid")
     auth(root, 'UserAdd', name='alice', password='new')
     auth(root, 'UserGrantRole', user='alice', role='r')
     TAP.equal(error_of(lambda: get(alice)), BAD_TOKEN, 'and stays void when one of the name comes back')
     auth(root, 'AuthDisable')
     auth(root, 'AuthEnable')
-    TAP.equal(error_of(lambda: get(bob)), BAD_TOKEN, 'switching auth off voids all tokens')
+    TAP.equal(error_of(lambda: get(bob)), BAD_TOKEN, 'switching auth off invalidates all tokens')
 
 
 def check_lifetime():
@@ -195,7 +195,7 @@ def check_log(server):
 
 
 def check_secrets(server):
-    """With the log at its most talkative: what a client proves itself with is in no file."""
+    """With the log at its most talkative: no file has a client's password or token."""
     root = with_token(server, token_of(server, 'root', 'root'))
     auth(root, 'UserAdd', name='dave', password='Sesame1')
     tokens = [root.token, token_of(server, 'dave', 'Sesame1')]
@@ -222,7 +222,7 @@ def main():
     check_logins(server)
     check_log(server)
     check_secrets(server)
-    check_what_voids(server)
+    check_invalidation(server)
     TAP.equal(server.stop(), 0, 'stops in order')
     check_lifetime()
     check_login_queue()

@@ -194,7 +194,7 @@ def check_console(server):
 
 
 def check_names(server):
-    """The name of a user stays in the audit, also if his proof is gone when the event is looked at."""
+    """The name of a user stays in the audit, also if the session authorization is gone when the event is checked."""
     subprocess.run(['mkfifo', FILE + '.slow'], check=True)
     with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
         file.write('host root all password\nhost all all naughty\n')

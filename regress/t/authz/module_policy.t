@@ -50,10 +50,10 @@ def check_tokens(server):
     watch = Stream(alice)
     TAP.ok(watch.create(key=b'a/secret/x').created, 'without the module, alice watches all of [a, b)')
     reload(server, modules='"naughty"')
-    TAP.ok(watch.ended(5), 'the module comes: her streams end, so that she asks anew')
+    TAP.ok(watch.ended(5), 'the module is loaded: the streams of the user end, so that the client starts them again')
     check_denials(alice, 'alice')
     watch = Stream(alice)
-    TAP.ok(watch.create(key=b'a/secret/x').canceled, 'she gets no watch on what is denied')
+    TAP.ok(watch.create(key=b'a/secret/x').canceled, 'the user gets no watch on what is denied')
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     TAP.equal(text_of(lambda: get(root, b'a/secret/x')), DENIED, 'nor does root')
     auth(root, 'UserAdd', name='barred', password='barred')
@@ -154,7 +154,7 @@ def check_many():
     server.kill9()
 
 
-def check_huge_question():
+def check_huge_request():
     """The names of a user's roles do not fit into a packet for the module."""
     server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules=naughty']).start()
     faults.set_up_auth(server)
@@ -182,7 +182,7 @@ def main():
     check_certificates()
     check_everything()
     check_many()
-    check_huge_question()
+    check_huge_request()
     TAP.done()
 
 

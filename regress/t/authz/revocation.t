@@ -60,7 +60,7 @@ def check_stored_users(server, root):
         'the user is deleted': lambda name: auth(root, 'UserDelete', name=name),
         'a new password': lambda name: auth(root, 'UserChangePassword', name=name, password='new'),
         'the role is revoked': lambda name: auth(root, 'UserRevokeRole', name=name, role='r'),
-        'a role that a host rule refuses': lambda name: auth(root, 'UserGrantRole', user=name, role='barred'),
+        'a role that an HBA rule refuses': lambda name: auth(root, 'UserGrantRole', user=name, role='barred'),
         'a role that a module limits': lambda name: auth(root, 'UserGrantRole', user=name, role='limited'),
     }
     bystander = Stream(root)
@@ -71,7 +71,7 @@ def check_stored_users(server, root):
         check_end(what, claviger.Client(server, token=token_of(server, name, name)), lambda: change(name))
     add_user(root, 'trusted')
     local = claviger.Client(types.SimpleNamespace(endpoint='unix:' + SOCKET))
-    check_end('a host rule refuses the new role of a user without a token', local,
+    check_end('an HBA rule refuses the new role of a user without a token', local,
               lambda: auth(root, 'UserGrantRole', user='trusted', role='barred'))
     TAP.ok(not bystander.is_over.is_set() and bystander.answers.empty(), 'the watch of another user goes on', bystander.error)
 
@@ -93,7 +93,7 @@ def check_grants(server):
 def main():
     limits = os.path.join(claviger._tmp, 'limits')
     write(limits, 'deny read prefix a for role limited\n')
-    # naughty counts its questions in a variable
+    # naughty counts its requests in a variable
     server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules', 'abac file=' + limits, '--module-processes=1'])
     server.url += ',unix://' + SOCKET
     server.start()

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""A follower that has not applied a change of users or rights decides as the leader does.
-A member that is cut off serves by its old rights for a limited time.  Mission row C2."""
+"""A follower that has not applied a change of users or permissions decides as the leader does.
+A member that is cut off serves by its old permissions for a limited time.  Mission row C2."""
 import os
 import sys
 import types
@@ -82,7 +82,7 @@ def check_grants(leader, slow):
     with slow.lagging() as ask:
         token = leader.add_user('alice')
         expect(ask(dict(permitted(slow, token), login=lambda: slow.login('alice', 'alice'))),
-               [None], 'a new user and her token')
+               [None], 'a new user and that user\'s token')
     leader.call('Auth/UserGrantRole', user='alice', role='clav_console')
     session = slow.console('alice', 'alice')
     with slow.lagging() as ask:
@@ -116,7 +116,7 @@ def check_revocations(leader, slow):
         leader.put('k', 'later', lease=LEASE)
         expect(ask(requests(slow, other)), [BAD_TOKEN], 'a deleted user')
     answer = going_on.get()
-    TAP.equal((answer.canceled, len(answer.events)), (True, 0), 'his watch gets no later event')
+    TAP.equal((answer.canceled, len(answer.events)), (True, 0), 'the watch of that user gets no later event')
     going_on.close()
     TAP.equal(reads([slow], 'A' * 22 + '.999999', serializable=True), [BAD_TOKEN], 'nothing waits for a huge index')
 
@@ -194,7 +194,7 @@ def check_staleness(cluster, leader, slow):
     cluster.isolate(slow)
     leader.call('Auth/RoleDelete', role='reader')
     cluster.wait(lambda: slow.status().leader == 0, 'the loss of the leader')
-    expect(now(keys), [None], 'a member that is cut off serves keys by its old rights')
+    expect(now(keys), [None], 'a member that is cut off serves keys by its old permissions')
     TAP.equal(reads([slow], leader.login('root', ROOT_PASSWORD), serializable=True), [NO_LEADER],
               'it sends a newer token to other members')
     set_staleness(slow, session, 1)

@@ -2,7 +2,7 @@
 # build: asan
 """Watches end with the right to watch.
 
-While a writer writes all the time, rights are taken away in every way there is.
+While a writer writes all the time, permissions are taken away in every way there is.
 The refused watch must end with etcd's text, and no event may have a revision
 after the one at which the right went (the revision in the answer to the call
 that took it); the watches of others go on.
@@ -126,7 +126,7 @@ def revisions(answers):
 
 
 def trial(world, name, take_away, want, put_back=None):
-    """alice watches; take_away() returns the revision at which her right went."""
+    """alice watches; take_away() returns the revision at which the permission was lost."""
     alice = world.log_in('alice')
     bystander = world.log_in('bystander')
     writer_client = world.log_in('root')
@@ -238,7 +238,7 @@ def test_token_expires(world):
     put = lambda key: writer.call(KV + 'Put', E.PutRequest(key=key, value=b'v'), E.PutResponse).header.revision
     rev = put(b'a/k')
     TAP.equal(revisions([stream.get()]), [rev], 'token expiry: the running watch goes on')
-    # rights are looked at again, for a token that is no longer there
+    # permissions are looked at again, for a token that is no longer there
     world.call('UserAdd', E.AuthUserAddRequest(name='somebody', password='s'), E.AuthUserAddResponse)
     rev = put(b'a/quiet')
     TAP.equal([revisions([s.get()]) for s in (stream, quiet)], [[rev], [rev]],

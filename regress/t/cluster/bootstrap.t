@@ -52,7 +52,7 @@ def test_disagreements(cluster):
     m3.wipe()
     m3.initial_cluster = None
     cluster.start()
-    TAP.equal(len({m.status().header.cluster_id for m in cluster}), 1, 'the cluster forms when it is mended')
+    TAP.equal(len({m.status().header.cluster_id for m in cluster}), 1, 'the cluster forms when the mistake is fixed')
 
 
 def test_restarts(cluster):

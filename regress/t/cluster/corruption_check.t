@@ -54,7 +54,7 @@ def alarms(member):
 
 
 def wait_equal(cluster):
-    """Wait for a new comparison in which all running members have the same hashes."""
+    """Wait for a new corruption check in which all running members have the same hashes."""
     leader = cluster.leader()
     index = cluster.wait(leader.status, 'a status').raftIndex
     query = "SELECT count(*) FROM corruption_checks WHERE is_latest AND result = 'equal' AND log_index > %d" % index
@@ -129,7 +129,7 @@ def test_no_false_alarm(cluster):
     cluster.wait(lambda: not steady.call('Lease/LeaseLeases').leases, 'the end of the leases')
     TAP.equal([m for m in cluster.all_members if re.search('(the|no) majority', whole_log(m))] + alarms(steady), [],
               'no member has ever seen a difference')
-    TAP.ok(claviger.metric(steady, 'claviger_corruption_checks_total') >= 5, 'comparisons are counted')
+    TAP.ok(claviger.metric(steady, 'claviger_corruption_checks_total') >= 5, 'corruption checks are counted')
     TAP.equal(sql(steady, 'SELECT count(*) FROM corruption_checks', 'alice', 'alice'), ['0'], 'a plain user sees no hashes')
     shown = []
     for role in ('clav_status', 'clav_snapshot'):
@@ -171,13 +171,13 @@ def test_leader(cluster):
     arm(victim, 'stay')
     miss(cluster, victim, lambda member: grant(member, 'READ'))
     wait_out_of_service(cluster, victim)
-    TAP.ok(cluster.leader(cluster.others(victim)).put('k', 'by root'), 'a leader with other rights gives way')
+    TAP.ok(cluster.leader(cluster.others(victim)).put('k', 'by root'), 'a leader with other permissions gives way')
     TAP.equal(sql(other, "SELECT name, table_name FROM corruption_checks WHERE result = 'differs'"),
               ['%s|auth' % victim, '%s|roles' % victim], 'the tables are named')
     disarm(victim, 'stay')
     wait_equal(cluster)
     TAP.equal(error_of(lambda: victim.put('k', 'by alice', token=token))[0], grpc.StatusCode.PERMISSION_DENIED,
-              'after the repair it enforces the rights of the others')
+              'after the repair it enforces the permissions of the others')
     TAP.equal([m for m in cluster if 'CORRUPT' in whole_log(m)] + alarms(other), [], 'no alarm was needed')
 
 

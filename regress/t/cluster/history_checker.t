@@ -50,9 +50,9 @@ def random_history(rng):
 
 def test_against_all_orders():
     histories = map(random_history, itertools.repeat(random.Random(1), 1000))
-    verdicts = {(has_order(set(h), model.INITIAL), not linear.check(h, model.INITIAL, model.step, model.only_observes))
+    results = {(has_order(set(h), model.INITIAL), not linear.check(h, model.INITIAL, model.step, model.only_observes))
                 for h in histories}
-    TAP.equal(verdicts, {(True, True), (False, False)}, 'the search agrees with trying all orders')
+    TAP.equal(results, {(True, True), (False, False)}, 'the search agrees with trying all orders')
 
 
 def test_unknown_outcomes():

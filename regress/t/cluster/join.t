@@ -39,13 +39,13 @@ def test_refusals():
     cases = {'cannot fetch cluster info from peer urls': [],
              'member count is unequal': [first, new],
              'PeerURLs: no match found for existing member (%x' % new.id: [first]}
-    strangers = [cluster.new_member() for _ in cases]
-    for stranger, listed in zip(strangers, cases.values()):
-        stranger.initial_state = 'existing'
-        stranger.initial_cluster = ','.join('%s=%s' % (m, m.peer_url) for m in listed + [stranger])
-        stranger.launch()
-    for stranger, text in zip(strangers, cases):
-        TAP.ok(is_refused(stranger, text), text.split(' (')[0], stranger.log_text())
+    non_members = [cluster.new_member() for _ in cases]
+    for non_member, listed in zip(non_members, cases.values()):
+        non_member.initial_state = 'existing'
+        non_member.initial_cluster = ','.join('%s=%s' % (m, m.peer_url) for m in listed + [non_member])
+        non_member.launch()
+    for non_member, text in zip(non_members, cases):
+        TAP.ok(is_refused(non_member, text), text.split(' (')[0], non_member.log_text())
 
 
 def test_limits():

@@ -68,24 +68,24 @@ def test_time_is_kept(cluster, idle, renewed):
            'no member has lost the keepalive')
 
 
-class Contender:
+class Waiter:
     """etcdctl lock or elect with all endpoints.  It prints when it has won."""
 
-    def __init__(self, cluster, place, command, *arguments):
-        self.path = os.path.join(cluster[0].dir, '%s-%d' % (command, place))
+    def __init__(self, cluster, position, command, *arguments):
+        self.path = os.path.join(cluster[0].dir, '%s-%d' % (command, position))
         with open(self.path, 'w') as output:
             self.process = subprocess.Popen(
                 ['etcdctl', '--endpoints=' + ','.join(m.url for m in cluster), command, command, *arguments],
                 env=claviger.etcdctl_environment(), stdout=output, stderr=subprocess.DEVNULL)
         keys = {'key': command.encode() + b'/', 'range_end': command.encode() + b'0'}
-        cluster.wait(lambda: cluster[0].call('KV/Range', **keys).count == place, 'the key of ' + command)
+        cluster.wait(lambda: cluster[0].call('KV/Range', **keys).count == position, 'the key of ' + command)
 
     def has_won(self):
         return os.path.getsize(self.path) > 0
 
 
 def test_death_of_leader(cluster, idle):
-    pairs = {command: [Contender(cluster, place, command, argument) for place in (1, 2)]
+    pairs = {command: [Waiter(cluster, position, command, argument) for position in (1, 2)]
              for command, argument in (('lock', '--ttl=60'), ('elect', 'me'))}
     try:
         cluster.wait(lambda: all(first.has_won() for first, _ in pairs.values()), 'the winners')
@@ -101,8 +101,8 @@ def test_death_of_leader(cluster, idle):
             first.process.send_signal(signal.SIGINT)
             TAP.ok(claviger.wait_until(second.has_won, 90), 'etcdctl %s: the next one follows' % command)
     finally:
-        for contender in sum(pairs.values(), []):
-            contender.process.kill()
+        for waiter in sum(pairs.values(), []):
+            waiter.process.kill()
 
 
 def test_without_quorum(cluster, lease):

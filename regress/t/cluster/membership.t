@@ -24,7 +24,7 @@ def refused(text, name, member, method, **fields):
 
 
 def ctl(cluster, pattern, *arguments, members=None):
-    """etcdctl succeeds and prints the pattern.  On a slow machine a living member may count as down once."""
+    """etcdctl succeeds and prints the pattern.  On a slow machine a live member may count as down once."""
     def attempt():
         done = cluster.etcdctl(*arguments, members=members)
         return None if re.search('unhealthy cluster|in sync with leader', done.stderr) else done
@@ -115,7 +115,7 @@ def test_three_endpoints(cluster):
     TAP.equal(cluster.leader(), target, 'the target leads')
 
 
-def test_rights(cluster):
+def test_permissions(cluster):
     """Auth is on from here on.  etcdctl 3.4 asks for the members of --cluster without its user."""
     cluster.enable_auth()
     follower = cluster.followers()[0]
@@ -135,16 +135,16 @@ def test_new_address(cluster):
 
 def test_replacement(cluster):
     leader = cluster.leader()
-    living, dead = cluster.others(leader)
+    live, dead = cluster.others(leader)
     dead.pause()
-    refused('unhealthy', 'removal beside a member that has just frozen', living, 'Cluster/MemberRemove', ID=leader.id)
+    refused('unhealthy', 'removal beside a member that has just frozen', live, 'Cluster/MemberRemove', ID=leader.id)
     dead.kill9()
     query = 'select name from members where not is_connected and lag > 0'
-    TAP.ok(claviger.wait_until(lambda: sql(living, query) == dead.name, step=0.2), 'the console shows the dead member')
-    TAP.ok('etcd_network_active_peers{Local="%x",Remote="%x"} 0' % (living.id, dead.id) in page(living, '/metrics')[1],
+    TAP.ok(claviger.wait_until(lambda: sql(live, query) == dead.name, step=0.2), 'the console shows the dead member')
+    TAP.ok('etcd_network_active_peers{Local="%x",Remote="%x"} 0' % (live.id, dead.id) in page(live, '/metrics')[1],
            'so does /metrics')
-    refused('unhealthy', 'an addition before the removal', living, 'Cluster/MemberAdd', peerURLs=[NOWHERE])
-    remove(cluster, dead, via=living)
+    refused('unhealthy', 'an addition before the removal', live, 'Cluster/MemberAdd', peerURLs=[NOWHERE])
+    remove(cluster, dead, via=live)
     TAP.equal(add(cluster).start().get('c'), b'1', 'the replacement has the data')
     dead.launch()
     TAP.ok(dead.wait_exit() == 0 and REMOVED in dead.log_text(), 'the removed member stops at its next start')
@@ -182,7 +182,7 @@ def test_without_peer_port():
 
 def main():
     cluster = Cluster(1).start()
-    for test in (test_second_member, test_new_address_of_one_of_two, test_learner, test_three_endpoints, test_rights,
+    for test in (test_second_member, test_new_address_of_one_of_two, test_learner, test_three_endpoints, test_permissions,
                  test_new_address, test_replacement, test_removal_of_leader, test_each_removes_the_other):
         test(cluster)
     test_without_peer_port()

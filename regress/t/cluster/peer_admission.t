@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The peer port with strangers, with silent members, and with members of another cluster."""
+"""The peer port with non-members, with silent members, and with members of another cluster."""
 import os
 import random
 import subprocess
@@ -54,7 +54,7 @@ def silence(cluster, m1, m2):
     m2.pause()
     logs(m1, 'stream to member %x: the member is silent' % m2.id, 'a stopped member is noticed')
     m2.resume()
-    TAP.ok(can_write(m2), 'and comes back while strangers hold the port')
+    TAP.ok(can_write(m2), 'and comes back while non-members hold the port')
     before = m1.log_text().count('the member is silent')
     cluster.cut(m2, m1, both=False)
     TAP.ok(wait_until(lambda: m1.log_text().count('the member is silent') > before, 60),

@@ -122,11 +122,11 @@ def test_host_certificates():
     with connect(m1, m3.stem) as sock:
         TAP.equal(peerwire.greet(sock, cluster=m1.cluster_id, sender=UNKNOWN, to=m1.id), OK, 'an unknown id is admitted')
         cluster.remove(m3)
-        pulse = struct.pack('<IB', 0, 130)
+        keepalive = struct.pack('<IB', 0, 130)
 
         def has_ended():
             try:
-                return sock.sendall(pulse) or sock.recv(100) == b''
+                return sock.sendall(keepalive) or sock.recv(100) == b''
             except OSError:
                 return True
         TAP.ok(claviger.wait_until(has_ended, 20), "until the certificate's member is removed")

@@ -56,7 +56,7 @@ stops(launch(member), 'it does not start again while it reaches no leader')
 marked = copy_of(member, 'marked')
 TAP.ok(LOST in tool('clav_check', '-D', member.data)[1], 'clav_check says so too')
 
-# Nobody answers its question whether it has run before.
+# No other member can tell it whether it has run before.
 member.wipe()
 launch(member)
 cluster.wait(lambda: 'accepting members' in member.log_text(), 'a first state')

@@ -57,10 +57,10 @@ def answer(listener, *frames):
 
 def test_callers():
     TAP.equal([kind_of(0), kind_of(12345)], [REFUSED] * 2, 'only members get the state')
-    TAP.equal(kind_of(a.id, DONE), REFUSED, 'a frame that is no question')
+    TAP.equal(kind_of(a.id, DONE), REFUSED, 'a frame that is no request')
     TAP.equal(kind_of(a.id, index=127), WAIT, 'no state is older than asked for')
-    TAP.equal(kind_of(a.id, ticket=2, position=1), GONE, 'no other state is resumed')
-    TAP.equal([kind_of(b.id), kind_of(c.id)], [HEAD, WAIT], 'two states at a time')
+    TAP.equal(kind_of(a.id, ticket=2, position=1), GONE, 'no other snapshot is resumed')
+    TAP.equal([kind_of(b.id), kind_of(c.id)], [HEAD, WAIT], 'two snapshots at a time')
 
 
 def test_senders():

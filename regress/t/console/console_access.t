@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Who may use the console and how much of it, and that a session sees nothing of others or of rights that it has lost."""
+"""Who may use the console and how much of it, and that a session sees nothing of others or of permissions that it has lost."""
 import os
 import pwd
 import subprocess
@@ -124,7 +124,7 @@ def test_cursors(server):
     login(server, 'bob')
     TAP.equal([cursor.error('FETCH 1 FROM c')] + [console.sqlstate(lambda: client.extended(one_more)) for client in (portal, report)],
               ['40001'] * 3, 'a new deny rule ends them')
-    TAP.equal(cursor.ask('ROLLBACK; SELECT key FROM keys'), [['/app/1']], 'and the session goes on with its new rights')
+    TAP.equal(cursor.ask('ROLLBACK; SELECT key FROM keys'), [['/app/1']], 'and the session goes on with its new permissions')
 
 
 def main():

@@ -115,7 +115,7 @@ def check_revocation(server, root, restarts):
 
 
 def test_port_is_full(server):
-    """Clients that never log in take all places for as long as a login may last."""
+    """Clients that never log in take all slots for as long as a login may last."""
     silent = [socket.create_connection(('127.0.0.1', server.console_port)) for _ in range(70)]
     for sock in silent:
         sock.sendall(b'\0')

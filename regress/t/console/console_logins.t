@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Who gets into the console, by TLS, certificates, the Unix socket and host rules; what stays secret; settings
+"""Who gets into the console, by TLS, certificates, the Unix socket and HBA rules; what stays secret; settings
 that the console has changed."""
 import os
 import pwd
@@ -90,18 +90,18 @@ def test_hba_file_rules(server):
 
 def test_secrets(server):
     """A password is in no table, log or audit event, also if its statement is wrong."""
-    root, witness = console.Client(server), console.Client(server)
+    root, observer = console.Client(server), console.Client(server)
     root.ask("ALTER SYSTEM SET log_level = 'debug'; RELOAD")
-    wait_until(lambda: witness.value('SHOW log_level') == 'debug')
+    wait_until(lambda: observer.value('SHOW log_level') == 'debug')
     statements = ["ALTER USER alice PASSWORD '%s'", "CREATE USER bob PASSWORD '%s' IN ROLE none", "ALTER USER none PASSWORD '%s'",
                   "CREATE USER carol PASSWORD '%s' NOLOGIN", "ALTER USER alice PASSWORD '%s", 'ALTER USER alice PASSWORD %s']
     TAP.equal([root.error(statement % SECRET) for statement in statements],
               [None, '42704', '42704', '42601', '42601', '42601'], 'statements with passwords')
     TAP.equal(refusal(lambda: console.Client(server, 'alice', SECRET + 'x')), '28P01', 'a wrong password')
     TAP.equal(refusal(lambda: console.Client(server, 'alice', SECRET)), None, 'the new password is good')
-    tables = [name for name, in witness.ask("SELECT relname FROM pg_class WHERE relkind = 'v' AND relnamespace = 'public'::regnamespace")]
+    tables = [name for name, in observer.ask("SELECT relname FROM pg_class WHERE relkind = 'v' AND relnamespace = 'public'::regnamespace")]
     TAP.ok(len(tables) > 15, '%d tables' % len(tables))
-    TAP.equal([name for name in tables if SECRET in str(witness.ask('SELECT * FROM ' + name))], [], 'have no password')
+    TAP.equal([name for name in tables if SECRET in str(observer.ask('SELECT * FROM ' + name))], [], 'have no password')
     TAP.ok('ALTER' not in open(server.log).read() and SECRET not in open(server.log).read(), 'nor has the log')
     with open(AUDIT) as events:
         text = events.read()

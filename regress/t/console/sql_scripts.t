@@ -30,10 +30,10 @@ def read(*path):
 def run(name, is_extended):
     server = console.Server().start()
     server.set_up()
-    door = console.ExtendedProtocol(server.console_port) if is_extended else None
-    printed = server.psql(read('sql', name + '.sql'), '-a', '-q', port=door and door.port)
-    if door:
-        door.close()
+    proxy = console.ExtendedProtocol(server.console_port) if is_extended else None
+    printed = server.psql(read('sql', name + '.sql'), '-a', '-q', port=proxy and proxy.port)
+    if proxy:
+        proxy.close()
     server.kill9()
     return console.steady(printed)
 

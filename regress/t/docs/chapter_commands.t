@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The commands of doc/certificates.md and doc/lost-password.md, and the rights of doc/kubernetes.md."""
+"""The commands of doc/certificates.md and doc/lost-password.md, and the permissions of doc/kubernetes.md."""
 import os
 import sys
 
@@ -31,7 +31,7 @@ def test_lost_password():
     TAP.ok(logs_in('third') and not logs_in('second'), 'so does clav_ctl rescue')
 
 
-def test_apiserver_rights():
+def test_apiserver_permissions():
     SHELL.run(blocks('kubernetes.md', 'The store of kube-apiserver')[0])
     requests = 'put /registry/a b', 'put compact_rev_key 2', 'compact 2', 'put /other c', 'user list'
     TAP.equal([works('ETCDCTL_CERT=ca/apiserver.crt ETCDCTL_KEY=ca/apiserver.key etcdctl ' + r) for r in requests],
@@ -58,7 +58,7 @@ def test_certificates():
 
 document.start_with_certificates(SHELL)
 test_lost_password()
-test_apiserver_rights()
+test_apiserver_permissions()
 test_certificates()
 SHELL.run('clav_ctl stop -D data')
 TAP.done()

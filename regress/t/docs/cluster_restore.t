@@ -33,6 +33,6 @@ for n in 1, 2, 3:
         SHELL.run('install -D -m 600 /dev/stdin m%d/%s' % (n, name), stdin=text + '\n')
 SHELL.run(restore)
 TAP.equal([name for n in (1, 2, 3) for name in FILES if not os.path.exists(SHELL.path('m%d/%s' % (n, name)))], [],
-          'the restored members serve, with their settings, host rules and certificates')
+          'the restored members serve, with their settings, HBA rules and certificates')
 SHELL.run(STOP)
 TAP.done()

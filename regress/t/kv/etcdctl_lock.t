@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""etcdctl lock and etcdctl elect, which wait by watching: a contender that is
+"""etcdctl lock and etcdctl elect, which wait by watching: a waiter that is
 killed, one that gives up, a listener."""
 import os
 import signal

@@ -190,7 +190,7 @@ def test_restart(server, c):
     server.start()
     c = claviger.Client(server)
     t = time_to_live(c, lease, True)
-    TAP.ok(left_at_least(60, kept) <= t.TTL <= 60, 'also after a crash: the rest noted before is void (%d)' % t.TTL)
+    TAP.ok(left_at_least(60, kept) <= t.TTL <= 60, 'also after a crash: the remaining time noted before does not count (%d)' % t.TTL)
     TAP.equal((t.grantedTTL, list(t.keys)), (60, [b'r']), 'with its key')
     TAP.ok(wait_until(lambda: get(c, b's').count == 0, 30), 'the short one ends after the restart')
 
@@ -260,7 +260,7 @@ def test_auth(server, c):
     root.call(AU + 'UserChangePassword', E.AuthUserChangePasswordRequest(name='user', password='x'),
               E.AuthUserChangePasswordResponse)
     TAP.equal(error_of(lambda: stream.ask(empty)), (S.UNAUTHENTICATED, 'etcdserver: invalid auth token'),
-              'a token that is void ends the stream')
+              'an invalid token ends the stream')
     stream = KeepAlives(claviger.Client(server))
     TAP.equal(error_of(lambda: stream.ask(empty)), (S.INVALID_ARGUMENT, 'etcdserver: user name is empty'),
               'nobody keeps nothing')

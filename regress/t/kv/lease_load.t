@@ -192,7 +192,7 @@ def test_flood(server, c):
     answers.cancel()
     TAP.ok(after - before < 16 * 1024, 'nor for a client that does not read (%d sent, %d kB more)' %
            (sent[0], after - before))
-    TAP.ok(nobody_waits, 'and nobody waits for him')
+    TAP.ok(nobody_waits, 'and nobody waits for that client')
 
 
 def test_quota():

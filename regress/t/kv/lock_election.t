@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # build: asan
-"""The services Lock and Election: contenders that wait, give up, go away, lose
+"""The services Lock and Election: clients that wait, give up, go away, lose
 their lease or their right; observers."""
 import os
 import sys
@@ -58,7 +58,7 @@ def resign(c, leader):
 
 
 def gets_in_line(c, prefix, n, name):
-    """What follows needs n contenders."""
+    """What follows needs n clients."""
     return TAP.ok(wait_until(lambda: len(get(c, prefix)) == n, 20), name)
 
 
@@ -118,8 +118,8 @@ def test_lock(server, c):
     third.client.close()
     TAP.ok(wait_until(lambda: [kv.lease for kv in get(c, b'l/')] == [b]), 'whose connection ends, too')
     # the text is the client's or the server's, whoever looks at the clock first
-    TAP.equal(error_of(lambda: lock(c, b'l', d, timeout=0.5))[0], S.DEADLINE_EXCEEDED, 'and who has waited long enough')
-    TAP.ok(wait_until(lambda: [kv.lease for kv in get(c, b'l/')] == [b]), 'he leaves the line as well')
+    TAP.equal(error_of(lambda: lock(c, b'l', d, timeout=0.5))[0], S.DEADLINE_EXCEEDED, 'a client has waited long enough')
+    TAP.ok(wait_until(lambda: [kv.lease for kv in get(c, b'l/')] == [b]), 'it leaves the queue as well')
 
     third = waiting(b'l', d)
     gets_in_line(c, b'l/', 2, 'and again')
@@ -128,7 +128,7 @@ def test_lock(server, c):
     second = waiting(b'l', a)
     gets_in_line(c, b'l/', 2, 'the first one as well')
     revoke(c, a)
-    TAP.equal(second.result(), (S.UNKNOWN, 'mutex: session is expired'), 'who loses his lease waits no longer')
+    TAP.equal(second.result(), (S.UNKNOWN, 'mutex: session is expired'), 'a client that loses its lease waits no longer')
     own = Call(server, LO + 'Lock', L.LockRequest(name=b'l'), L.LockResponse)
     gets_in_line(c, b'l/', 2, 'and one without a lease')
     unlock(c, b'l/%x' % d)
@@ -150,7 +150,7 @@ def test_lock(server, c):
     # many at once: never two, and all get it
     inside, most, done = [], [], []
 
-    def contend():
+    def compete():
         client = claviger.Client(server)
         for _ in range(5):
             key = lock(client, b'many', grant(client), timeout=60).key
@@ -161,7 +161,7 @@ def test_lock(server, c):
             unlock(client, key)
             done.append(key)
 
-    threads = [threading.Thread(target=contend) for _ in range(8)]
+    threads = [threading.Thread(target=compete) for _ in range(8)]
     for t in threads:
         t.start()
     for t in threads:
@@ -194,7 +194,7 @@ def test_election(server, c):
     kv = leader_of(c, b'e')
     TAP.equal((first.name, first.key, first.rev, first.lease), (b'e', b'e/%x' % a, kv.create_revision, a),
               'the first one leads')
-    TAP.equal(kv.value, b'one', 'with what he says')
+    TAP.equal(kv.value, b'one', 'with its value')
     again = campaign(c, b'e', b'uno', a)
     TAP.equal((again.rev, leader_of(c, b'e').value), (first.rev, b'uno'), 'campaigning again proclaims')
     proclaim(c, first, b'eins')
@@ -266,7 +266,7 @@ def test_auth(server, c):
     gets_in_line(root, b'theirs/', 2, 'root waits')
     for waiting.client.token, answer in ((token, DENIED), (None, empty)):
         TAP.equal(error_of(lambda: lock(waiting.client, b'theirs')), answer,
-                  'a call on the same connection has the rights of its own token')
+                  'a call on the same connection has the permissions of its own token')
     waiting.future.cancel()
     waiting = Call(server, LO + 'Lock', L.LockRequest(name=b'mine'), L.LockResponse, token=token)
     gets_in_line(root, b'mine/', 2, 'one waits')
@@ -277,7 +277,7 @@ def test_auth(server, c):
     root.call(AU + 'UserRevokeRole', E.AuthUserRevokeRoleRequest(name='user', role='user'),
               E.AuthUserRevokeRoleResponse)
     unlock(root, get(root, b'mine/')[0].key)
-    TAP.equal(waiting.result(), DENIED, 'who loses the right while he waits does not get the lock')
+    TAP.equal(waiting.result(), DENIED, 'a user who loses the permission while waiting does not get the lock')
     TAP.equal(error_of(lambda: next(stream)), DENIED, 'and who observes is told nothing more')
     root.call(AU + 'AuthDisable', E.AuthDisableRequest(), E.AuthDisableResponse)
 
@@ -319,12 +319,12 @@ def test_token_ends():
 
 
 def test_middle_leaves(server, c):
-    """The last of three contenders waits for the second, and then anew for the first."""
+    """The last of three clients waits for the second, and then anew for the first."""
     held = lock(c, b'middle', grant(c)).key
     leases, calls = [grant(c), grant(c)], []
     for lease in leases:
         calls.append(Call(server, LO + 'Lock', L.LockRequest(name=b'middle', lease=lease), L.LockResponse))
-        gets_in_line(c, b'middle/', len(calls) + 1, 'a contender waits')
+        gets_in_line(c, b'middle/', len(calls) + 1, 'a client waits')
     wait_until(lambda: watched_ranges(server) == 4)
     revoke(c, leases[0])
     wait_until(lambda: watched_ranges(server) <= 2)
@@ -388,7 +388,7 @@ def main():
     TAP.ok(isinstance(waiting.result(), tuple), 'who is told')
     server.start()
     TAP.equal([kv.lease for kv in get(claviger.Client(server), b'end/')], [blocked],
-              'a lock outlives the server, a place in the line does not')
+              'a lock outlives the server, a position in the queue does not')
     server.stop()
     TAP.done()
 

@@ -76,7 +76,7 @@ def main():
     client.close()
     TAP.equal(server.stop(), 0, 'the server stops')
 
-    # who does not take his parts loses the stream, not the server its memory
+    # a client that does not read its parts loses the stream, and the server keeps its memory
     server = claviger.Server(args=['--read-snapshot-max-age', '1s', '--snapshot-min-rate', '1000000']).start()
     client = claviger.Client(server)
     for i in range(40):

@@ -109,7 +109,7 @@ def test_stalled(server, client):
     client.call(KV + 'Compact', E.CompactionRequest(revision=last, physical=True), E.CompactionResponse)
     TAP.ok(time.time() - start < 20 * claviger.SLOW, 'a compaction does not wait for them', '%.1f s' % (time.time() - start))
     TAP.equal(put(client, b's/end'), last + 1, 'and the server serves on')
-    # who comes back hears how far he got, and from where to go on
+    # a client that reads again learns how far it got, and from where to go on
     window = (1 << 30).to_bytes(4, 'big')
     stalled[1].send(rawhttp2.frame(rawhttp2.WINDOW, 0, 0, window) + rawhttp2.frame(rawhttp2.WINDOW, 0, 1, window))
     wait_until(lambda: stalled[1].receive(0.1) and answers_of(stalled[1])[-1].canceled)
@@ -118,7 +118,7 @@ def test_stalled(server, client):
     TAP.equal(told, [told[0] + i // 20 for i in range(len(told))], 'who reads again is told first what was waiting')
     TAP.ok(told[-1] < last and answers[-1].canceled and answers[-1].compact_revision == last and
            answers[-1].cancel_reason == '' and not answers[-1].events,
-           'and then that his watch is cancelled, because the rest is compacted', str(answers[-1])[:500])
+           'and then that its watch is cancelled, because the rest is compacted', str(answers[-1])[:500])
     for wire in stalled:
         wire.close()
     good.close()

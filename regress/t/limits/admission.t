@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The front door: which connections get a process, and which are closed to make room."""
+"""Admission: which connections get a process, and which are closed to make room."""
 import os
 import resource
 import signal
@@ -8,7 +8,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from claviger import wait_until
-from visitors import Visitor, enable_auth, leave, news
+from httpconn import HttpConn, close_all, enable_auth, readable
 
 TAP = claviger.Tap()
 
@@ -20,8 +20,8 @@ def without_grace():
                               '--max-connections-per-user=12',
                               '--listen-metrics-urls=http://127.0.0.1:%d' % port] + claviger.CHEAP_LOGINS).start()
     enable_auth(server)
-    silent = [Visitor(server) for _ in range(220)]
-    root = Visitor(server).log_in('root')
+    silent = [HttpConn(server) for _ in range(220)]
+    root = HttpConn(server).log_in('root')
     TAP.equal(len(claviger.children(server)), 2, 'root logs in beside 220 silent connections, which have no process')
     TAP.equal(len(claviger.sockets_of(claviger.backend_of(server, root.sock))), 1, 'a backend has only its own socket')
     position = os.path.getsize(server.log)
@@ -29,51 +29,51 @@ def without_grace():
     claviger.wait_restart(server, position)
     TAP.ok(len(claviger.sockets_of(claviger.raft_worker(server))) < 10, 'nor does a new raft worker inherit them')
     TAP.equal(silent[0].log_in('root').post(), 200, 'a silent connection is served when it speaks')
-    leave(server, silent + [root])
+    close_all(server, silent + [root])
 
-    inside = [Visitor(server, 2).log_in('alice'), Visitor(server, 3).get()] + [Visitor(server, 2).get() for _ in range(10)]
-    waiting = [Visitor(server, 2) for _ in range(20)]
-    for visitor in waiting:
-        visitor.http.request('GET', '/health')
-    root = Visitor(server).log_in('root')
-    TAP.equal(news(waiting), [], 'on a full server root overtakes a crowd')
-    TAP.equal(news(inside), [2], 'the oldest stranger of the crowd is closed, no user and no other address')
+    inside = [HttpConn(server, 2).log_in('alice'), HttpConn(server, 3).get()] + [HttpConn(server, 2).get() for _ in range(10)]
+    waiting = [HttpConn(server, 2) for _ in range(20)]
+    for conn in waiting:
+        conn.http.request('GET', '/health')
+    root = HttpConn(server).log_in('root')
+    TAP.equal(readable(waiting), [], 'on a full server root is served before an address with many pending connections')
+    TAP.equal(readable(inside), [2], 'the oldest unauthenticated client of that address is evicted, and no other')
     os.kill(claviger.backend_of(server, inside[3].sock), signal.SIGSTOP)
-    TAP.equal(Visitor(server).log_in('root').post(), 200, 'a stopped backend makes room too')
-    leave(server, inside + waiting + [root])
+    TAP.equal(HttpConn(server).log_in('root').post(), 200, 'a stopped backend makes room too')
+    close_all(server, inside + waiting + [root])
 
-    users = [Visitor(server, 2).log_in('alice') for _ in range(12)]
-    TAP.equal(Visitor(server).log_in('alice').post(), 429, 'a user cannot keep a reserved place')
-    TAP.equal(Visitor(server).post(), 429, 'nor can a stranger')
-    crowd = [Visitor(server, 2).get() for _ in range(2)] + [Visitor(server, 2) for _ in range(10)]
-    roots = [Visitor(server).log_in('root') for _ in range(2)]
-    TAP.equal([root.post() for root in roots], [200, 200], 'root gets the reserved places, although strangers had them')
-    TAP.equal((Visitor(server).post(), news(users + roots)), (429, []), 'beyond them the server refuses, and closes no user')
+    users = [HttpConn(server, 2).log_in('alice') for _ in range(12)]
+    TAP.equal(HttpConn(server).log_in('alice').post(), 429, 'a user cannot keep a reserved slot')
+    TAP.equal(HttpConn(server).post(), 429, 'nor can an unauthenticated client')
+    flood = [HttpConn(server, 2).get() for _ in range(2)] + [HttpConn(server, 2) for _ in range(10)]
+    roots = [HttpConn(server).log_in('root') for _ in range(2)]
+    TAP.equal([root.post() for root in roots], [200, 200], 'root gets the reserved slots, although unauthenticated clients had them')
+    TAP.equal((HttpConn(server).post(), readable(users + roots)), (429, []), 'beyond them the server refuses, and closes no user')
 
-    scrapers = [Visitor(server, 2, port).get('/livez') for _ in range(32)]
-    Visitor(server, 1, port).get('/livez')
-    TAP.equal(news(scrapers), [0], 'a probe is answered although the port for metrics is full too')
-    leave(server, users + crowd + roots + scrapers)
+    scrapers = [HttpConn(server, 2, port).get('/livez') for _ in range(32)]
+    HttpConn(server, 1, port).get('/livez')
+    TAP.equal(readable(scrapers), [0], 'a probe is answered although the port for metrics is full too')
+    close_all(server, users + flood + roots + scrapers)
     TAP.equal(server.stop(), 0, 'stops in order')
 
 
 def attempt(server, name):
-    """A new connection of a user without rights, or None if it has no place."""
-    visitor = Visitor(server)
+    """A new connection of a user without permissions, or None if it has no slot."""
+    conn = HttpConn(server)
     try:
-        if visitor.log_in(name).post() == 403:
-            return visitor
+        if conn.log_in(name).post() == 403:
+            return conn
     except AssertionError:
         pass
-    return visitor.http.close()
+    return conn.http.close()
 
 
 def start_with_bob(*args):
     server = claviger.Server([*args, '--handshake-timeout=600000'] + claviger.CHEAP_LOGINS).start()
     enable_auth(server)
-    root = Visitor(server).log_in('root')
+    root = HttpConn(server).log_in('root')
     root.post('auth/user/add', {'name': 'bob', 'password': 'p'})
-    leave(server, [root])
+    close_all(server, [root])
     return server
 
 
@@ -83,26 +83,26 @@ def default_user_limit():
     TAP.equal(list(map(bool, alice)), [True] * 18 + [False], 'by default a user leaves a tenth of the slots')
     wait_until(lambda: len(claviger.children(server)) == 1 + 18)
     bob = [attempt(server, 'bob') for _ in range(2)]
-    TAP.equal((all(bob), news(alice[:18])), (True, []), 'another user gets them')
+    TAP.equal((all(bob), readable(alice[:18])), (True, []), 'another user gets them')
     TAP.equal(server.stop(), 0, 'stops in order')
 
 
 def user_limit():
     server = start_with_bob('--max-connections-per-user=3')
-    alice = [Visitor(server).log_in('alice'), attempt(server, 'alice'), Visitor(server)]
+    alice = [HttpConn(server).log_in('alice'), attempt(server, 'alice'), HttpConn(server)]
     alice[2].headers = alice[0].headers
     TAP.equal(alice[2].post(), 403, 'a user has connections up to the limit')
-    by_token, by_login = Visitor(server), Visitor(server).log_in('alice')
+    by_token, by_login = HttpConn(server), HttpConn(server).log_in('alice')
     by_token.headers = alice[0].headers
     for what, late in (('token', by_token), ('login', by_login)):
         TAP.equal((late.post(), b'claviger: too many connections for this user' in late.body), (429, True),
                   'one more is refused after a ' + what)
-        TAP.ok(wait_until(late.has_news), 'and closed')
+        TAP.ok(wait_until(late.is_readable), 'and closed')
     TAP.equal((claviger.metric(server, 'claviger_connections_refused_total'),
                'too many connections for user "alice"' in claviger.log_since(server, 0)), (2, True),
               'the refusals are counted and logged')
-    others = [Visitor(server).log_in(name) for name in ['root'] * 5 + ['bob']]
-    TAP.equal([other.post() for other in others], [200] * 5 + [403], 'root has no limit, and bob has his own')
+    others = [HttpConn(server).log_in(name) for name in ['root'] * 5 + ['bob']]
+    TAP.equal([other.post() for other in others], [200] * 5 + [403], 'root has no limit, and bob has a separate one')
     alice[1].log_in('bob').post()
     TAP.equal(attempt(server, 'alice'), None, 'a connection still counts after a login as another user')
     os.kill(claviger.backend_of(server, alice[0].sock), signal.SIGKILL)
@@ -112,15 +112,15 @@ def user_limit():
 
 
 def user_limit_without_token():
-    """A host rule names the user at the start of the connection, as a certificate does."""
+    """An HBA rule names the user at the start of the connection, as a certificate does."""
     server = start_with_bob('--max-connections-per-user=2')
     server.stop()
     path = os.path.join(server.data, 'claviger_hba.conf')
     with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as rules:
         rules.write('host alice 127.0.0.2/32 trust\nhost root 127.0.0.1/32 trust\n')
     server.start()
-    alice, roots = [Visitor(server, 2).get() for _ in range(3)], [Visitor(server).get() for _ in range(3)]
-    TAP.equal([visitor.post() for visitor in alice + roots], [403, 403, 429] + [200] * 3,
+    alice, roots = [HttpConn(server, 2).get() for _ in range(3)], [HttpConn(server).get() for _ in range(3)]
+    TAP.equal([conn.post() for conn in alice + roots], [403, 403, 429] + [200] * 3,
               'the limit also holds for a user without a token, and spares root')
     TAP.equal(server.stop(), 0, 'stops in order')
 
@@ -130,16 +130,16 @@ def by_address():
     server.args += ['--max-connections=20', '--listen-console=']
     server.popen = {'preexec_fn': lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (150, 150))}
     server.start()
-    known = [Visitor(server, 12) for _ in range(4)]
-    TAP.equal([visitor.post() for visitor in known], [200] * 4, 'without authentication a read counts as an identity')
-    balanced = [Visitor(server, 11).get() for _ in range(4)]
-    strangers = [Visitor(server, 12).get() for _ in range(3)]
-    TAP.equal(news(strangers), [0], 'an address at its limit displaces its own oldest stranger')
-    TAP.equal(news(known + balanced), [], 'the limit spares known clients and load balancers')
-    silent = [Visitor(server, 2) for _ in range(300)]
-    TAP.equal(Visitor(server).post(), 200, 'a client is served beside more silent ones than there are descriptors')
-    TAP.ok(wait_until(silent[0].has_news) and 'open files' not in claviger.log_since(server, 0), 'the oldest were closed')
-    leave(server, known + balanced + strangers + silent)
+    known = [HttpConn(server, 12) for _ in range(4)]
+    TAP.equal([conn.post() for conn in known], [200] * 4, 'without authentication a read counts as an identity')
+    balanced = [HttpConn(server, 11).get() for _ in range(4)]
+    anonymous = [HttpConn(server, 12).get() for _ in range(3)]
+    TAP.equal(readable(anonymous), [0], 'an address at its limit evicts its own oldest unauthenticated client')
+    TAP.equal(readable(known + balanced), [], 'the limit spares known clients and load balancers')
+    silent = [HttpConn(server, 2) for _ in range(300)]
+    TAP.equal(HttpConn(server).post(), 200, 'a client is served beside more silent ones than there are descriptors')
+    TAP.ok(wait_until(silent[0].is_readable) and 'open files' not in claviger.log_since(server, 0), 'the oldest were closed')
+    close_all(server, known + balanced + anonymous + silent)
     TAP.equal(server.stop(), 0, 'stops in order')
     for text in ('10.0.0.0/33', '10.0.0.0/', '::1,proxy'):
         server.args = ['--check', '--load-balancers=' + text]

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""With authentication on, requests that are open to everybody prove no identity:
-a connection that makes no others keeps its place only until another client needs it."""
+"""With authentication on, requests that are open to everybody authenticate nobody:
+a connection that makes no others keeps its slot only until another client needs it."""
 import json
 import os
 import sys

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The server cleans up after one user without standing in another's way: places in a Lock queue, and expired leases.
+"""The server cleans up after one user without delaying another: keys in a Lock queue, and expired leases.
 Apply or the lessor is held meanwhile, so no result depends on the speed of the machine."""
 import os
 import sys
@@ -59,14 +59,14 @@ def waiters_leave():
     modest, greedy = waiter(b'a-lock1', 1), waiter(b'a-lock2' + b'x' * 100000, 10)
     hold = POINTS.arm('apply-before-batch', 'hold')
     proposed, put_off = metric(server, PROPOSED), metric(server, PUT_OFF)
-    dear = E.TxnRequest(success=[E.RequestOp(request_put=E.PutRequest(key=b'a')),
+    expensive = E.TxnRequest(success=[E.RequestOp(request_put=E.PutRequest(key=b'a')),
                                  E.RequestOp(request_range=E.RangeRequest(key=b'a-m', range_end=b'a-n'))])
-    alice.calls = [later(alice, KV + 'Txn', dear) for _ in range(2)]
+    alice.calls = [later(alice, KV + 'Txn', expensive) for _ in range(2)]
     TAP.ok(wait_until(lambda: metric(server, PUT_OFF) > put_off and metric(server, PROPOSED) > proposed),
            'the budget of alice is spent')
     backends = claviger.backends(server)
     modest.close()
-    TAP.ok(wait_until(lambda: metric(server, PROPOSED) == proposed + 2, 10), "the removal of her waiter's key passes her queue")
+    TAP.ok(wait_until(lambda: metric(server, PROPOSED) == proposed + 2, 10), "the removal of a waiter's key passes the queue of its user")
     greedy.close()
     time.sleep(LAST_WORDS_SECONDS + 0.5)
     TAP.ok(metric(server, PROPOSED) < proposed + 12, 'removals beyond the overdraft wait')

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """All clients come at one time, as after a restart: none is refused because of
 the handshakes of the others.  Those that say nothing do not keep newcomers
-waiting for ever.  Clients and monitoring take no places from each other."""
+waiting for ever.  Clients and monitoring take no slots from each other."""
 import os
 import socket
 import sys
@@ -46,24 +46,24 @@ def refused(server):
 
 
 def monitoring():
-    """A port of listen_metrics_urls has places of its own."""
+    """A port of listen_metrics_urls has slots of its own."""
     port = claviger.free_port()
     server = claviger.Server(args=['--max-connections=5', '--max-handshakes=5', '--handshake-timeout=600000',
                                    '--listen-metrics-urls=http://127.0.0.1:%d' % port]).start()
     clients = connect(server.port, 5)
     for sock in clients:
         claviger.backend_of(server, sock)
-    # these wait in the lobby of the client port
+    # these wait in the pending queue of the client port
     clients += connect(server.port, 20)
     for path in (b'/livez', b'/readyz', b'/health', b'/metrics'):
         answer = ask(server, port, REQUEST.replace(b'/version', path))
-        TAP.ok(answer.startswith('HTTP/1.1 200 '), path.decode() + ' while clients take all places', answer[:200])
+        TAP.ok(answer.startswith('HTTP/1.1 200 '), path.decode() + ' while clients take all slots', answer[:200])
     for sock in clients:
         sock.close()
     TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1), 'the clients have gone')
 
     scrapers = connect(port, 100, b'G')
-    TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1 + 32), 'a flood on the other port has 32 places')
+    TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1 + 32), 'a flood on the other port has 32 slots')
     idle = connect(server.port, 4)
     for sock in idle:
         claviger.backend_of(server, sock)

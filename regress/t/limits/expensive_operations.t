@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""One client's dear operations do not stand in another's way: they wait outside
+"""One client's expensive operations do not delay another client: they wait outside
 the log, in turns, while cheap ones pass, and those that nobody waits for any
 more are dropped before they reach the log.  Apply is held meanwhile, so nothing
 depends on the clock."""
@@ -13,8 +13,8 @@ from claviger import metric, wait_until
 
 TAP = claviger.Tap()
 # more than the estimate looks at, so the most is assumed
-KEYS, DEAR = 300, 12
-PUT_OFF, WITHDRAWN, PROPOSED = ('claviger_proposals_%stotal' % s for s in ('put_off_', 'withdrawn_', ''))
+KEYS, EXPENSIVE = 300, 12
+THROTTLED, WITHDRAWN, PROPOSED = ('claviger_proposals_%stotal' % s for s in ('put_off_', 'withdrawn_', ''))
 REQUESTS = 'claviger_requests_total'
 
 
@@ -28,7 +28,7 @@ def put_later(client, key):
     return later(client, 'Put', E.PutRequest(key=key, value=b'v'), E.PutResponse)
 
 
-def dear_later(client, key):
+def expensive_later(client, key):
     """A put, and all values of a range that is larger than the estimate looks at."""
     return later(client, 'Txn', E.TxnRequest(success=[
         E.RequestOp(request_put=E.PutRequest(key=key)),
@@ -49,25 +49,25 @@ def users_take_turns(server, points):
     root = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
     faults.auth(root, 'RoleGrantPermission', name='r', perm=faults.A.Permission(permType=0, key=b'k', range_end=b'l'))
     token = faults.token_of(server, 'alice', 'alice')
-    alices = [claviger.Client(server, token=token) for _ in range(DEAR)]
+    alices = [claviger.Client(server, token=token) for _ in range(EXPENSIVE)]
     for client in alices:
         get(client, b'a')
 
-    def behind_alice(hers, n_put_off, roots, counter):
-        """How many of her operations are applied before one of root, which is sent last."""
+    def behind_alice(alices_calls, n_throttled, roots, counter):
+        """How many of alice's operations are applied before one of root, which is sent last."""
         hold = points.arm('apply-before-batch', 'hold')
-        put_off = metric(server, PUT_OFF)
+        put_off = metric(server, THROTTLED)
         requests = metric(server, REQUESTS)
-        calls = hers()
+        calls = alices_calls()
         wait_until(lambda: metric(server, REQUESTS) >= requests + len(calls))
-        TAP.ok(wait_until(lambda: metric(server, PUT_OFF) >= put_off + n_put_off), 'operations of alice wait')
+        TAP.ok(wait_until(lambda: metric(server, THROTTLED) >= put_off + n_throttled), 'operations of alice wait')
         seen = metric(server, counter)
         last = roots(root, b'turn')
         wait_until(lambda: metric(server, counter) > seen)
         os.unlink(hold)
         return sum(revision(call) < revision(last) for call in calls)
 
-    n = behind_alice(lambda: [dear_later(client, b'a') for client in alices], DEAR - 1, dear_later, PUT_OFF)
+    n = behind_alice(lambda: [expensive_later(client, b'a') for client in alices], EXPENSIVE - 1, expensive_later, THROTTLED)
     TAP.ok(n <= 2, 'more connections give a user no more turns', str(n))
     large = E.PutRequest(key=b'a', value=b'v' * 1400000)
     n = behind_alice(lambda: [later(client, 'Put', large, E.PutResponse) for client in alices * 2], 5, put_later, PROPOSED)
@@ -91,39 +91,39 @@ def main():
 
     proposed = metric(server, PROPOSED)
     hold = points.arm('apply-before-batch', 'hold')
-    first = dear_later(greedy, b'hit')
-    TAP.ok(reaches(PROPOSED, proposed + 1), 'the first dear operation is logged')
+    first = expensive_later(greedy, b'hit')
+    TAP.ok(reaches(PROPOSED, proposed + 1), 'the first expensive operation is logged')
     requests = metric(server, REQUESTS)
-    calls = [dear_later(greedy, b'hit') for _ in range(DEAR)]
-    TAP.ok(reaches(REQUESTS, requests + DEAR) and reaches(PUT_OFF, 1), 'the next ones wait outside the log')
+    calls = [expensive_later(greedy, b'hit') for _ in range(EXPENSIVE)]
+    TAP.ok(reaches(REQUESTS, requests + EXPENSIVE) and reaches(THROTTLED, 1), 'the next ones wait outside the log')
     put = put_later(honest, b'cheap')
     TAP.ok(reaches(PROPOSED, proposed + 2), 'a cheap one of another client passes them')
 
     for call in calls:
         call.cancel()
-    TAP.ok(reaches(WITHDRAWN, DEAR), 'what the client has cancelled is dropped')
+    TAP.ok(reaches(WITHDRAWN, EXPENSIVE), 'what the client has cancelled is dropped')
     requests = metric(server, REQUESTS)
-    waiting = [dear_later(greedy, b'mine') for _ in range(DEAR)]
-    TAP.ok(reaches(REQUESTS, requests + DEAR), 'dear ones wait again')
-    turn = dear_later(other, b'turn')
-    TAP.ok(reaches(REQUESTS, requests + DEAR + 1), 'one of another client, too')
+    waiting = [expensive_later(greedy, b'mine') for _ in range(EXPENSIVE)]
+    TAP.ok(reaches(REQUESTS, requests + EXPENSIVE), 'expensive ones wait again')
+    turn = expensive_later(other, b'turn')
+    TAP.ok(reaches(REQUESTS, requests + EXPENSIVE + 1), 'one of another client, too')
     TAP.equal(metric(server, PROPOSED), proposed + 2, 'and nothing else was logged')
     os.unlink(hold)
 
-    TAP.equal([error_of(call.result) for call in [first, put, turn] + waiting], [None] * (3 + DEAR),
+    TAP.equal([error_of(call.result) for call in [first, put, turn] + waiting], [None] * (3 + EXPENSIVE),
               'all are answered when apply goes on')
     TAP.equal(version(honest, b'hit'), 1, 'nothing that was cancelled was carried out')
     TAP.ok(revision(turn) <= sorted(map(revision, waiting))[1], 'the other client did not wait for all of them')
 
-    # what is in the log makes later ones dear: a value that grows, read many times at once
+    # what is in the log makes later ones expensive: a value that grows, read many times at once
     hold = points.arm('apply-before-batch', 'hold')
     proposed = metric(server, PROPOSED)
-    put_off = metric(server, PUT_OFF)
+    put_off = metric(server, THROTTLED)
     grow = later(greedy, 'Put', E.PutRequest(key=b'grows', value=b'v' * 1000000), E.PutResponse)
     TAP.ok(reaches(PROPOSED, proposed + 1), 'a large value is logged and not yet applied')
     reads = [later(greedy, 'Txn', E.TxnRequest(success=[E.RequestOp(request_put=E.PutRequest(key=b'mine'))] + [
         E.RequestOp(request_range=E.RangeRequest(key=b'grows'))] * 20), E.TxnResponse) for _ in range(2)]
-    TAP.ok(reaches(PUT_OFF, put_off + 1), 'transactions that will answer it 20 times wait for each other')
+    TAP.ok(reaches(THROTTLED, put_off + 1), 'transactions that will answer it 20 times wait for each other')
     os.unlink(hold)
     TAP.equal([error_of(call.result) for call in [grow] + reads], [None] * 3, 'and are carried out')
 
@@ -134,9 +134,9 @@ def main():
     leaving = claviger.Client(server)
     get(leaving, b'k')
     backend, = claviger.backends(server) - before
-    put_off = metric(server, PUT_OFF)
-    calls = [dear_later(leaving, b'left') for _ in range(DEAR)]
-    TAP.ok(reaches(PUT_OFF, put_off + 1), 'a client has operations in the log and outside')
+    put_off = metric(server, THROTTLED)
+    calls = [expensive_later(leaving, b'left') for _ in range(EXPENSIVE)]
+    TAP.ok(reaches(THROTTLED, put_off + 1), 'a client has operations in the log and outside')
     leaving.close()
     TAP.ok(claviger.are_gone(server, {backend}), 'the client goes, and its process')
     os.unlink(hold)

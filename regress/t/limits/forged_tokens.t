@@ -68,7 +68,7 @@ for connection in flood[FLOOD // 2:]:
 os.kill(authenticator, signal.SIGCONT)
 statuses = {connection.getresponse().status for connection in flood[:FLOOD // 2] + [neighbour]}
 TAP.equal(statuses, {401}, 'all tokens are refused')
-TAP.ok(refusals().index('token') <= 4, 'the token from another address overtakes the forged ones', refusals())
+TAP.ok(refusals().index('token') <= 4, 'the token from another address is checked before the forged ones', refusals())
 later = [Connection('127.0.0.1').read_with(valid) for _ in range(FLOOD)]
 TAP.equal({connection.getresponse().status for connection in later}, {200},
           'the slots of connections that closed in the queue serve new ones')

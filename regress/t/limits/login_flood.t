@@ -90,9 +90,9 @@ def run_fairness():
     login(client)
     at_first = failed_logins()
     flood = Flood('Authenticate', auth_message('Authenticate', name='alice', password='wrong'))
-    # its place is full when one is answered that has cost no hash
+    # its share of the queue is full when one is answered that has cost no hash
     full = flood.wire.sees(lambda: flood.fill() or flood.answered() > failed_logins() - at_first + 1)
-    TAP.ok(full, 'a flood of logins fills its place')
+    TAP.ok(full, 'a flood of logins fills its share of the queue')
     errors, behind = [], []
     for _ in range(10):
         flood.fill()
@@ -108,7 +108,7 @@ def run_fairness():
     enough = flood.wire.sees(lambda: flood.fill() or flood.answered() > 20 * QUEUE, 60)
     hashed = failed_logins() - at_first
     TAP.ok(enough and hashed < flood.answered() / 4,
-           'what the flood has no place for is answered at once (%d of %d, %d hashed)' %
+           'logins beyond that share are answered at once (%d of %d, %d hashed)' %
            (flood.answered(), flood.sent, hashed))
     flood.wire.memory()
     TAP.ok(flood.wire.peak < (40 if not claviger.SANITIZER else 400) * MB,
@@ -124,7 +124,7 @@ def run_fairness():
     results = [(c.code(), c.details()) for c in calls]
     full = (grpc.StatusCode.RESOURCE_EXHAUSTED, 'claviger: too many logins are waiting to be checked')
     TAP.ok(full in results, 'a connection with too many logins is told so', results[:5])
-    TAP.ok(any(r[0] == grpc.StatusCode.OK for r in results), 'and those that had a place are answered')
+    TAP.ok(any(r[0] == grpc.StatusCode.OK for r in results), 'and those that were queued are answered')
     flood.fill()
     before = failed_logins()
     flood.wire.close()

@@ -67,15 +67,15 @@ def behind_flood(flood, flood_login, honest, honest_login):
     return honest
 
 
-def check_overtakes(what, flood, name, honest):
+def check_served_before(what, flood, name, honest):
     index = behind_flood(flood, (name, name), honest, ('root', 'root')).index()
     before = sum(connection.index() < index for connection in flood)
-    TAP.ok(before <= 4, 'root gets a place in a full queue, and overtakes ' + what, before)
+    TAP.ok(before <= 4, 'root enters a full queue, and is served before ' + what, before)
 
 
 def test_order():
-    check_overtakes('another user', connections(), 'alice', Connection())
-    check_overtakes('another address', connections(), 'root', Connection('127.0.0.2'))
+    check_served_before('another user', connections(), 'alice', Connection())
+    check_served_before('another address', connections(), 'root', Connection('127.0.0.2'))
 
 
 def test_refusal_waits():

@@ -7,7 +7,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from rawhttp2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PING, Wire, field, frame, request_head, setting
-from visitors import KEY, Visitor, enable_auth, leave
+from httpconn import KEY, HttpConn, close_all, enable_auth
 
 TAP = claviger.Tap()
 E = claviger.load_protos()['etcdserverpb']
@@ -51,16 +51,16 @@ def unfinished(n, length, nframes, path=b'/etcdserverpb.KV/Put'):
 def uploads(server, token):
     """There is one permit."""
     body = json.dumps(dict(KEY, value=claviger.b64(bytes(1400000)))).encode()
-    both = [Visitor(server), Visitor(server)]
-    for visitor in both:
-        visitor.sock.sendall(b'POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nAuthorization: %s\r\n'
+    both = [HttpConn(server), HttpConn(server)]
+    for conn in both:
+        conn.sock.sendall(b'POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nAuthorization: %s\r\n'
                              b'Content-Length: %d\r\n\r\n' % (token.encode(), len(body)) + body[:400000])
-    TAP.equal(Visitor(server).log_in('root').post(), 200, 'a login needs no permit')
-    TAP.ok(claviger.wait_until(lambda: any(v.has_news() for v in both)), 'one of two stalled uploads is closed')
-    other = next(v for v in both if not v.has_news())
+    TAP.equal(HttpConn(server).log_in('root').post(), 200, 'a login needs no permit')
+    TAP.ok(claviger.wait_until(lambda: any(v.is_readable() for v in both)), 'one of two stalled uploads is closed')
+    other = next(v for v in both if not v.is_readable())
     other.sock.sendall(body[400000:])
     TAP.equal(other.sock.recv(12), b'HTTP/1.1 200', 'and the other one goes on')
-    leave(server, both)
+    close_all(server, both)
 
 
 server = claviger.Server(['--max-anonymous-uploads=1'] + claviger.CHEAP_LOGINS).start()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Short answers overtake long ones on one connection.  The test counts the bytes
+"""Short responses have priority on a connection.  The test counts the bytes
 and answers that arrive before a short one, so nothing depends on the clock."""
 import os
 import signal
@@ -15,7 +15,7 @@ from claviger import wait_until
 TAP = claviger.Tap()
 MB = 1 << 20
 WIDE = 1 << 30
-SHORT = 101                         # the stream that is to overtake
+SHORT = 101                         # the stream that has priority
 
 
 def ranges(n):
@@ -81,7 +81,7 @@ def main():
         wait_until(lambda: claviger.metric(server, 'etcd_mvcc_range_total') == made + 2)
         wire.send(get(key), read=False)
         before = bytes_before_end(wire, SHORT)
-        TAP.ok(before < MB, name + ' overtakes on a socket that is full', before)
+        TAP.ok(before < MB, name + ' has priority on a socket that is full', before)
         wire.close()
 
     wire = connect(server)

@@ -7,7 +7,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-from visitors import Visitor, enable_auth
+from httpconn import HttpConn, enable_auth
 
 TAP = claviger.Tap()
 HARD = resource.getrlimit(resource.RLIMIT_CORE)[1]
@@ -35,7 +35,7 @@ TAP.equal(core_limit(server), 0, 'no core files')
 log = claviger.log_since(server, 0)
 TAP.equal('the server runs as root' in log, os.geteuid() == 0, 'a warning if the server runs as root')
 TAP.ok(OPEN not in log, 'none of loopback')
-client = Visitor(server)
+client = HttpConn(server)
 TAP.equal((client.post('auth/user/add', {'name': 'bob', 'hashedPassword': 'x'}), b'UserChangePassword' in client.body),
           (400, True), 'UserAdd with only a hash is refused, with a hint')
 TAP.equal(client.post('auth/user/add', {'name': 'bob', 'password': 'p'}), 200, 'and has made no user')

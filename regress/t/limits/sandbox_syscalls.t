@@ -65,7 +65,7 @@ def others():
         check(at_least, 'and its backends needed no other system call')
 
 
-def proof():
+def file_use_is_noticed():
     """An injection point with a trigger removes the trigger's file."""
     trigger = os.path.join(claviger._tmp, 'trigger')
     server = claviger.Server(env=dict(ENV, CLAVIGER_INJECT='backend-loop?%s=error:5' % trigger)).start()
@@ -82,7 +82,7 @@ def main():
     pages()
     others()
     if os.path.basename(claviger.BUILDDIR) == 'build' and 'CLAVIGER_BINDIR' not in os.environ:
-        proof()
+        file_use_is_noticed()
     TAP.done()
 
 

@@ -17,7 +17,7 @@ from cluster import Cluster, call
 TAP = claviger.Tap()
 MB = 1 << 20
 NO_SPACE = (grpc.StatusCode.RESOURCE_EXHAUSTED, 'etcdserver: mvcc: database space exceeded')
-RECALLED = (grpc.StatusCode.RESOURCE_EXHAUSTED,
+TOO_OLD = (grpc.StatusCode.RESOURCE_EXHAUSTED,
             'claviger: the request was ended because its snapshot holds memory that the server needs')
 DROPPED = (grpc.StatusCode.RESOURCE_EXHAUSTED,
            'claviger: the request was carried out, but the server has no memory for its response')
@@ -86,7 +86,7 @@ def test_holders(server, client):
     TAP.equal(len(cursor.ask('FETCH 5 FROM c')), 5, 'a holder that costs little goes on')
     retire_2mb(client)
     TAP.ok(wait_until(lambda: metric(server, RETIRED) < MB / 2), 'old versions beyond their share are freed')
-    TAP.equal(error_of(lambda: list(snapshot)), RECALLED, 'a snapshot ends with a clear error')
+    TAP.equal(error_of(lambda: list(snapshot)), TOO_OLD, 'a snapshot ends with a clear error')
     TAP.equal(cursor.error('FETCH 5 FROM c'), '72000', 'a cursor of the console too')
     wire.send(h2.frame(h2.SETTINGS, 0, 0, h2.setting(4, 65535)))
     TAP.ok(wire.is_served(3), 'the connection of a RangeStream lives on')

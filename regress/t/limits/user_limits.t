@@ -78,7 +78,7 @@ def test_leases(member):
     TAP.equal([eve.grant(i) for i in (1, 2, 3, 4)], [None] * 3 + [LEASE_LIMIT], 'each user has a limit of its own')
     TAP.equal(at_once(4, root.grant), [None] * 4, 'root has none')
     root.call('Lease/LeaseRevoke', ID=3)
-    TAP.equal(eve.grant(4), None, 'a revoke gives the place back')
+    TAP.equal(eve.grant(4), None, 'a revoke makes room for another lease')
     eve.put(b'leased', lease=2)
     sql(member).ask("DROP USER eve; CREATE USER eve PASSWORD 'eve'")
     TAP.equal(sql(member).ask('SELECT id, keys, owner FROM leases WHERE id < 10'), [['2', '1', None]],

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # build: asan
 # check-fast
-"""The HTTP door of a running server: health, metrics, streams, CORS and Host,
+"""The HTTP side of a running server: health, metrics, streams, CORS and Host,
 and clients that are slow, rude or gone."""
 import base64
 import hashlib
@@ -203,7 +203,7 @@ def gone_clients(server):
 
 
 def gone_while_waiting(server):
-    """Who leaves while he waits for a lock, an election or events, waits no longer."""
+    """A wait for a lock, an election or events ends when its client leaves."""
     for lease in (21, 22, 23):
         post(server, '/v3/lease/grant', {'TTL': 60, 'ID': lease})
     post(server, '/v3/lock/lock', {'name': b64('gone'), 'lease': 21})

@@ -339,9 +339,9 @@ def silence():
         ws.send(b'', PONG)
     must(server, '/v3/kv/put', {'key': b64('a')})
     TAP.ok('events' in ws.next()['result'], 'and still there for an event')
-    TAP.equal(ws.frame(), (PING, b''), 'who does not answer')
+    TAP.equal(ws.frame(), (PING, b''), 'a client that does not answer')
     TAP.equal(ws.frame(), None, 'is gone')
-    TAP.ok(claviger.are_gone(server, [ws.backend]), 'and so is his backend')
+    TAP.ok(claviger.are_gone(server, [ws.backend]), 'and so is its backend')
 
     # a watch whose events nobody reads
     ws = WebSocket(server, '/v3/watch', receive_bytes=4096)

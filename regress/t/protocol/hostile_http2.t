@@ -152,7 +152,7 @@ def ping_flood(wire):
 
 
 def ping_flood_unread(wire):
-    """Told to go, he neither reads nor goes: must not keep a core busy."""
+    """After GOAWAY the client neither reads nor disconnects.  It must not keep a core busy."""
     flood_pieces = b''.join(frame(PING, 0, 0, b'12345678') for _ in range(100000))
     wire.send(flood_pieces, seconds=1.0, read=False)
     return wire.ends(SEND_TIMEOUT + GRACE, read=False), 'not closed'
@@ -287,7 +287,7 @@ def half_messages(wire):
     """A thousand streams with 64 kB of message each, and headers of 30 kB."""
     head = request_head(extra=field(b'token', b't' * 10000))
     body = message(b'x' * 65000)[:-10]
-    wire.is_served(1)           # a stranger would get far less
+    wire.is_served(1)           # an unauthenticated client would get far less
     for i in range(1, 1001):
         wire.send(frame(HEADERS, END_HEADERS, 2 * i + 1, head) +
                   b''.join(frame(DATA, 0, 2 * i + 1, body[j:j + 16384]) for j in range(0, len(body), 16384)),
@@ -320,7 +320,7 @@ def unread_socket(wire):
 
 
 def unread_then_flood(wire):
-    """Nor may he keep a core busy once he has been told to go."""
+    """A client that floods after GOAWAY must not keep a core busy either."""
     wire.send(frame(WINDOW, 0, 0, struct.pack('>I', 2 ** 30)) +
               b''.join(unary(2 * i + 1, b'/etcdserverpb.KV/Range', BIG) for i in range(10)), read=False)
     time.sleep(0.3)

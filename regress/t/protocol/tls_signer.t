@@ -133,10 +133,10 @@ def death(server):
     TAP.equal(outcome(server, 'p256'), True, 'the next signer has the key without its file')
     shutil.move(at('kept'), at('server.key'))
 
-    # it dies with a question
+    # the signer dies with a request
     trigger = at('trigger')
     open(trigger, 'w').close()
-    TAP.equal(outcome(server, 'p256'), True, 'the signer dies over a question: the next one is asked')
+    TAP.equal(outcome(server, 'p256'), True, 'the signer dies with a request: the next one is asked')
     TAP.ok(not os.path.exists(trigger) and 'signer-request-taken fires' in claviger.log_since(server, 0), 'which happened')
 
 
@@ -154,13 +154,13 @@ def standstill(server):
 
 
 def refusal():
-    """A client for whom there is no place gets a handshake, too, and so the reason."""
+    """A client for whom there is no slot gets a handshake, too, and so the reason."""
     server = claviger.Server(tls=True, args=['--cert-file', at('server.crt'), '--key-file', at('server.key'),
                                              '--max-connections=3']).start()
     sessions = [Session(server, 'p256') for _ in range(3)]
     for s in sessions:
         s.tls.sendall(b'POST /v3/kv/range HTTP/1.1\r\nHost: h\r\nContent-Length: 14\r\n\r\n{"key":"YQ=="}')
-    TAP.ok(all(s.is_served() for s in sessions), 'all places are taken')
+    TAP.ok(all(s.is_served() for s in sessions), 'all slots are taken')
     late = Session(server, 'p256')
     late.tls.sendall(REQUEST)
     TAP.ok(b'too many connections' in late.tls.recv(65536), 'another client is told so')

@@ -89,10 +89,10 @@ def test_force_new_cluster():
 
 
 def test_other_cluster():
-    stranger = archiving()[0]
-    stranger.args = []
-    base = save(stranger.start())
-    TAP.ok(not os.path.exists(stranger.data + '/archive') and summary(base)['format'] == 1,
+    unarchived = archiving()[0]
+    unarchived.args = []
+    base = save(unarchived.start())
+    TAP.ok(not os.path.exists(unarchived.data + '/archive') and summary(base)['format'] == 1,
            'without archiving there is no spool, and snapshots keep their format')
     TAP.says(recover(base, ARCHIVE), 'not from a member that was archiving', 'such a snapshot needs --timeline')
     TAP.says(recover(base, ARCHIVE, '--timeline', entries(ARCHIVE)[0]['timeline']), 'another cluster',

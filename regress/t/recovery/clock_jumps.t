@@ -2,7 +2,7 @@
 # check-long: no asan
 """The clock of the day jumps under a running server, by seconds and by decades,
 forward and back, and all processes are stopped for a while, as when a machine
-is suspended: no request fails, no token ends before its time, rights stay as
+is suspended: no request fails, no token ends before its time, permissions stay as
 they are, and a start under a wrong clock finds all that was acknowledged."""
 import datetime
 import os

@@ -2,7 +2,7 @@
 """What a disk can do: torn and damaged log records, damaged table pages, no
 space left, writes and syncs that fail.  The server cuts what nobody was told
 of, or refuses to start and names file and place; it never starts with less
-than was acknowledged, and never with wider rights."""
+than was acknowledged, and never with wider permissions."""
 import os
 import re
 import shutil
@@ -34,7 +34,7 @@ def start_refused(server, name, *patterns):
     return text
 
 
-def sound(server, token_user='root'):
+def read_state(server, token_user='root'):
     """The state of the server, read by root."""
     client = claviger.Client(server, token=faults.token_of(server, token_user, token_user))
     kvs = get(client, b'\0', range_end=b'\0')
@@ -103,7 +103,7 @@ def check_log():
     last, first = (server.data + '/log/' + segments[i] for i in (-1, 0))
 
     server.start()
-    before = sound(server)
+    before = read_state(server)
     server.kill9()
 
     copy.restore()
@@ -116,12 +116,12 @@ def check_log():
     TAP.ok(re.search(r'WARNING: the last write to log segment ".*%s" was not finished: cut at offset %d, the log ends '
                      r'at index %d' % (segments[-1], offset, index - 1), text),
            'a torn last write is cut, with a warning', text)
-    after = sound(server)
+    after = read_state(server)
     TAP.equal((after[0], after[1]['users'], after[1]['roles']),
               (before[0][:-1], before[1]['users'], before[1]['roles']), 'everything before it is there')
     server.kill9()
     server.start()
-    TAP.equal(sound(server)[0], after[0], 'and after one more kill -9')
+    TAP.equal(read_state(server)[0], after[0], 'and after one more kill -9')
     server.kill9()
 
     restore = 'in a cluster, remove this member and add it again'
@@ -143,7 +143,7 @@ def check_log():
     os.unlink(first)
     try:
         server.start()
-        state = sound(server)
+        state = read_state(server)
         TAP.equal((state[0], state[1]), before, 'the first segment gone: the tables have all that it held')
         server.kill9()
     except RuntimeError:
@@ -161,7 +161,7 @@ def check_log():
     position = os.path.getsize(server.log)
     server.start()
     TAP.ok('one of the two copies in vote file' in log_since(server, position), 'one bad copy of the vote: a warning')
-    TAP.equal(sound(server)[0], before[0], 'and everything is there')
+    TAP.equal(read_state(server)[0], before[0], 'and everything is there')
     server.kill9()
     copy.restore()
     flip_at(vote, 20)
@@ -169,7 +169,7 @@ def check_log():
     start_refused(server, 'two bad copies of the vote: refused', r'vote file "%s" is damaged' % vote, 'must not forget')
     copy.restore()
     server.start()
-    TAP.equal(sound(server), before, 'with the bytes put back all is as it was')
+    TAP.equal(read_state(server), before, 'with the bytes put back all is as it was')
     TAP.equal(server.stop(), 0, 'stops in order')
     return server, before
 
@@ -202,7 +202,7 @@ def check_tables(server, before):
                        'a flipped bit in page %d of %s: refused, and named' % (number, name), text)
                 continue
             # a page that nothing refers to
-            same = sound(server) == before
+            same = read_state(server) == before
             server.kill9()
             harmless += 1
             TAP.ok(same, 'a flipped bit in page %d of %s: nothing reads it, all is as it was' % (number, name),
@@ -212,7 +212,7 @@ def check_tables(server, before):
     start_refused(server, 'a table gone: refused', r'could not open table "authRoles": No such file')
     copy.restore()
     server.start()
-    TAP.equal(sound(server), before, 'with the bytes put back all is as it was')
+    TAP.equal(read_state(server), before, 'with the bytes put back all is as it was')
     TAP.equal(server.stop(), 0, 'stops in order')
     print('# %d pages that nothing reads' % harmless, flush=True)
 

@@ -71,7 +71,7 @@ sides = claviger.Server(['--listen-metrics-urls=http://127.0.0.1:%d' % claviger.
 sides.popen = {'preexec_fn': lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 1024))}
 text = start(sides)
 TAP.ok('allows 786 connections instead of 1000' in text and 'ready to serve client requests' in text,
-       'the places for the console, for metrics and for root count as well', text)
+       'the slots for the console, for metrics and for root count as well', text)
 
 if os.geteuid() == 0:
     # ---- files that somebody else has made ----

@@ -128,8 +128,8 @@ class Sweep:
         self.gateway(root, alice, t)
         self.watches(root, alice, self.acknowledged[-1][1] if self.acknowledged else 1)
         self.call('put without a token', lambda: put(nobody, b'a', b'x', t), DENIED)
-        self.call('put beyond the rights', lambda: put(alice, b'b', b'x', t), DENIED)
-        self.call('range beyond the rights', lambda: get(alice, b'\0', t, range_end=b'\0'), DENIED)
+        self.call('put beyond the permissions', lambda: put(alice, b'b', b'x', t), DENIED)
+        self.call('range beyond the permissions', lambda: get(alice, b'\0', t, range_end=b'\0'), DENIED)
         self.call('user add without the right', lambda: auth(alice, 'UserAdd', t, name='evil', password='x'), DENIED)
         self.call('range', lambda: get(root, b's/', t, range_end=b's0', limit=100))
         name = 'u%d' % n
@@ -162,7 +162,7 @@ class Sweep:
         revoke = lambda client: client.call(LE + 'LeaseRevoke', E.LeaseRevokeRequest(ID=lease.ID),
                                             E.LeaseRevokeResponse, t)
         if hangs:
-            self.call('revoke beyond the rights', lambda: revoke(alice), DENIED)
+            self.call('revoke beyond the permissions', lambda: revoke(alice), DENIED)
         if self.call('revoke', lambda: revoke(root)):
             self.gone.append(key)
 
@@ -173,13 +173,13 @@ class Sweep:
         if revision:
             self.acknowledged.append((key, revision))
         self.call('range in JSON', lambda: get(json_root, b's/', t, range_end=b's0', limit=10))
-        self.call('put in JSON beyond the rights', lambda: put(json_alice, b'b', b'x', t), DENIED)
-        self.call('range in JSON beyond the rights', lambda: get(json_alice, b'\0', t, range_end=b'\0'), DENIED)
+        self.call('put in JSON beyond the permissions', lambda: put(json_alice, b'b', b'x', t), DENIED)
+        self.call('range in JSON beyond the permissions', lambda: get(json_alice, b'\0', t, range_end=b'\0'), DENIED)
         for client in (json_root, json_alice):
             client.close()
 
     def watches(self, root, alice, revision):
-        """One that has something to tell, and one beyond the rights."""
+        """One that has something to tell, and one beyond the permissions."""
         for client, may in ((root, True), (alice, False)):
             stream = watching.Stream(client)
             stream.send(create_request=E.WatchCreateRequest(key=b's/', range_end=b's0', start_revision=revision))
@@ -196,7 +196,7 @@ class Sweep:
                     self.problems.append('watch hung')
             told = [e for a in answers for e in a.events]
             if told and not may:
-                self.problems.append('a watch beyond the rights was told %r' % told[0].kv.key)
+                self.problems.append('a watch beyond the permissions was told %r' % told[0].kv.key)
             if told and told[0].kv.mod_revision < revision:
                 self.problems.append('a watch from %d was told of %d' % (revision, told[0].kv.mod_revision))
             stream.close()
@@ -256,9 +256,9 @@ class Sweep:
         self.doubtful.clear()
         denied = error_of(lambda: put(alice, b'b', b'x'))
         if denied != DENIED:
-            self.problems.append('alice beyond her rights: %r' % (denied,))
+            self.problems.append('alice beyond the permissions: %r' % (denied,))
         if error_of(lambda: put(alice, b'a', b'x')):
-            self.problems.append('alice within her rights')
+            self.problems.append('alice within the permissions')
         client.close()
         alice.close()
 

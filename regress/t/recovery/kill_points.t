@@ -2,7 +2,7 @@
 # check-long: tsan
 """kill -9 at named points of everything that changes memory or disk, under
 load: after the restart every acknowledged put is there with its revision,
-also those through the JSON gateway, revisions have no gap, users and rights are
+also those through the JSON gateway, revisions have no gap, users and permissions are
 as acknowledged, tokens are void, leases and what hangs on them are as
 acknowledged; a watcher has seen every revision once and in order.
 
@@ -57,7 +57,7 @@ ARGS = ['--argon2-memory=64', '--argon2-iterations=1', '--worker-restart-pause=0
 
 
 class Admin(threading.Thread):
-    """Changes users and rights one after the other; what was acknowledged
+    """Changes users and permissions one after the other; what was acknowledged
     must be there afterwards, and at most the last besides."""
 
     def __init__(self, server, token, expected):
@@ -222,11 +222,11 @@ class Trial:
             ('missing: %r' % missing[:3], missing or lost),
             ('the watcher: %r' % not_followed[:3], not_followed),
             ('leases: %r' % wrong_leases[:3], wrong_leases),
-            ('users or rights differ: %r' % wrong[:3], wrong),
+            ('users or permissions differ: %r' % wrong[:3], wrong),
             ('the old token: %r' % (void,), void != faults.UNAUTHENTICATED),
-            ('alice beyond her rights: %r' % (denied,),
+            ('alice beyond the permissions: %r' % (denied,),
              denied != (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied')),
-            ('alice within her rights: %r' % (allowed,), allowed),
+            ('alice within the permissions: %r' % (allowed,), allowed),
         ) if value]
         TAP.ok(not problems, '%s: %d acknowledged, all there' % (name, len(acknowledged)), '\n'.join(problems))
 

@@ -200,7 +200,7 @@ def test_backup():
 
 def test_output():
     text = tool('clav_restore', good, '--archive', ARCHIVE, '--output', good + '.later')[1]
-    TAP.says(text, 'are valid again', 'a recovery warns of rights that come back')
+    TAP.says(text, 'are valid again', 'a recovery warns of permissions that come back')
     indexes = [entry['index'] for entry in entries(ARCHIVE, '--kind=put,login')]
     total = entries(ARCHIVE, '--kind=put,login', '--stats')[-1]
     TAP.equal((total['first_index'], total['last_index']), (min(indexes), max(indexes)), '--stats spans all timelines')

@@ -111,7 +111,7 @@ def restored(path, *args):
 def test_comes_back(source, path):
     want, hashes = source.state(), source.hashes()
     side = restored(path)
-    TAP.equal(side.state(), want, 'keys, history, leases, users, roles and rights are what they were')
+    TAP.equal(side.state(), want, 'keys, history, leases, users, roles and permissions are what they were')
     TAP.equal(side.hashes(), hashes, 'and so are the hashes')
     bob = claviger.Client(side.server)
     bob.token = bob.call(AU + 'Authenticate', E.AuthenticateRequest(name='bob', password='pw'),

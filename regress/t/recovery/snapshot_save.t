@@ -196,7 +196,7 @@ def test_history_goes_meanwhile(world):
     path = world.save('history', b''.join(got))
     server = claviger.Server()
     done = subprocess.run([RESTORE, path, '--data-dir', server.data], stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-    TAP.equal(done.returncode, 0, 'a snapshot during which all was deleted and compacted is sound')
+    TAP.equal(done.returncode, 0, 'a snapshot during which all was deleted and compacted is valid')
     other = claviger.Client(server.start())
     back = hash_kv(other)
     TAP.equal((back.hash, back.header.revision), (want.hash, want.header.revision), 'and holds what was there')

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""clav_check changes nothing, and its verdict and hashes agree with a server that starts on the same files.
+"""clav_check changes nothing, and its result and hashes agree with a server that starts on the same files.
 
 CHECK_DAMAGES=N adds random damage, CHECK_KILLS=N kills under load; SEED chooses them."""
 import collections
@@ -21,7 +21,7 @@ import console
 from cluster import Cluster, call
 from inspecting import ARGS, add_segment, entries, finish, flip, flip_entry, launch, run, segment_path
 
-SOUND, REFUSED, USAGE, UNKNOWN, FLAWED = range(5)
+VALID, REFUSED, USAGE, UNKNOWN, FLAWED = range(5)
 PAGE = 16384
 TAP = claviger.Tap()
 SERVER = console.Server(args=ARGS)
@@ -105,9 +105,9 @@ def disagreement(result):
         claviger.wait_until(lambda: SERVER.state() == 'ready' or SERVER.process.poll() is not None, 60)
         if result.returncode == UNKNOWN and 'signal' in result.stderr and SERVER.state() != 'ready':
             return None             # the damage crashes both
-        if result.returncode not in ((SOUND, FLAWED) if SERVER.state() == 'ready' else (REFUSED,)):
+        if result.returncode not in ((VALID, FLAWED) if SERVER.state() == 'ready' else (REFUSED,)):
             return 'the server says:\n' + log()
-        if result.returncode != SOUND:
+        if result.returncode != VALID:
             return None
         root = as_root()
         keys, whole = call(root, 'Maintenance/HashKV'), call(root, 'Maintenance/Hash')
@@ -145,31 +145,31 @@ def check_damage():
     vote, keys = DATA + '/log/vote', DATA + '/tables/key.db'
     first, second, third = (segment_path(DATA, n) for n in (1, 2, 3))
     for name, state, damage, status, message in (
-            ('a stop in order', 'stopped', lambda: None, SOUND, '^$'),
-            ('kill -9', 'killed', lambda: None, SOUND, '^$'),
-            ('a torn tail', 'killed', lambda: flip_entry(DATA, log[-1]), SOUND, 'was not finished'),
+            ('a stop in order', 'stopped', lambda: None, VALID, '^$'),
+            ('kill -9', 'killed', lambda: None, VALID, '^$'),
+            ('a torn tail', 'killed', lambda: flip_entry(DATA, log[-1]), VALID, 'was not finished'),
             ('the same in an applied entry', 'stopped', lambda: flip_entry(DATA, applied), REFUSED, 'log is gone'),
             ('a damaged entry', 'killed', lambda: flip_entry(DATA, log[-3]), REFUSED,
              'offset %(offset)d, index %(index)d' % log[-3]),
             ('a damaged header', 'killed', lambda: flip(second, 20), REFUSED, 'checksum of its header'),
             ('a short segment', 'killed', lambda: os.truncate(third, 500000), REFUSED, 'shorter'),
-            ('no first segment', 'killed', lambda: os.unlink(first), SOUND, '^$'),
+            ('no first segment', 'killed', lambda: os.unlink(first), VALID, '^$'),
             ('no second segment', 'killed', lambda: os.unlink(second), REFUSED, '02.log" is missing'),
             ('a gap before the log', 'new', lambda: (take('killed', 'log'), os.unlink(first)), REFUSED, 'between'),
             ('a foreign segment', 'killed', lambda: add_segment(DATA, index + 1, term, b'', 2, b'x'), REFUSED,
              'another cluster'),
-            ('a replaced entry', 'killed', lambda: add_segment(DATA, index, term, b'', 2), SOUND, '^$'),
+            ('a replaced entry', 'killed', lambda: add_segment(DATA, index, term, b'', 2), VALID, '^$'),
             ('an unknown entry', 'killed', lambda: add_segment(DATA, index + 1, term, b'x'), REFUSED, 'decoded'),
             ('the same if it is applied', 'stopped',
              lambda: add_segment(DATA, applied['index'], applied['term'], b'x'), FLAWED, 'decoded'),
             ('a bad configuration', 'killed', lambda: add_segment(DATA, index + 1, term, b'x', 3), REFUSED, 'fit'),
-            ('a bad older vote', 'killed', lambda: flip(vote, 20), SOUND, 'one of the two copies'),
+            ('a bad older vote', 'killed', lambda: flip(vote, 20), VALID, 'one of the two copies'),
             ('a bad newer vote', 'killed', lambda: flip(vote, 532), REFUSED, 'older than the log'),
             ('no vote', 'killed', lambda: os.unlink(vote), REFUSED, 'vote" is missing'),
             ('another format', 'killed', lambda: write('claviger.version', 'format 99\n'), REFUSED, 'format 99'),
             ('half a restore', 'stopped', lambda: os.rename(DATA + '/claviger.version', DATA + '/claviger.restore'),
              REFUSED, 'half restored'),
-            ('half a swap', 'new', interrupt_swap, SOUND, '^$'),
+            ('half a swap', 'new', interrupt_swap, VALID, '^$'),
             ('a damaged page', 'stopped', lambda: flip(keys, 2 * PAGE - 30), REFUSED, 'checksum'),
             ('a damaged free page', 'stopped', lambda: flip(keys, free_page(keys) + 900), FLAWED, 'table "key"'),
             ('a page of zeros', 'stopped', lambda: overwrite(keys, PAGE, bytes(PAGE)), REFUSED, 'zeros'),
@@ -217,14 +217,14 @@ def check_spool():
     client.close()
     SERVER.kill9()
     SERVER.args = plain
-    expect('a spool after kill -9', SOUND, '^$')
+    expect('a spool after kill -9', VALID, '^$')
     partial = glob.glob(DATA + '/archive/*.partial')[0]
     flip(partial, os.path.getsize(partial) - 1)
-    expect('a torn spool file', SOUND, 'partial" are unfinished or damaged')
+    expect('a torn spool file', VALID, 'partial" are unfinished or damaged')
     write('archive/timeline', 'timel')
     expect('a damaged timeline', FLAWED, '(?s)does not start.*Remove the file')
     os.unlink(DATA + '/archive/timeline')
-    expect('the hint helps', SOUND, '')
+    expect('the hint helps', VALID, '')
     os.mkdir(DATA + '/archive/timeline')
     expect('a timeline that is no file', UNKNOWN, 'not a regular file')
     shutil.rmtree(DATA + '/archive')
@@ -239,10 +239,10 @@ def check_other_user():
     restore('killed')
     subprocess.run(['chown', '-R', '54321:54321', DATA], check=True)
     before = stamps(with_bytes=True)
-    expect("root checks another user's directory", SOUND, '^$')
+    expect("root checks another user's directory", VALID, '^$')
     TAP.equal(stamps(with_bytes=True), before, 'no byte has changed')
     os.symlink(DATA + '.new/log/vote', DATA + '/log/link')
-    expect('it reads with the rights of that user', UNKNOWN, 'uid 54321: Permission denied')
+    expect('it reads with the permissions of that user', UNKNOWN, 'uid 54321: Permission denied')
 
 
 def check_cluster():
@@ -255,7 +255,7 @@ def check_cluster():
     cluster[0].stop()
     for member in cluster:
         result = run('clav_check', '-D', member.data, '-T', TEMP)
-        TAP.ok(result.returncode == SOUND and re.search(wanted, result.stdout), 'member %s' % member, result)
+        TAP.ok(result.returncode == VALID and re.search(wanted, result.stdout), 'member %s' % member, result)
     copy(DATA + '.new/tables/member.db', cluster[0].data + '/tables/member.db')
     result = run('clav_check', '-D', cluster[0].data, '-T', TEMP)
     TAP.ok(result.returncode == FLAWED and 'missing in the table of members' in result.stderr, 'other members', result)
@@ -311,7 +311,7 @@ def check_random_kills(rounds):
         SERVER.kill9()
         writers.end()
         root.close()
-        expect('kill %d under load' % i, SOUND, '', with_server=True)
+        expect('kill %d under load' % i, VALID, '', with_server=True)
 
 
 def main():

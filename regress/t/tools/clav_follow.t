@@ -222,7 +222,7 @@ def test_switch_over(root):
     TAP.ok(real.events(seen + 1) == root.events(seen + 1), 'a watch resumes')
     alice = real.with_token(real('Auth/Authenticate', name='alice', password='late').token)
     TAP.equal([claviger.error_of(lambda: alice('KV/Range', key=key)) is None for key in (b'/app/1', b'/long')],
-              [True, False], 'a user has the latest password, and the same rights')
+              [True, False], 'a user has the latest password, and the same permissions')
     expect(CHECK, 0, 'are equal', 'a login does not disturb the check')
     expect(RUN, 1, 'not a trial copy', 'a forgotten follower leaves the real server alone')
 

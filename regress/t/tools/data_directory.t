@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Data directories as volumes provide them: a lost+found, missing parents, a
-root who stays the owner, and rights for a group."""
+root who stays the owner, and permissions for a group."""
 import os
 import stat
 import sys
@@ -74,7 +74,7 @@ if os.geteuid() == 0:
     os.mkdir(server.data, 0o755)
     server.popen = {'user': USER, 'group': USER, 'extra_groups': []}
     text = refusal(server)
-    TAP.ok('Permission denied; HINT: ' in text and 'look at the owner' in text, 'a volume without rights: a hint at the owner',
+    TAP.ok('Permission denied; HINT: ' in text and 'look at the owner' in text, 'a volume without permissions: a hint at the owner',
            text)
 
 server = claviger.Server()

@@ -9,7 +9,7 @@ import console
 from cluster import Cluster
 from lagging import FLAGS, are_equal, tool
 from moving import (ALL, SAMPLE_USERS, Session, accounts, compare, history, login, move_in, new_etcd, new_path,
-                    refusal, rights, sample, start_etcd, view)
+                    refusal, permissions, sample, start_etcd, view)
 
 TAP = claviger.Tap()
 READ, WRITE = 0, 1
@@ -138,7 +138,7 @@ def test_accounts(server):
     TAP.ok(path is None and 'role "app"' in text and '--drop-limits' in text, 'limits need consent', text)
     path, text = move_out(server, user, '--drop-limits', '--root-password-file', new_path('nöu'.encode()))
     TAP.ok(text.count('needs a new password') == 1 and '"ann" needs' in text and '"clav_snapshot"' in text,
-           'lost passwords and rights are listed', text)
+           'lost passwords and permissions are listed', text)
     TAP.equal(os.stat(path).st_mode & 0o777, 0o600, 'only the owner can read the file')
 
     new = start_etcd(path)
@@ -148,7 +148,7 @@ def test_accounts(server):
     TAP.equal(accounts(root)[0], dict(root=['app', 'root'], ann=['app'], machine=['root']), 'root has the new one')
     TAP.ok(history(root) == history(login(server, 'root', 'root-pw')), 'the revision of a compacted deletion stays')
     root('Auth/UserChangePassword', name='ann', password='other')
-    TAP.equal(rights(login(new, 'ann', 'other')), rights(login(server, 'ann', 'ann-pw')), 'so do the rights')
+    TAP.equal(permissions(login(new, 'ann', 'other')), permissions(login(server, 'ann', 'ann-pw')), 'so do the permissions')
 
 
 for sample_name in os.environ.get('ETCD_SAMPLES', '3.4-full 3.5-compacted 3.6-compacted 3.7-compacted').split():

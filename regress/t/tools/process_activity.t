@@ -83,7 +83,7 @@ def check_lines(server, root, alice, eve):
     TAP.equal(put(JsonClient(server, token=alice.token)), [('LOG', 'Put', 'OK', 'alice')], 'JSON')
     TAP.equal(wait_until(lambda: put(eve)), [('LOG', 'Put', 'PermissionDenied', HOSTILE[:63])], 'a hostile name')
     TAP.equal(logged(server, lambda: error_of(lambda: log_in(server, 'hush'))),
-              [('LOG', 'Authenticate', 'InvalidArgument', '')], 'a name without proof is left out')
+              [('LOG', 'Authenticate', 'InvalidArgument', '')], 'a name that is not authenticated is left out')
     wait_until(lambda: logged(server, lambda: root.ask('SELECT 1')))
     for outcome in ('OK', '42710'):
         TAP.equal(logged(server, lambda: root.error("CREATE USER bob PASSWORD 'hush'")),

@@ -47,7 +47,7 @@ def main():
     expect('a log file that cannot be made', server, 1, 'could not write log file "/no/such/log"',
            '--log-outputs', '/no/such/log', '--log-level=fatal')
     open(file, 'w').write('host all all\n')
-    expect('a mistake in the host rules', server, 1, 'line 1', '--hba-file', file)
+    expect('a mistake in the HBA rules', server, 1, 'line 1', '--hba-file', file)
     expect('a module that is not there', server, 1, 'module nosuchmodule', '--modules', 'nosuchmodule')
     expect('a module that refuses its options', server, 1, 'module password_policy', '--modules', 'password_policy min_length=x')
     expect('an audit that nobody keeps', server, 1, 'names no module that keeps an audit', '--audit-required')

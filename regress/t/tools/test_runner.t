@@ -51,7 +51,7 @@ def test_second_chance():
     good = write_program('good.t', PASSES)
     status, output = run_tests(good, write_program('unstable.t', UNSTABLE % DIRECTORY))
     TAP.equal(status, 0, 'a test that fails once does not fail the run')
-    TAP.ok('unstable, to be mended: g/unstable.t' in output, 'but it is listed', output)
+    TAP.ok('unstable, to be fixed: g/unstable.t' in output, 'but it is listed', output)
     TAP.ok('not ok 1 - too late' in output, 'with the end of its log', output)
     first = re.search(r'log of its failure: (\S+)', output)
     TAP.ok(first and 'too late' in open(os.path.join(claviger.TOP, first[1])).read(), 'which is kept', output)

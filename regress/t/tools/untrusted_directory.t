@@ -8,7 +8,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 
 TAP = claviger.Tap()
-STRANGER = 54321                # nobody on this machine
+OTHER_UID = 54321                # nobody on this machine
 
 
 def refusal(server):
@@ -21,7 +21,7 @@ def refusal(server):
 
 
 def prepare(name, text=None, target=None):
-    """A server whose directory is open to everybody, with a file or a link by a stranger."""
+    """A server whose directory is open to everybody, with a file or a link of another user."""
     server = claviger.Server()
     os.mkdir(server.data)
     os.chmod(server.data, 0o777)
@@ -31,13 +31,13 @@ def prepare(name, text=None, target=None):
     else:
         with open(path, 'w') as file:
             file.write(text)
-    os.lchown(path, STRANGER, STRANGER)
+    os.lchown(path, OTHER_UID, OTHER_UID)
     return server
 
 
 def see_refusal(server, what):
     text = refusal(server)
-    TAP.ok('belongs to another user (uid %d)' % STRANGER in text, what, text)
+    TAP.ok('belongs to another user (uid %d)' % OTHER_UID in text, what, text)
 
 
 if os.geteuid() != 0:
@@ -48,7 +48,7 @@ server = prepare('claviger.init', 'x')
 precious = os.path.join(server.dir, 'precious')
 os.makedirs(os.path.join(precious, 'kept'))
 os.symlink(precious, os.path.join(server.data, 'log'))
-see_refusal(server, 'an initialisation that a stranger has begun is not completed')
+see_refusal(server, 'an initialisation that another user has begun is not completed')
 TAP.equal(os.listdir(precious), ['kept'], 'and nothing is removed where a link leads')
 
 victim = os.path.join(server.dir, 'victim')
@@ -57,7 +57,7 @@ with open(victim, 'w') as file:
 see_refusal(prepare('claviger.lock', target=victim), 'a link in the place of the lock is not followed')
 TAP.equal(open(victim).read(), 'precious', 'and the file keeps its contents')
 
-see_refusal(prepare('claviger.conf', 'max_connections = 7;'), 'a stranger cannot give settings')
+see_refusal(prepare('claviger.conf', 'max_connections = 7;'), 'another user cannot give settings')
 
 server = prepare('claviger.conf', 'max_connections = 7;')
 os.chmod(server.data, 0o755)

@@ -1,6 +1,6 @@
 /*
  * t_authmsg.c
- *	  Inquiries and verdicts as bytes; what a broken backend could send.
+ *	  Requests and replies as bytes; what a broken backend could send.
  */
 #include "server.h"
 
@@ -50,7 +50,7 @@ test_authreq(void **state)
 }
 
 static void
-test_verdict(void **state)
+test_reply(void **state)
 {
 	AuthReply		reply = {
 		ERR_TIMEOUT, BYTES_LITERAL("text"), 1,
@@ -84,7 +84,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_authreq),
-		cmocka_unit_test(test_verdict),
+		cmocka_unit_test(test_reply),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -263,7 +263,7 @@ test_connection_user_is_no_token(void **state)
 	assert_null(sessiontoken_find(&bob, &is_due));
 }
 
-/* a module has proved the user, who need not be stored */
+/* a module has authenticated the user, who need not be stored */
 static void
 test_grant_with_roles(void **state)
 {

@@ -231,7 +231,7 @@ test_malformed_phc_strings(void **state)
 	for (size_t i = 0; i < lengthof(bad); i++)
 	{
 		if (password_phc_is_valid(bytes_from_cstr(bad[i])))
-			fail_msg("taken for sound: %s", bad[i]);
+			fail_msg("taken for valid: %s", bad[i]);
 		assert_false(matches(BYTES_LITERAL("password"),
 							 bytes_from_cstr(bad[i])));
 	}

@@ -64,7 +64,7 @@ test_tokens(void **state)
 
 	assert_true(covers(slot, IDENTITY_NONE, "", 0));
 	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 7));
-	/* the door believes no late verdict for an earlier owner */
+	/* admission ignores a late reply for an earlier owner */
 	sessionauth_note_accepted(slot, generation - 1, BYTES_LITERAL("bob"));
 	assert_false(sessionauth_has_any(slot));
 	sessionauth_note_accepted(slot, generation, alice.user);
@@ -83,7 +83,7 @@ test_tokens(void **state)
 	sessionauth_set_token(slot, generation, 3, &bob);
 	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 7));
 
-	/* the next owner has proved nothing, also if the answer comes late */
+	/* the next owner is not authenticated, also if the reply comes late */
 	control_reap_slot(slot);
 	while (control_claim_slot() != slot)
 		continue;
@@ -92,9 +92,9 @@ test_tokens(void **state)
 	assert_false(covers(slot, IDENTITY_TOKEN, "bob", 7));
 }
 
-/* Without authentication everybody may do everything, but only as long as he is there. */
+/* Without authentication a client may do everything while it is connected. */
 static void
-test_rights_end_with_the_connection(void **state)
+test_permissions_end_with_the_connection(void **state)
 {
 	AccessOp	need = {.need = NEED_ADMIN};
 	const AccessList list = {.ops = &need,.n = 1};
@@ -143,7 +143,7 @@ set_certificate(void)
 }
 
 static void *
-prove_again(void *arg)
+record_again(void *arg)
 {
 	int			slot = *(int *) arg;
 
@@ -213,22 +213,22 @@ test_revocation(void **state)
 	}
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_int_equal(status, 0);
-	/* a token that is shown again is proved again */
+	/* a token that is shown again is recorded again */
 	sessionauth_set_token(slot, control_generation(slot), 4, &bob);
 	assert_true(covers(slot, IDENTITY_TOKEN, "bob", 7));
 	control_reap_slot(slot);
 	assert_int_equal(sessionauth_count(slot), 0);
 }
 
-/* The authenticator proves a token again each time that it is renewed. */
+/* The authenticator records a token again each time that it is renewed. */
 static void
-test_renewal_keeps_the_proof(void **state)
+test_renewal_keeps_the_authorization(void **state)
 {
 	int			slot = control_claim_slot();
 	pthread_t	thread;
 
 	sessionauth_set_token(slot, control_generation(slot), 3, &alice);
-	assert_int_equal(pthread_create(&thread, NULL, prove_again, &slot), 0);
+	assert_int_equal(pthread_create(&thread, NULL, record_again, &slot), 0);
 	for (int i = 0; i < 300000; i++)
 		assert_true(covers(slot, IDENTITY_TOKEN, "alice", 7));
 	assert_int_equal(pthread_join(thread, NULL), 0);
@@ -266,7 +266,7 @@ write_other_slot(void)
 }
 
 static void
-write_own_proof(void)
+write_own_authorization(void)
 {
 	sessionauth_set_token(control_own_slot(), control_generation(control_own_slot()),
 					0, &(Identity) {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("root"),.cred_rev = 1});
@@ -285,7 +285,7 @@ write_other_ring(void)
 }
 
 static void
-write_freshness(void)
+write_staleness(void)
 {
 	staleness_note_up_to_date(1);
 }
@@ -294,8 +294,8 @@ static void
 test_what_a_sealed_process_can_write(void **state)
 {
 	static void (*const forbidden[]) (void) = {
-		write_other_slot, write_own_proof, become_internal, write_other_ring,
-		write_freshness,
+		write_other_slot, write_own_authorization, become_internal, write_other_ring,
+		write_staleness,
 	};
 	int			slot;
 	int			status;
@@ -320,10 +320,10 @@ main(void)
 #define WITH_AREA(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		WITH_AREA(test_tokens),
-		WITH_AREA(test_rights_end_with_the_connection),
+		WITH_AREA(test_permissions_end_with_the_connection),
 		WITH_AREA(test_roles_of_a_grant),
 		WITH_AREA(test_revocation),
-		WITH_AREA(test_renewal_keeps_the_proof),
+		WITH_AREA(test_renewal_keeps_the_authorization),
 		WITH_AREA(test_certificate),
 		WITH_AREA(test_what_a_sealed_process_can_write),
 	};

@@ -37,8 +37,8 @@ static struct
 	uint32_t	nrows;
 	uint64_t	auth_revision;
 	bool		auth_enabled;
-	uint32_t	nvoids;
-	Bytes		voided;
+	uint32_t	ninvalidations;
+	Bytes		invalidated;
 } heard;
 
 static void
@@ -107,8 +107,8 @@ hear_auth(void *arg, const StoreVersion *draft)
 static void
 hear_void(void *arg, Bytes user)
 {
-	heard.nvoids++;
-	heard.voided = mcx_bytes_dup(heard.mcx, user);
+	heard.ninvalidations++;
+	heard.invalidated = mcx_bytes_dup(heard.mcx, user);
 }
 
 static const AuthSink sink = {
@@ -253,7 +253,7 @@ typedef struct Case
 	LogOp		op;
 	ErrCode		error;
 	int			bump;
-	const char *voids;			/* NULL: nobody's tokens; "": all */
+	const char *invalidates;			/* NULL: nobody's tokens; "": all */
 } Case;
 
 #define USER(what_, name, phc) \
@@ -500,16 +500,16 @@ run_case(const Case *c, bool enabled)
 	draft = store_draft();
 	revision = draft->auth_revision;
 	before = dump(draft, mcx);
-	heard.nvoids = 0;
+	heard.ninvalidations = 0;
 
 	error = auth_apply(draft, &c->op, &sink);
 	if (error != c->error ||
 		draft->auth_revision != revision + (uint64_t) c->bump ||
-		heard.nvoids != (c->voids != NULL) ||
-		(c->voids != NULL && !bytes_equal_cstr(heard.voided, c->voids)))
-		fail_msg("%s (auth %s): %s, revision +%d, %u voided", c->what,
+		heard.ninvalidations != (c->invalidates != NULL) ||
+		(c->invalidates != NULL && !bytes_equal_cstr(heard.invalidated, c->invalidates)))
+		fail_msg("%s (auth %s): %s, revision +%d, %u invalidated", c->what,
 				 enabled ? "on" : "off", err_info(error)->symbol,
-				 (int) (draft->auth_revision - revision), heard.nvoids);
+				 (int) (draft->auth_revision - revision), heard.ninvalidations);
 	if (error != ERR_NONE && !bytes_equal(dump(draft, mcx), before))
 		fail_msg("%s: refused, but something has changed", c->what);
 	check_heard(mcx);
@@ -1018,7 +1018,7 @@ user_record(uint64_t nroles, const char *const *roles, uint32_t n)
 }
 
 static void
-test_unsound_user_records_are_refused(void **state)
+test_invalid_user_records_are_refused(void **state)
 {
 	static const char *const sorted[] = {"a", "b"};
 	static const char *const unsorted[] = {"b", "a"};
@@ -1093,7 +1093,7 @@ load_perms(Bytes name, uint64_t count, const PermField *perms, uint32_t n)
 }
 
 static void
-test_unsound_role_records_are_refused(void **state)
+test_invalid_role_records_are_refused(void **state)
 {
 	const PermField good[] = {{0, B("a"), B("b")}, {1, B("a"), B("c")}};
 	const PermField unsorted[] = {{0, B("a"), B("c")}, {1, B("a"), B("b")}};
@@ -1136,8 +1136,8 @@ main(void)
 		cmocka_unit_test(test_roles_are_sorted_and_unique),
 		cmocka_unit_test(test_random_history),
 		cmocka_unit_test(test_damaged_records_are_refused),
-		cmocka_unit_test(test_unsound_user_records_are_refused),
-		cmocka_unit_test(test_unsound_role_records_are_refused),
+		cmocka_unit_test(test_invalid_user_records_are_refused),
+		cmocka_unit_test(test_invalid_role_records_are_refused),
 	};
 	int			failed = cmocka_run_group_tests(tests, NULL, NULL);
 

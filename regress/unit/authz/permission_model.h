@@ -3,7 +3,8 @@
  *	  Who may do what, decided a second time and as simply as possible, to compare authorize() with.
  *
  * Written from doc/reference/etcd-auth.md and the comments of authorize.h, without a look at
- * src/backend/authz.  Users, roles and leases are small arrays.  Each question goes through all of them.
+ * src/backend/authz.  Users, roles and leases are small arrays.  Each check
+ * goes through all of them.
  *
  * A key of up to 7 bytes is a number that sorts like the key.  So a range is two numbers.
  */

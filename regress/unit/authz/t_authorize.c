@@ -89,7 +89,7 @@ typedef enum Who
 	CN_UNKNOWN,
 	CN_EMPTY,
 	TOKEN_GONE,					/* of a user that does not exist */
-	TOKEN_STALE,				/* of alice, before she was re-keyed */
+	TOKEN_STALE,				/* of alice, before the password changed */
 	TOKEN_STALE_ADMIN,
 	ALICE,
 	ALICE_CN,

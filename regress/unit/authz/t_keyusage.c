@@ -1,6 +1,6 @@
 /*
  * t_keyusage.c
- *	  What a user has used, in few words, and never less than he has used.
+ *	  A short summary of the keys that a user has used, which leaves none out.
  */
 #include "server.h"
 

@@ -4,7 +4,7 @@
  *
  * Each world begins with an empty store.  Random operations of auth_apply() change it and the
  * model alike, and between them both are asked about random requests.  Few keys, users and roles
- * make ranges touch and overlap, and rights come and go.
+ * make ranges touch and overlap, and permissions come and go.
  *
  * A difference is printed with the state, the request and the seed of its world.  The same world again, and a
  * longer search:

@@ -1,6 +1,6 @@
 /*
  * t_signer.c
- *	  Questions to the signer: which it answers, and with which signature.
+ *	  Requests to the signer: which it answers, and with which signature.
  *
  * The signer runs as a process of its own, in a frame that is made here.
  */
@@ -190,16 +190,16 @@ static void
 test_handshakes_are_signed(void **state)
 {
 	uint8_t		signature[SIGNING_MAX_BYTES];
-	SigningRequest questions[] = {
+	SigningRequest requests[] = {
 		request_of(tls13, sizeof(tls13) - 1),
 		request_of(tls12, sizeof(tls12) - 1),
 	};
 
-	for (size_t i = 0; i < lengthof(questions); i++)
+	for (size_t i = 0; i < lengthof(requests); i++)
 	{
-		size_t		len = ask_first(&questions[i], signature);
+		size_t		len = ask_first(&requests[i], signature);
 
-		assert_true(len > 0 && is_signature(&questions[i], signature, len));
+		assert_true(len > 0 && is_signature(&requests[i], signature, len));
 	}
 }
 
@@ -367,7 +367,7 @@ test_bad_requests(void **state)
 }
 
 static void
-test_vault(void **state)
+test_keystore(void **state)
 {
 	uint8_t		ids[2][SIGNING_ID_BYTES] = {"one", "two"};
 	int			fd = keystore_create();
@@ -400,7 +400,7 @@ main(void)
 		cmocka_unit_test(test_refused),
 		cmocka_unit_test(test_messages),
 		cmocka_unit_test(test_bad_requests),
-		cmocka_unit_test(test_vault),
+		cmocka_unit_test(test_keystore),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -128,7 +128,7 @@ management_needs_admin(void **state)
 		expect(BAD_TOKEN);
 	}
 	assert_int_equal(world.nsubmitted, 0);
-	assert_int_equal(world.ninquiries, 0);
+	assert_int_equal(world.nauthreqs, 0);
 	assert_int_equal(world.counters[COUNTER_DENIED], 3 * lengthof(rpcs));
 }
 
@@ -147,7 +147,7 @@ password_is_not_hashed_for_anybody(void **state)
 		assert_int_equal(world.answer.n, 1);
 		assert_int_not_equal(world.answer.grpc_code, 0);
 	}
-	assert_int_equal(world.ninquiries, 0);
+	assert_int_equal(world.nauthreqs, 0);
 	assert_int_equal(world.nsubmitted, 0);
 }
 
@@ -156,7 +156,7 @@ anybody_manages_while_auth_is_off(void **state)
 {
 	world.version.auth_enabled = false;
 	send_user_add("bad", "root", PASSWORD, false);
-	assert_int_equal(world.ninquiries, 1);
+	assert_int_equal(world.nauthreqs, 1);
 	double_hash_done();
 	assert_int_equal(world.nsubmitted, 1);
 	double_complete(&(Completion) {.revision = 43});
@@ -171,7 +171,7 @@ user_add_hashes_then_proposes(void **state)
 	LogOp		op;
 
 	send_user_add("root", "bob", PASSWORD, false);
-	assert_int_equal(world.ninquiries, 1);
+	assert_int_equal(world.nauthreqs, 1);
 	assert_int_equal(world.authreq.kind, AUTHREQ_HASH);
 	assert_string_equal(world.password, PASSWORD);
 	assert_int_equal(world.nsubmitted, 0);
@@ -199,7 +199,7 @@ dropped_change_is_proposed_again(void **state)
 	assert_int_equal(double_submitted_op().base_index, 20);
 	world.version.applied_index = 25;
 	double_complete(&(Completion) {.error = ERR_PROPOSAL_DROPPED});
-	double_turn_for_auth_change();
+	double_run_for_auth_change();
 	assert_int_equal(double_submitted_op().base_index, 25);
 	assert_true(bytes_equal_cstr(double_submitted_op().user.phc, TEST_PHC));
 	double_complete(&(Completion) {0});
@@ -212,7 +212,7 @@ user_add_without_password(void **state)
 	LogOp		op;
 
 	send_user_add("root", "bob", PASSWORD, true);
-	assert_int_equal(world.ninquiries, 0);
+	assert_int_equal(world.nauthreqs, 0);
 	op = double_submitted_op();
 	assert_true(op.user.no_password);
 	assert_int_equal(op.user.phc.len, 0);
@@ -221,7 +221,7 @@ user_add_without_password(void **state)
 
 	/* an empty password is hashed like any other */
 	send_user_add("root", "bob", "", false);
-	assert_int_equal(world.ninquiries, 1);
+	assert_int_equal(world.nauthreqs, 1);
 	double_hash_done();
 	double_complete(&(Completion) {0});
 	expect_done();
@@ -236,10 +236,10 @@ user_add_checks(void **state)
 	expect(3, "claviger: the name is longer than 1024 bytes");
 	send_user_add("root", "bob", long_text(AUTH_MAX_PASSWORD_BYTES + 1), false);
 	expect(3, "claviger: the password is longer than 1024 bytes");
-	assert_int_equal(world.ninquiries, 0);
+	assert_int_equal(world.nauthreqs, 0);
 	send_user_add("root", long_text(AUTH_MAX_NAME_BYTES),
 				  long_text(AUTH_MAX_PASSWORD_BYTES), false);
-	assert_int_equal(world.ninquiries, 1);
+	assert_int_equal(world.nauthreqs, 1);
 	double_hash_done();
 	double_complete(&(Completion) {0});
 	expect_done();
@@ -249,7 +249,7 @@ static void
 right_is_asked_again_after_hashing(void **state)
 {
 	send_user_add("root", "bob", PASSWORD, false);
-	/* root loses his role while the hash is computed */
+	/* root loses the role root while the hash is computed */
 	world.refuse_with = ERR_PERMISSION_DENIED;
 	double_hash_done();
 	expect(DENIED);
@@ -272,7 +272,7 @@ change_password(void **state)
 	LogOp		op;
 
 	send_change("root", PASSWORD, "ignored beside a password");
-	assert_int_equal(world.ninquiries, 1);
+	assert_int_equal(world.nauthreqs, 1);
 	double_hash_done();
 	op = double_submitted_op();
 	assert_int_equal(op.kind, LOGOP_USER_CHANGE_PASSWORD);
@@ -283,7 +283,7 @@ change_password(void **state)
 
 	/* a hash brought along, if it is one of ours */
 	send_change("root", "", TEST_PHC);
-	assert_int_equal(world.ninquiries, 1);
+	assert_int_equal(world.nauthreqs, 1);
 	op = double_submitted_op();
 	assert_true(bytes_equal_cstr(op.user.phc, TEST_PHC));
 	double_complete(&(Completion) {0});
@@ -622,15 +622,15 @@ login_takes_its_road(void **state)
 	/* an old, bad token beside it does not matter */
 	send_login("bad", "alice", PASSWORD);
 	assert_int_equal(world.kind, SUBMIT_READ);
-	assert_int_equal(world.ninquiries, 0);
+	assert_int_equal(world.nauthreqs, 0);
 	double_complete(&(Completion) {0});
 
-	assert_int_equal(world.ninquiries, 1);
+	assert_int_equal(world.nauthreqs, 1);
 	assert_int_equal(world.authreq.kind, AUTHREQ_LOGIN);
 	assert_true(bytes_equal_cstr(world.authreq.user, "alice"));
 	assert_string_equal(world.password, PASSWORD);
 	assert_int_equal(world.counters[COUNTER_LOGINS], 0);
-	double_verdict(&(AuthReply) {.text = BYTES_LITERAL("token.31"),
+	double_auth_reply(&(AuthReply) {.text = BYTES_LITERAL("token.31"),
 				   .revision = 44});
 	/* the log entry is the authenticator's */
 	assert_int_equal(world.nsubmitted, 1);
@@ -682,8 +682,8 @@ failed_logins_are_alike(void **state)
 		log_begin();
 		send_login(NULL, names[i], PASSWORD);
 		/* everybody's password is hashed: the authenticator decides */
-		assert_int_equal(world.ninquiries, i + 1);
-		double_verdict(&auth_failed);
+		assert_int_equal(world.nauthreqs, i + 1);
+		double_auth_reply(&auth_failed);
 		expect(AUTH_FAILED);
 		log = log_end();
 		assert_null(strstr(log, PASSWORD));
@@ -699,7 +699,7 @@ login_while_auth_is_off(void **state)
 	world.version.auth_enabled = false;
 	send_login(NULL, "alice", PASSWORD);
 	expect(9, "etcdserver: authentication is not enabled");
-	assert_int_equal(world.ninquiries, 0);
+	assert_int_equal(world.nauthreqs, 0);
 }
 
 static void
@@ -707,14 +707,14 @@ login_with_an_endless_password(void **state)
 {
 	send_login(NULL, "alice", long_text(AUTH_MAX_PASSWORD_BYTES + 1));
 	expect(3, "claviger: the password is longer than 1024 bytes");
-	assert_int_equal(world.ninquiries, 0);
+	assert_int_equal(world.nauthreqs, 0);
 }
 
 static void
 login_queue_is_full(void **state)
 {
 	send_login(NULL, "alice", PASSWORD);
-	double_verdict(&(AuthReply) {.error = ERR_TOO_MANY_LOGINS});
+	double_auth_reply(&(AuthReply) {.error = ERR_TOO_MANY_LOGINS});
 	expect(8, "claviger: too many logins are waiting to be checked");
 	assert_int_equal(world.nsubmitted, 0);
 }
@@ -723,7 +723,7 @@ static void
 authenticator_dies(void **state)
 {
 	send_login(NULL, "alice", PASSWORD);
-	double_verdict(NULL);
+	double_auth_reply(NULL);
 	expect(14, "claviger: the credentials could not be checked, try again");
 	assert_int_equal(world.counters[COUNTER_LOGINS_FAILED], 0);
 }

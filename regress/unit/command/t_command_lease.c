@@ -154,7 +154,7 @@ keep_alive_one_after_the_other(void **state)
 	assert_int_equal(renewal_submitted().id, 7);
 	assert_int_equal(world.asked[1].need, NEED_LEASE_WRITE);
 	assert_int_equal(world.asked[1].lease, 7);
-	/* the next one waits at the door */
+	/* the next message waits in the protocol layer */
 	assert_false(request_takes_messages(req));
 	double_complete(&(Completion) {.revision = 43,.count = 10});
 	expect_ttl(1, 7, 10);
@@ -170,7 +170,7 @@ keep_alive_one_after_the_other(void **state)
 }
 
 static void
-keep_alive_asks_again_when_rights_move(void **state)
+keep_alive_asks_again_when_permissions_move(void **state)
 {
 	Request    *req = keep_alive_open();
 	int			asked;
@@ -305,7 +305,7 @@ main(void)
 		TEST(grant_chooses_until_one_is_free),
 		TEST(grant_asks_for_the_right_first),
 		TEST(keep_alive_one_after_the_other),
-		TEST(keep_alive_asks_again_when_rights_move),
+		TEST(keep_alive_asks_again_when_permissions_move),
 		TEST(keep_alive_through_the_log),
 		TEST(lock_without_the_right_leaves_nothing),
 		TEST(lock_grants_and_puts),

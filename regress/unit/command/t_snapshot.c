@@ -19,9 +19,9 @@
 #include "dispatch_setup.h"
 #include "state/snapshot/walk.h"
 
-/* turns of the loop until the request is answered; how many */
+/* Run the loop until the request ends; returns the number of iterations. */
 static int
-run_turns(int64_t now_ms)
+run_iterations(int64_t now_ms)
 {
 	int			n = 0;
 
@@ -64,7 +64,7 @@ snapshot_counts_down_and_ends_with_a_hash(void **state)
 	world.walk_records = 10;
 	world.walk_value_bytes = 1000;
 	send_snapshot();
-	run_turns(clock_monotonic_ms());
+	run_iterations(clock_monotonic_ms());
 	assert_int_equal(world.answer.error, ERR_NONE);
 	/* 10.5 kB, and the hash */
 	assert_int_equal(world.nmessages, 2);
@@ -109,7 +109,7 @@ snapshot_waits_for_the_client(void **state)
 	world.backlog = 0;
 	request_writable(world.req);
 	assert_true(world.nmessages > before);
-	run_turns(clock_monotonic_ms());
+	run_iterations(clock_monotonic_ms());
 	assert_int_equal(world.answer.error, ERR_NONE);
 	/* 5 MB in chunks of 32 KB */
 	assert_in_range(world.nmessages, 155, 165);
@@ -184,7 +184,7 @@ hash_is_done_in_slices(void **state)
 	assert_int_equal(requests_outstanding(), 1);
 	/* at once, not later */
 	assert_true(requests_next_expiry_ms() <= clock_monotonic_ms());
-	assert_int_equal(run_turns(clock_monotonic_ms()), 5);
+	assert_int_equal(run_iterations(clock_monotonic_ms()), 5);
 	assert_int_equal(world.answer.error, ERR_NONE);
 	got = etcdserverpb__hash_kvresponse__unpack(NULL, world.answer.len,
 												world.answer.bytes);

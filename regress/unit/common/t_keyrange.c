@@ -1,6 +1,6 @@
 /*
  * t_keyrange.c
- *	  Ranges of keys: every rule of common/keyrange.h, and the questions
+ *	  Ranges of keys: every rule of common/keyrange.h, and the predicates
  *	  against a plain reading of etcd's pair over all short keys.
  */
 #include "server.h"

@@ -313,7 +313,7 @@ test_unix_stale(void **state)
 	assert_fails(url, "Address already in use");
 	assert_non_null(strstr(error, "stop the other server or choose another path"));
 	assert_accepts(&first[0], "unix");
-	/* he was killed: the file is still there, nobody accepts */
+	/* the listener was killed: the file is still there, nobody accepts */
 	close(first[0].fd);
 	assert_int_equal(access(path, F_OK), 0);
 	assert_int_equal(open_all(url), 1);

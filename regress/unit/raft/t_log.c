@@ -456,18 +456,18 @@ test_torn_tail_at_every_byte(void **state)
 	size_t		from = entry_offset(9);
 	size_t		end = from + SEGMENT_RECORD_BYTES +
 		make_entry(9, 1).data.len;
-	uint8_t    *sound;
+	uint8_t    *intact;
 	size_t		size;
 
 	assert_int_equal(append_range(log, 1, 8, 1), 0);
 	assert_int_equal(append_range(log, 9, 9, 1), 0);
 	log_close(log);
-	sound = read_file(1, &size);
+	intact = read_file(1, &size);
 	for (size_t cut = from; cut < end; cut++)
 	{
 		uint8_t    *torn = xmalloc(size);
 
-		memcpy(torn, sound, size);
+		memcpy(torn, intact, size);
 		memset(torn + cut, cut % 2 == 0 ? 0 : 0xa5, end - cut);
 		remove_files(dir);
 		write_file(1, torn, size);
@@ -486,7 +486,7 @@ test_torn_tail_at_every_byte(void **state)
 		load_and_close(12);
 		assert_int_equal(found.terms[12], 2);
 	}
-	free(sound);
+	free(intact);
 }
 
 /* pages of one write may arrive in any order */
@@ -494,18 +494,18 @@ static void
 test_torn_batch_with_later_parts(void **state)
 {
 	RaftLog    *log = create(1);
-	uint8_t    *sound;
+	uint8_t    *intact;
 	size_t		size;
 
 	assert_int_equal(append_range(log, 1, 3, 1), 0);
 	assert_int_equal(append_range(log, 4, 9, 1), 0);
 	log_close(log);
-	sound = read_file(1, &size);
+	intact = read_file(1, &size);
 	for (uint64_t lost = 4; lost <= 9; lost++)
 	{
 		uint8_t    *torn = xmalloc(size);
 
-		memcpy(torn, sound, size);
+		memcpy(torn, intact, size);
 		memset(torn + entry_offset(lost), 0, entry_size(lost));
 		remove_files(dir);
 		write_file(1, torn, size);
@@ -520,20 +520,20 @@ test_torn_batch_with_later_parts(void **state)
 		load_and_close(lost);
 		assert_int_equal(found.last, lost);
 	}
-	free(sound);
+	free(intact);
 }
 
 /* ---- damage ---- */
 
 static void
-expect_damage(unsigned number, const uint8_t *sound, size_t size, size_t at,
+expect_damage(unsigned number, const uint8_t *intact, size_t size, size_t at,
 			  uint64_t index)
 {
 	uint8_t    *damaged = xmalloc(size);
 	char		text[64];
 	char		path[300];
 
-	memcpy(damaged, sound, size);
+	memcpy(damaged, intact, size);
 	damaged[at] ^= 0x10;
 	write_file(number, damaged, size);
 	free(damaged);
@@ -547,21 +547,21 @@ expect_damage(unsigned number, const uint8_t *sound, size_t size, size_t at,
 		assert_non_null(strstr(error, text));
 	}
 	assert_non_null(strstr(error, "restore"));
-	write_file(number, sound, size);
+	write_file(number, intact, size);
 }
 
 static void
 test_damage_in_the_middle(void **state)
 {
 	RaftLog    *log = create(1);
-	uint8_t    *sound;
+	uint8_t    *intact;
 	size_t		size;
 
 	assert_int_equal(append_range(log, 1, 4, 1), 0);
 	assert_int_equal(append_range(log, 5, 8, 1), 0);
 	assert_int_equal(append_range(log, 9, 9, 1), 0);
 	log_close(log);
-	sound = read_file(1, &size);
+	intact = read_file(1, &size);
 	/* every byte that counts, of the first and the last of the batches */
 	for (uint64_t index = 3; index <= 5; index++)
 	{
@@ -569,10 +569,10 @@ test_damage_in_the_middle(void **state)
 		size_t		n = SEGMENT_RECORD_BYTES + make_entry(index, 1).data.len;
 
 		for (size_t i = 0; i < n; i++)
-			expect_damage(1, sound, size, at + i, index);
+			expect_damage(1, intact, size, at + i, index);
 	}
 	load_and_close(9);
-	free(sound);
+	free(intact);
 }
 
 /* CVE-2020-15112: the checksum is right, and the index is any number */
@@ -608,7 +608,7 @@ static void
 test_damage_in_an_earlier_segment(void **state)
 {
 	RaftLog    *log = create(1);
-	uint8_t    *sound;
+	uint8_t    *intact;
 	size_t		size;
 	size_t		end;
 	uint64_t	last = 0;
@@ -616,27 +616,27 @@ test_damage_in_an_earlier_segment(void **state)
 	assert_int_equal(append_range(log, 1, 100, 1), 0);
 	log_close(log);
 	assert_true(count_files("", ".log") >= 4);
-	sound = read_file(1, &size);
+	intact = read_file(1, &size);
 	for (end = entry_offset(1); end + entry_size(last + 1) <= SEGMENT_BYTES;)
 		end += entry_size(++last);
 	/* its very last record too: the next segment says where it ends */
-	expect_damage(1, sound, size, entry_offset(last) + 20, last);
-	expect_damage(1, sound, size, entry_offset(last) + 42, last);
-	expect_damage(1, sound, size, entry_offset(1), 1);
+	expect_damage(1, intact, size, entry_offset(last) + 20, last);
+	expect_damage(1, intact, size, entry_offset(last) + 42, last);
+	expect_damage(1, intact, size, entry_offset(1), 1);
 	for (size_t i = 0; i < SEGMENT_HEADER_BYTES; i++)
-		expect_damage(1, sound, size, i, 0);
-	free(sound);
+		expect_damage(1, intact, size, i, 0);
+	free(intact);
 
 	/* cut short, as a file system check may do */
-	sound = read_file(2, &size);
-	write_file(2, sound, size - 8);
+	intact = read_file(2, &size);
+	write_file(2, intact, size - 8);
 	assert_null(load(0));
 	assert_non_null(strstr(error, "shorter"));
-	write_file(2, sound, 3);
+	write_file(2, intact, 3);
 	assert_null(load(0));
-	write_file(2, sound, size);
+	write_file(2, intact, size);
 	load_and_close(100);
-	free(sound);
+	free(intact);
 }
 
 /* a segment gets its name when its first batch is on disk: no torn write */
@@ -644,26 +644,26 @@ static void
 test_damage_in_a_first_batch(void **state)
 {
 	RaftLog    *log = create(1);
-	uint8_t    *sound;
+	uint8_t    *intact;
 	size_t		size;
 
 	assert_int_equal(append_range(log, 1, 9, 1), 0);
 	assert_int_equal(append_range(log, 8, 9, 2), 0);
 	log_close(log);
 	assert_int_equal(count_files("", ".log"), 2);
-	sound = read_file(2, &size);
+	intact = read_file(2, &size);
 	for (size_t i = 0; i < SEGMENT_RECORD_BYTES; i++)
 	{
-		expect_damage(2, sound, size, SEGMENT_HEADER_BYTES + i, 8);
-		expect_damage(2, sound, size, SEGMENT_HEADER_BYTES + entry_size(8) + i,
+		expect_damage(2, intact, size, SEGMENT_HEADER_BYTES + i, 8);
+		expect_damage(2, intact, size, SEGMENT_HEADER_BYTES + entry_size(8) + i,
 					  9);
 	}
 	load_and_close(9);
-	memset(sound + SEGMENT_HEADER_BYTES, 0, size - SEGMENT_HEADER_BYTES);
-	write_file(2, sound, size);
+	memset(intact + SEGMENT_HEADER_BYTES, 0, size - SEGMENT_HEADER_BYTES);
+	write_file(2, intact, size);
 	assert_null(load(0));
 	assert_non_null(strstr(error, "first batch"));
-	free(sound);
+	free(intact);
 }
 
 static void
@@ -672,7 +672,7 @@ test_missing_segments(void **state)
 	RaftLog    *log = create(1);
 	LogOptions	options = make_options(NULL);
 	char		path[300];
-	uint8_t    *sound;
+	uint8_t    *intact;
 	size_t		size;
 
 	assert_int_equal(append_range(log, 1, 100, 1), 0);
@@ -682,20 +682,20 @@ test_missing_segments(void **state)
 	assert_null(log_load(&options, 0, NULL, NULL, error, sizeof(error)));
 	assert_non_null(strstr(error, "another cluster"));
 
-	sound = read_file(2, &size);
+	intact = read_file(2, &size);
 	file_path(path, sizeof(path), 2);
 	unlink(path);
 	assert_null(load(0));
 	assert_non_null(strstr(error, path));
 	assert_non_null(strstr(error, "missing"));
 	/* another segment in its place */
-	write_file(2, sound, size);
-	free(sound);
-	sound = read_file(3, &size);
-	write_file(2, sound, size);
+	write_file(2, intact, size);
+	free(intact);
+	intact = read_file(3, &size);
+	write_file(2, intact, size);
 	assert_null(load(0));
 	assert_non_null(strstr(error, "number"));
-	free(sound);
+	free(intact);
 
 	/* the first one gone: only right if the tables have it */
 	file_path(path, sizeof(path), 2);

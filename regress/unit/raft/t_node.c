@@ -433,7 +433,7 @@ test_lost_round_begins_again(void **state)
 	start_leader();
 	read_begins(1);
 	seq = sent(MESSAGE_READ, PEER)->read.seq;
-	/* the peer is there, only the question was lost */
+	/* the peer is there, only the request was lost */
 	for (uint32_t i = 0; i < 9; i++)
 	{
 		now += 100;

@@ -520,7 +520,7 @@ test_leases(void **state)
 }
 
 static void
-test_rights_are_checked_again(void **state)
+test_permissions_are_checked_again(void **state)
 {
 	const Identity nobody = {.kind = IDENTITY_NONE};
 	const Identity root = {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("root"),.cred_rev = 2};
@@ -540,7 +540,7 @@ test_rights_are_checked_again(void **state)
 		assert_int_equal(ask_op(&ops[i], NULL), ERR_NONE);
 	assert_int_equal(renew_as(&nobody, 1, &ttl), ERR_USER_EMPTY);
 	assert_int_equal(defragment_as(&nobody), ERR_USER_EMPTY);
-	/* the client has not proved to be one of them */
+	/* the client is not authenticated as one of them */
 	assert_int_equal(renew_as(&root, 1, &ttl), ERR_INTERNAL);
 	assert_int_equal(defragment_as(&root), ERR_INTERNAL);
 
@@ -555,8 +555,8 @@ test_rights_are_checked_again(void **state)
 }
 
 /*
- * Whoever watches is told of his key only.  An answer to a later put says that
- * the earlier one has been told.
+ * A backend is told only of the key that it watches.  The result of a later put
+ * shows that the earlier one has been told.
  */
 static void
 test_watches(void **state)
@@ -681,7 +681,7 @@ main(void)
 		WORKER_TEST(test_nonsense_is_refused),
 		WORKER_TEST(test_backend_cannot_submit_internal_operations),
 		WORKER_TEST(test_leases),
-		WORKER_TEST(test_rights_are_checked_again),
+		WORKER_TEST(test_permissions_are_checked_again),
 		WORKER_TEST(test_watches),
 		WORKER_TEST(test_restart),
 		WORKER_TEST(test_many_at_once),

@@ -20,7 +20,7 @@
 
 typedef struct Login
 {
-	LoginQueueEntry ticket;
+	LoginQueueEntry entry;
 	HbaOrigin	origin;
 	char		name[16];
 } Login;
@@ -38,13 +38,13 @@ make(int network, const char *name)
 	memcpy(login->origin.address, &network, sizeof(network));
 	memcpy(login->origin.address + 12, &nlogins, sizeof(nlogins));
 	snprintf(login->name, sizeof(login->name), "u%d", nlogins);
-	login->ticket = (LoginQueueEntry) {
+	login->entry = (LoginQueueEntry) {
 		.origin = &login->origin,
 		.user = bytes_from_cstr(name != ANY_NAME ? name : login->name),
 		.slot = nlogins,
 		.generation = 1,
 	};
-	return &login->ticket;
+	return &login->entry;
 }
 
 static void
@@ -54,15 +54,15 @@ flood(int network, int nnetworks, const char *name)
 		loginqueue_add(queue, make(network + i % nnetworks, name));
 }
 
-/* Add the ticket, empty the queue, and return the ticket's turn, from 1. */
+/* Add the entry, empty the queue, and return the entry's turn, from 1. */
 static int
-turn_of(LoginQueueEntry *ticket)
+turn_of(LoginQueueEntry *entry)
 {
 	int			turn = 0;
 
-	loginqueue_add(queue, ticket);
+	loginqueue_add(queue, entry);
 	for (int i = 1; loginqueue_count(queue) > 0; i++)
-		turn = loginqueue_take(queue) == ticket ? i : turn;
+		turn = loginqueue_take(queue) == entry ? i : turn;
 	assert_null(loginqueue_take(queue));
 	return turn;
 }

@@ -1,6 +1,6 @@
 /*
  * t_hba.c
- *	  Host rules and identity maps: what they mean, and where mistakes are.
+ *	  HBA rules and identity maps: what they mean, and where mistakes are.
  */
 #include "server.h"
 

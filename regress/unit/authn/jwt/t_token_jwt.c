@@ -947,7 +947,7 @@ test_keys_are_exchanged(void **state)
 	assert_good(a, old);
 	assert_good(a, new);
 
-	/* 3. without the old key; its name in a token is that of a stranger now */
+	/* 3. without the old key; its name in a token is unknown now */
 	run("cp rsa2.pub now.pub");
 	assert_true(token_jwt_reload(a, error, sizeof(error)));
 	assert_good(a, new);

@@ -199,7 +199,7 @@ test_user_of_a_module(void **state)
 }
 
 static void
-test_rights_to_keys(void **state)
+test_permissions_to_keys(void **state)
 {
 	put("/a/1", "1");
 	put("/a/2", "2");
@@ -706,7 +706,7 @@ main(void)
 		TEST(test_reads_keys_in_any_spelling),
 		TEST(test_users),
 		TEST(test_user_of_a_module),
-		TEST(test_rights_to_keys),
+		TEST(test_permissions_to_keys),
 		TEST(test_keys_of_several_roles),
 		TEST(test_leases),
 		TEST(test_sessions),

@@ -244,7 +244,7 @@ write_crl(const char *name, X509_CRL *crl, bool is_der)
 	X509_CRL_free(crl);
 }
 
-/* Stands for the signer: the question goes through its bytes, as between processes. */
+/* Replaces the signer.  The request is encoded, as between processes. */
 static size_t
 sign(const SigningRequest *request, uint8_t *signature, size_t size)
 {
@@ -959,7 +959,7 @@ static void
 test_revocation_in_chains(void **state)
 {
 	Pair		client = make_pair(&middle_ca, (Wish) {.cn = "alice"});
-	Pair		stranger = make_pair(&other_ca, (Wish) {.cn = "bob"});
+	Pair		foreign = make_pair(&other_ca, (Wish) {.cn = "bob"});
 	TlsOptions	options = auth_options();
 	ClientSide	side = {.pair = &client, .chain = &middle_ca};
 	FILE	   *file;
@@ -994,9 +994,9 @@ test_revocation_in_chains(void **state)
 	/* two trusted CAs, a list of one: it does not concern the other's clients */
 	options.trusted_ca_file = path("both.pem");
 	options.crl_file = path("root.pem");
-	assert_let_in(shake_once(options, (ClientSide) {.pair = &stranger}), "bob");
+	assert_let_in(shake_once(options, (ClientSide) {.pair = &foreign}), "bob");
 	free_pair(&client);
-	free_pair(&stranger);
+	free_pair(&foreign);
 }
 
 /*

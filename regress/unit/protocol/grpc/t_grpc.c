@@ -1,6 +1,6 @@
 /*
  * t_grpc.c
- *	  The gRPC door alone: a client of nghttp2 on one side, a double of
+ *	  The gRPC code alone: a client of nghttp2 on one side, a double of
  *	  dispatch on the other, memory between.
  */
 #include "server.h"
@@ -303,8 +303,8 @@ pump(void)
 }
 
 /*
- * What the server has to say, without the client, who may have ended the
- * connection himself over what a test did in his name.
+ * The server's output, read without the client.  The client may have ended the
+ * connection because of frames that a test has sent in its name.
  */
 static void
 read_goaway(void)
@@ -915,7 +915,7 @@ test_shutdown(void **state)
 	grpc_session_shutdown(server);
 	assert_true(server_to_client());
 	assert_int_equal(goaways, 1);
-	/* the client has not answered the ping yet: what he sent is served */
+	/* the client has not answered the ping yet: its request is served */
 	assert_false(server->has_final_goaway);
 	pump();
 	assert_int_equal(goaways, 2);
@@ -1179,7 +1179,7 @@ test_large_response(void **state)
 	const char	ask[] = "B\x00\xa0\x00\x00";	/* 10 MB */
 	Call	   *call;
 
-	/* the client opens his window by a few bytes at a time */
+	/* the client opens its window by a few bytes at a time */
 	reopen(ERR_NONE, 1000);
 	call = call_new(NULL);
 	put_message(&call->out, ask, 5);
@@ -1252,7 +1252,7 @@ test_reservation_is_passed_on(void **state)
 	free(message);
 }
 
-/* a client that does not read his answers gets no more work done */
+/* a client that does not read its responses gets no more work done */
 static void
 test_unread_responses(void **state)
 {
@@ -1289,7 +1289,7 @@ test_unread_responses(void **state)
 	assert_int_equal(server->outbox.nmoving, 0);
 }
 
-/* ... and not for ever what he has */
+/* ... and its unread responses are not kept for ever */
 static void
 test_closed_window(void **state)
 {
@@ -1404,7 +1404,7 @@ test_crowded_window(void **state)
 
 /* what had a window, or most of it, when the windows shrank comes all the same */
 static void
-test_crowd_comes(void **state)
+test_messages_survive_smaller_windows(void **state)
 {
 	const size_t sizes[] = {10, 16000, 17000, 40000, 65530, 70000, 1500000};
 	const int	nearly = (int) lengthof(sizes);
@@ -1605,7 +1605,7 @@ stream_half_close(Call *call)
 	pump();
 }
 
-/* the client reads what fits his windows, and does not open them again */
+/* the client reads what fits its windows, and does not open them again */
 static void
 say_and_stall(void)
 {
@@ -1615,7 +1615,7 @@ say_and_stall(void)
 		;
 }
 
-/* how many whole messages have come; each must be sound */
+/* how many whole messages have come; each must be intact */
 static int
 messages_of(const Call *call)
 {
@@ -1773,7 +1773,7 @@ test_stream_backlog(void **state)
 	assert_in_range(server->outbox.bytes, REQUEST_BACKLOG_BYTES - 1100,
 					REQUEST_BACKLOG_BYTES + 11000);
 	assert_in_range(doubled.left, 150, 199);
-	/* he does not even get new messages read while he does not read ours */
+	/* the server reads no new messages while the client does not read */
 	stream_put(call, "Ex", 2);
 	say_and_stall();
 	assert_int_equal(doubled.messages, 1);
@@ -2199,7 +2199,7 @@ main(void)
 		TEST(test_unread_responses_of_running),
 		TEST(test_side_by_side),
 		TEST(test_crowded_window),
-		TEST(test_crowd_comes),
+		TEST(test_messages_survive_smaller_windows),
 		TEST(test_unfinished_bodies),
 		TEST(test_unfinished_heads),
 		TEST(test_trickled_body),

@@ -1,6 +1,6 @@
 /*
  * t_http.c
- *	  The HTTP/1.1 door: heads, bodies, and a session with a handler that
+ *	  HTTP/1.1: heads, bodies, and a session with a handler that
  *	  echoes.
  */
 #include "server.h"
@@ -342,7 +342,7 @@ test_slow_body(void **state UNUSED)
 	assert_int_equal(handled.alive, 0);
 }
 
-/* the client of a stream may take his time for the next message */
+/* the client of a stream may take its time for the next message */
 static void
 test_slow_stream(void **state UNUSED)
 {

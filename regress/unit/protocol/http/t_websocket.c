@@ -677,7 +677,7 @@ test_handler_takes_no_body(void **state UNUSED)
 	SEND(FIN | PING, "p");
 	SEND(FIN | TEXT, "b");
 	assert_int_equal(handled.last->body.len, 0);
-	/* nor is he late with it, or silent */
+	/* the client counts neither as late with it nor as silent */
 	assert_int_equal(http_session_next_timer_ms(session), -1);
 	for (int i = 0; i < 100 && http_session_wants_input(session); i++)
 	{
@@ -754,7 +754,7 @@ test_message_is_late(void **state UNUSED)
 	expect_failure(1008);
 }
 
-/* who only listens is asked whether he is still there */
+/* a client that only listens gets a ping */
 static void
 test_silence(void **state UNUSED)
 {

@@ -96,7 +96,7 @@ ignore_row(void *arg, Bytes key, Bytes record)
 }
 
 static void
-change_rights(void)
+change_permissions(void)
 {
 	LogOp		user = {.kind = LOGOP_USER_ADD,.user = {B("u"), B("$one")}};
 	LogOp		role = {
@@ -144,7 +144,7 @@ test_each_table(void **state)
 	assert_int_equal(changed(), T(MEMBERS));
 	member_remove(store_draft(), 1);
 	assert_int_equal(changed(), T(MEMBERS));
-	change_rights();
+	change_permissions();
 
 	/* If this hash changes, DIGEST_DEFINITION must change with it. */
 	for (DigestTable t = 0; t < DIGEST_TABLES; t++)

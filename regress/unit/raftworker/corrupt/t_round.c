@@ -1,6 +1,6 @@
 /*
  * t_round.c
- *	  The verdict on the digests of members, and the frames that carry them.
+ *	  The result of comparing members' digests, and the frames that carry them.
  *
  * A cluster is a string with a character for each member: a small letter is the
  * state of a voter, a capital one that of a learner, "-" a voter without report.
@@ -64,7 +64,7 @@ frame_of(const char *cluster)
 }
 
 static void
-test_verdicts(void **state)
+test_results(void **state)
 {
 	static const struct
 	{
@@ -182,7 +182,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_verdicts),
+		cmocka_unit_test(test_results),
 		cmocka_unit_test(test_decisions_are_final),
 		cmocka_unit_test(test_tables_are_named),
 		cmocka_unit_test(test_reports_are_relayed),

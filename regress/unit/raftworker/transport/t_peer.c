@@ -36,8 +36,8 @@
 #define LIMIT_MS 60000
 #define MB (1024 * 1024)
 
-#define turn_until(condition) \
-	for (int64_t end_ms = clock_monotonic_ms() + LIMIT_MS; !(condition); turn()) \
+#define run_until(condition) \
+	for (int64_t end_ms = clock_monotonic_ms() + LIMIT_MS; !(condition); iterate()) \
 		assert_true(clock_monotonic_ms() < end_ms)
 
 static RaftStatus status;
@@ -90,7 +90,7 @@ on_call(PeerCall *call, uint64_t from)
 }
 
 static void
-turn(void)
+iterate(void)
 {
 	peer_flush();
 	if (poll(&(struct pollfd) {peer_fd(), POLLIN, 0}, 1, 20) > 0)
@@ -143,9 +143,9 @@ static void
 wait_for_echo(void)
 {
 	nframes = 0;
-	turn_until((peer_send(2, PEER_FRAME_RAFT, BYTES_EMPTY), nframes > 0));
+	run_until((peer_send(2, PEER_FRAME_RAFT, BYTES_EMPTY), nframes > 0));
 	peer_send(2, PEER_FRAME_RAFT, BYTES_LITERAL("last"));
-	turn_until(received.len > 0);
+	run_until(received.len > 0);
 	received.len = 0;
 	nframes = 0;
 }
@@ -209,7 +209,7 @@ expect_end(Channel *channel)
 	WireFrame	frame;
 
 	channel_flush(channel);
-	turn_until(channel_read(channel, &frame) >= CONN_CLOSED);
+	run_until(channel_read(channel, &frame) >= CONN_CLOSED);
 	channel_destroy(channel);
 }
 
@@ -223,7 +223,7 @@ frames_of_all_sizes_keep_their_order(void **scheme)
 	for (size_t len = 0; total + len <= sizeof(pattern); total += len, len += len / 2 + 1, n++)
 		assert_true(peer_send(2, PEER_FRAME_HASH, bytes_make(pattern + total, len)));
 	assert_true(peer_unsent_bytes(2) > total);
-	turn_until(nframes == n);
+	run_until(nframes == n);
 	assert_true(bytes_equal(buf_bytes(&received), bytes_make(pattern, total)));
 	assert_int_equal(peer_unsent_bytes(2), 0);
 	assert_true(status.peers.traffic[0].received_bytes > total);
@@ -237,7 +237,7 @@ a_paused_member_is_alive_and_a_stopped_one_is_not(void **state)
 
 	start_with_echo("unixs", "1000");
 	kill(echo_pid, SIGSTOP);
-	turn_until(peer_state(2) == PEER_UNREACHABLE);
+	run_until(peer_state(2) == PEER_UNREACHABLE);
 	assert_false(peer_send(2, PEER_FRAME_RAFT, BYTES_EMPTY));
 	kill(echo_pid, SIGCONT);
 	wait_for_echo();
@@ -247,7 +247,7 @@ a_paused_member_is_alive_and_a_stopped_one_is_not(void **state)
 	peer_send(2, PEER_FRAME_RAFT, BYTES_LITERAL("pause"));
 	peer_send(2, PEER_FRAME_RAFT, bytes_make(pattern, MB));
 	until_ms = clock_monotonic_ms() + 3000;
-	turn_until(clock_monotonic_ms() > until_ms);
+	run_until(clock_monotonic_ms() > until_ms);
 	assert_true(peer_unsent_bytes(2) > 0);
 	assert_int_equal(nconnects, 0);
 }
@@ -278,9 +278,9 @@ a_new_stream_drops_the_bytes_of_the_old(void **state)
 	say(old, "pause");
 	say(old, "dropped ");
 	channel_flush(old);
-	turn_until(nframes == 1);
+	run_until(nframes == 1);
 	peer_pause(0);
-	turn_until(nframes == 3);
+	run_until(nframes == 3);
 	new = dial_expecting(CLUSTER, 2, 1, WIRE_ACCEPTED);
 	expect_end(old);
 	peer_pause(0);
@@ -316,7 +316,7 @@ hellos_are_judged(void **state)
 	assert_int_equal(status.peers.refused_hellos, 8);
 
 	guest = dial_expecting(CLUSTER, 7, 1, WIRE_ACCEPTED);
-	turn_until(nconnects == 1);
+	run_until(nconnects == 1);
 	set_members(2, 7);
 	expect_end(guest);
 	set_members(1, REMOVED);
@@ -394,7 +394,7 @@ main(int argc, char **argv)
 	{
 		start(2, argv[1], "30000");
 		for (;;)
-			turn();
+			iterate();
 	}
 	for (size_t i = 0; i < sizeof(pattern); i++)
 		pattern[i] = (uint8_t) (i % 251);

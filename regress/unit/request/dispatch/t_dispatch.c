@@ -149,7 +149,7 @@ unpacked_message_takes_the_same_road(void **state)
 	expect_error(ERR_NO_LEADER);
 }
 
-/* a request that the server makes has the rights of the identity it is given */
+/* an internal request has the permissions of the identity that it is given */
 static void
 own_request_acts_as_somebody(void **state)
 {
@@ -395,7 +395,7 @@ hash_without_permission_is_refused(void **state)
 {
 	run_with_handler(hashes_without_asking);
 	expect_error(ERR_INTERNAL);
-	assert_int_equal(world.ninquiries, 0);
+	assert_int_equal(world.nauthreqs, 0);
 }
 
 static void
@@ -904,7 +904,7 @@ cancel_while_hashing(void **state)
 {
 	world.version.auth_enabled = true;
 	send_login(NULL);
-	assert_int_equal(world.ninquiries, 1);
+	assert_int_equal(world.nauthreqs, 1);
 	request_cancel(world.req);
 	assert_int_equal(requests_outstanding(), 0);
 	/* the job comes back to nobody, and does not go on into the log */
@@ -1004,7 +1004,7 @@ many_are_outstanding(void **state)
 	assert_int_equal(world.answer.n, N);
 }
 
-/* a door that closes the connection when it is told of the first answer */
+/* a protocol layer that closes the connection at the first response */
 static Request *neighbours[8];
 
 static void
@@ -1023,7 +1023,7 @@ finished_and_close(Request *req)
 }
 
 static void
-door_may_cancel_others_when_told(void **state)
+protocol_may_cancel_others_when_told(void **state)
 {
 	static const RequestOps closing = {.finished = finished_and_close};
 
@@ -1083,7 +1083,7 @@ quota_refuses_what_adds(void **state)
 }
 
 static void
-cost_is_that_of_the_dearer_branch(void **state)
+cost_is_that_of_the_more_expensive_branch(void **state)
 {
 	KvOp		puts[] = {
 		{.kind = KVOP_PUT,.put = {.key = BYTES_LITERAL("k"),
@@ -1333,7 +1333,7 @@ stream_waits_for_the_log(void **state)
 	requests_expire(INT64_MAX);
 	assert_int_equal(seen.told, ERR_TIMEOUT);
 	assert_int_equal(world.answer.n, 0);
-	/* nobody waits at the door: nobody is told */
+	/* no protocol layer waits for the request, so none is told */
 	assert_int_equal(world.nready, 1);
 	assert_int_equal(requests_next_expiry_ms(), -1);
 	request_half_close(req);
@@ -1368,7 +1368,7 @@ stream_asks_again_who_it_is(void **state)
 	assert_int_equal(world.nresolved, 100);
 	assert_true(req->auth.was_permitted);
 	assert_true(mcx_total_bytes(req->mcx) < 400000);
-	/* the token is void from now on */
+	/* the token is invalid from now on */
 	req->protocol.credentials.token = BYTES_LITERAL("bad");
 	stream_say(req, 5);
 	assert_int_equal(seen.authorized, ERR_INVALID_AUTH_TOKEN);
@@ -1387,13 +1387,13 @@ handler_waits_for_the_identity(void **state)
 {
 	world.version.auth_enabled = true;
 	send_put("opaque", "alice/a");
-	assert_int_equal(world.ninquiries, 1);
+	assert_int_equal(world.nauthreqs, 1);
 	assert_int_equal(world.authreq.kind, AUTHREQ_TOKEN);
 	assert_true(bytes_equal_cstr(world.authreq.secret, "opaque"));
 	assert_int_equal(world.req->state, REQ_IDENTIFYING);
 	assert_int_equal(world.nauthorized, 0);
 	assert_int_equal(requests_outstanding(), 1);
-	double_verdict(&alice);
+	double_auth_reply(&alice);
 	assert_int_equal(world.req->state, REQ_WAITING);
 	assert_true(bytes_equal_cstr(double_submitted_op().identity.user, "alice"));
 	double_complete(&(Completion) {.revision = 43});
@@ -1408,12 +1408,12 @@ handler_waits_for_the_identity(void **state)
 	world.version.auth_enabled = false;
 	send_range("opaque", "a", true);
 	expect_done();
-	assert_int_equal(world.ninquiries, 1);
+	assert_int_equal(world.nauthreqs, 1);
 }
 
 /* several requests with a token that is new */
 static void
-inquiries_take_turns(void **state)
+auth_requests_take_turns(void **state)
 {
 	Request    *first;
 
@@ -1421,11 +1421,11 @@ inquiries_take_turns(void **state)
 	send_put("opaque", "alice/a");
 	first = world.req;
 	send_put("opaque", "alice/b");
-	assert_int_equal(world.ninquiries, 1);
-	double_verdict(&alice);
+	assert_int_equal(world.nauthreqs, 1);
+	double_auth_reply(&alice);
 	assert_int_equal(first->state, REQ_WAITING);
-	assert_int_equal(world.ninquiries, 2);
-	double_verdict(&alice);
+	assert_int_equal(world.nauthreqs, 2);
+	double_auth_reply(&alice);
 	assert_int_equal(world.nsubmitted, 2);
 	request_cancel(first);
 	request_cancel(world.req);
@@ -1437,10 +1437,10 @@ error_of_the_identity_is_kept(void **state)
 {
 	world.version.auth_enabled = true;
 	send_put("opaque", "");
-	double_verdict(&bad_token);
+	double_auth_reply(&bad_token);
 	expect_error(ERR_EMPTY_KEY);
 	send_put("opaque", "a");
-	double_verdict(&bad_token);
+	double_auth_reply(&bad_token);
 	expect_error(ERR_INVALID_AUTH_TOKEN);
 	/* the same for a token that is known to be bad */
 	send_put("bad", "");
@@ -1449,7 +1449,7 @@ error_of_the_identity_is_kept(void **state)
 	expect_error(ERR_INVALID_AUTH_TOKEN);
 	/* and when the authenticator dies: the client may try again */
 	send_put("opaque", "a");
-	double_verdict(NULL);
+	double_auth_reply(NULL);
 	expect_error(ERR_NOT_CHECKED);
 	assert_int_equal(world.nsubmitted, 0);
 }
@@ -1464,9 +1464,9 @@ identity_that_never_comes_lets_nobody_in(void **state)
 	send_put("opaque", "alice/a");
 	request_cancel(world.req);
 	assert_int_equal(requests_outstanding(), 0);
-	/* the verdict comes late, for nobody */
-	double_verdict(&alice);
-	assert_int_equal(world.ninquiries, 1);
+	/* the reply comes late, for nobody */
+	double_auth_reply(&alice);
+	assert_int_equal(world.nauthreqs, 1);
 	assert_int_equal(world.nsubmitted, 0);
 	assert_int_equal(world.nauthorized, 0);
 }
@@ -1478,20 +1478,20 @@ stream_waits_for_the_identity(void **state)
 
 	world.version.auth_enabled = true;
 	req = stream_new("opaque");
-	assert_int_equal(world.ninquiries, 0);
+	assert_int_equal(world.nauthreqs, 0);
 	for (int i = 0; i < 2; i++)
 	{
 		stream_say(req, 5);
 		assert_int_equal(seen.messages, i);
 		assert_false(request_takes_messages(req));
-		double_verdict(&alice);
+		double_auth_reply(&alice);
 		world.knows_opaque = false;
 		assert_int_equal(seen.messages, i + 1);
 		assert_int_equal(seen.authorized, ERR_NONE);
 		assert_int_equal(world.nready, i + 1);
 	}
 	stream_say(req, 5);
-	double_verdict(&bad_token);
+	double_auth_reply(&bad_token);
 	assert_int_equal(seen.authorized, ERR_INVALID_AUTH_TOKEN);
 	/* what runs on the stream goes on with the identity that was good */
 	assert_true(bytes_equal_cstr(req->auth.identity.user, "alice"));
@@ -1514,7 +1514,7 @@ credentials_are_looked_up_again_when_they_count(void **state)
 	world.version.auth_enabled = true;
 	double_complete(&(Completion) {0});
 	assert_int_equal(world.req->state, REQ_BARRIER);
-	double_verdict(&alice);
+	double_auth_reply(&alice);
 	expect_done();
 
 	/* the login may have ended during the barrier */
@@ -1626,9 +1626,9 @@ main(void)
 		TEST(clients_deadline_comes_first),
 		TEST(hashing_times_out_too),
 		TEST(many_are_outstanding),
-		TEST(door_may_cancel_others_when_told),
+		TEST(protocol_may_cancel_others_when_told),
 		TEST(quota_refuses_what_adds),
-		TEST(cost_is_that_of_the_dearer_branch),
+		TEST(cost_is_that_of_the_more_expensive_branch),
 		TEST(size_of_the_entry_is_limited),
 		TEST(stream_takes_messages_and_sends),
 		TEST(stream_ends_when_told),
@@ -1637,7 +1637,7 @@ main(void)
 		TEST(stream_with_a_backlog_takes_nothing),
 		TEST(stream_asks_again_who_it_is),
 		TEST(handler_waits_for_the_identity),
-		TEST(inquiries_take_turns),
+		TEST(auth_requests_take_turns),
 		TEST(error_of_the_identity_is_kept),
 		TEST(identity_that_never_comes_lets_nobody_in),
 		TEST(stream_waits_for_the_identity),

@@ -1,6 +1,6 @@
 /*
  * t_apply.c
- *	  Log entries in, state, rows and answers out; with the real stations
+ *	  Log entries in, state, rows and responses out; with the real layers
  *	  below and a table in memory instead of Berkeley DB.
  */
 #include "server.h"
@@ -564,7 +564,7 @@ test_panics(void **state)
 	assert_panics(2, entry_of(&op));
 }
 
-/* ---- tests: rights ---- */
+/* ---- tests: permissions ---- */
 
 static void
 test_right_at_apply(void **state)
@@ -580,7 +580,7 @@ test_right_at_apply(void **state)
 	outside.identity = (Identity) {.kind = IDENTITY_NONE};
 	assert_refused(&outside, ERR_USER_EMPTY);
 
-	/* proposed while she could, committed when she cannot any more */
+	/* proposed with the permission, committed after its revocation */
 	assert_int_equal(grant_op(LOGOP_USER_REVOKE_ROLE, "alice", "r"), ERR_NONE);
 	assert_refused(&inside, ERR_PERMISSION_DENIED);
 	assert_int_equal(grant_op(LOGOP_USER_GRANT_ROLE, "alice", "r"), ERR_NONE);
@@ -595,7 +595,7 @@ test_right_at_apply(void **state)
 	assert_refused(&inside, ERR_PERMISSION_DENIED);
 }
 
-/* the old credentials, for a user of the same name with the same rights */
+/* the old credentials, for a user of the same name with the same permissions */
 static void
 test_old_credentials_at_apply(void **state)
 {
@@ -841,7 +841,7 @@ test_member_publish(void **state)
 	assert_true(info.is_learner);
 	assert_int_equal(info.peer_urls.len, 0);
 
-	/* neither a stranger nor a removed member gets in this way */
+	/* neither a non-member nor a removed member gets in this way */
 	op.member.id++;
 	assert_int_equal(run(&op), ERR_NONE);
 	op.member.id--;

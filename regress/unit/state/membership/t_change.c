@@ -39,7 +39,7 @@ make_table(unsigned n, unsigned nstarted)
 	}
 }
 
-/* Here each witness is given as one digit. */
+/* Here each active voter is given as one digit. */
 static ErrCode
 run(LogOpKind kind, MemberChangeOp change)
 {

@@ -19,7 +19,7 @@
 static void
 test_form(void **state)
 {
-	static const char *const unsound[] = {
+	static const char *const malformed[] = {
 		"", "bad", "a:1", "http://", "http://a", "http://a:", "http://:1",
 		"ftp://a:1", "http://a:1/", "http://a:1?x", "http://u@a:1",
 		"http://a:65536", "http://a:-1", "http://a:4294967297", "http://::1:1",
@@ -28,8 +28,8 @@ test_form(void **state)
 	};
 	PeerUrl		url;
 
-	for (size_t i = 0; i < lengthof(unsound); i++)
-		assert_false(urls_parse_peer(B(unsound[i]), &url));
+	for (size_t i = 0; i < lengthof(malformed); i++)
+		assert_false(urls_parse_peer(B(malformed[i]), &url));
 	assert_false(urls_parse_peer(BYTES_LITERAL("http://[::1\0]:1"), &url));
 	assert_true(urls_parse_peer(B("https://[::1]:65535"), &url));
 	assert_true(url.is_tls && !url.is_unix && url.port == 65535);

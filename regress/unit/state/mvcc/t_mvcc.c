@@ -1377,23 +1377,23 @@ test_log_grows_and_is_trimmed(void **state)
 	assert_int_equal(vlog_seek(&store_draft()->log, 1), 69998);
 }
 
-static bool gate_is_open;
-static int64_t gate_asked;
+static bool hook_permits;
+static int64_t hook_revision;
 
 static bool
-ask_gate(int64_t revision)
+compaction_hook(int64_t revision)
 {
-	gate_asked = revision;
-	return gate_is_open;
+	hook_revision = revision;
+	return hook_permits;
 }
 
 static void
-test_gate_holds_history(void **state)
+test_hook_holds_history(void **state)
 {
 	const VersionLog *log;
 
-	gate_is_open = false;
-	mvcc_compact_set_hook(ask_gate);
+	hook_permits = false;
+	mvcc_compact_set_hook(compaction_hook);
 	put("a", "1");
 	put("a", "2");
 	put("a", "3");
@@ -1404,10 +1404,10 @@ test_gate_holds_history(void **state)
 		assert_false(mvcc_compact_step(store_draft(), 100, NULL));
 	}
 	log = &store_draft()->log;
-	assert_int_equal(gate_asked, 4);
+	assert_int_equal(hook_revision, 4);
 	assert_int_equal(log->first, 0);
 	assert_int_equal(vlog_previous(log, vlog_get(log, 2))->version, 2);
-	gate_is_open = true;
+	hook_permits = true;
 	while (!mvcc_compact_step(store_draft(), 100, NULL))
 		store_publish();
 	log = &store_draft()->log;
@@ -2221,7 +2221,7 @@ main(void)
 		cmocka_unit_test_setup_teardown(test_long_responses, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_log_grows_and_is_trimmed, setup,
 										teardown),
-		cmocka_unit_test_setup_teardown(test_gate_holds_history, setup,
+		cmocka_unit_test_setup_teardown(test_hook_holds_history, setup,
 										teardown),
 		cmocka_unit_test(test_readers_beside_compaction),
 	};

@@ -163,7 +163,7 @@ test_every_flip_is_refused(void **state)
 	buf_free(&file);
 }
 
-/* blocks that are sound by themselves, and missing, twice, or exchanged */
+/* blocks that are valid by themselves, and missing, twice, or exchanged */
 static void
 test_blocks_out_of_place_are_refused(void **state)
 {

@@ -301,7 +301,7 @@ hash_of_role(PermType type)
 }
 
 static void
-test_hash_sees_rights(void **state)
+test_hash_sees_permissions(void **state)
 {
 	user_op(LOGOP_ROLE_ADD, NULL, "r");
 	assert_int_not_equal(hash_of_role(PERM_READ), hash_of_role(PERM_READWRITE));
@@ -354,7 +354,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(test_what_counts),
 		TEST(test_hash_differs),
-		TEST(test_hash_sees_rights),
+		TEST(test_hash_sees_permissions),
 		TEST(test_all_tables),
 		TEST(test_state_list),
 	};

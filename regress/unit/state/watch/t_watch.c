@@ -6,7 +6,7 @@
  * Both sides run in this one process; the rings between them are doubles.
  * Random puts, deletes and compactions go on while watches of random ranges
  * and start revisions come and go, stall and go on, and registrations, wake-ups
- * and turns happen late.  Each watch must be told exactly the versions of its
+ * and iterations are late.  Each watch must be told exactly the versions of its
  * range from its start on, each revision as a whole; or that it has ended.
  */
 #include "server.h"
@@ -238,7 +238,7 @@ world_open(void)
 
 /* the registration that is under way, and what came after */
 static void
-confirm_all(void)
+finish_registrations(void)
 {
 	ring_is_full = false;
 	watch_turn();
@@ -255,7 +255,7 @@ world_close(void)
 {
 	for (int i = 0; i < MAX_WATCHES; i++)
 		watch_stop(&watches[i].watch);
-	confirm_all();
+	finish_registrations();
 	assert_int_equal(raftstatus_get()->watch_ranges, 0);
 	assert_null(registry_check());
 	registry_fini();
@@ -375,7 +375,7 @@ settle(void)
 {
 	publish();
 	registry_notify(store_draft());
-	confirm_all();
+	finish_registrations();
 	for (int i = 0; i < 20 && watch_is_due(); i++)
 		watch_turn();
 	assert_false(watch_is_due());
@@ -419,7 +419,7 @@ random_step(void)
 			watch_go_on(w);
 	}
 	else if (what < 92)
-		confirm_all();
+		finish_registrations();
 	else if (what < 94)
 		ring_is_full = !ring_is_full;
 	else if (what < 95)
@@ -509,7 +509,7 @@ test_quiet_watch_is_not_woken(void **state)
 	world_close();
 }
 
-/* its past is told without anything else that brings a turn */
+/* its past is told without anything else that brings an iteration */
 static void
 test_second_watch_of_a_range(void **state)
 {
@@ -518,7 +518,7 @@ test_second_watch_of_a_range(void **state)
 	publish();
 	registry_notify(store_draft());
 	watch_key(&watches[0], "a1", 2);
-	confirm_all();
+	finish_registrations();
 	watch_turn();
 	assert_int_equal(watches[0].nevents, 1);
 	assert_false(watch_is_due());
@@ -590,7 +590,7 @@ test_compacted_start(void **state)
 	registry_notify(store_draft());
 	watch_key(&watches[0], "a1", 4);
 	watch_key(&watches[1], "a1", 5);
-	confirm_all();
+	finish_registrations();
 	watch_turn();
 	assert_int_equal(watches[0].ended, ERR_COMPACTED);
 	assert_int_equal(watches[1].ended, ERR_NONE);
@@ -598,9 +598,9 @@ test_compacted_start(void **state)
 	world_close();
 }
 
-/* rights: what is published with a revocation, or later, is not told */
+/* permissions: what is published with a revocation, or later, is not told */
 static void
-test_rights_end_a_watch(void **state)
+test_permissions_end_a_watch(void **state)
 {
 	world_open();
 	watch_key(&watches[0], "a1", 2);
@@ -632,7 +632,7 @@ test_rights_end_a_watch(void **state)
 }
 
 static void
-test_much_is_cut_into_turns(void **state)
+test_much_is_cut_into_iterations(void **state)
 {
 	world_open();
 	watch_key(&watches[0], "a1", 1);
@@ -641,7 +641,7 @@ test_much_is_cut_into_turns(void **state)
 		write_one(1 + i % 3, false);
 	publish();
 	registry_notify(store_draft());
-	confirm_all();
+	finish_registrations();
 	watch_turn();
 	assert_in_range(watches[0].nevents, 1, 9999);
 	assert_true(watch_is_due());
@@ -669,13 +669,13 @@ test_too_many_ranges_become_all(void **state)
 		watch_start(&many[i], store_pin());
 		store_unpin();
 	}
-	confirm_all();
+	finish_registrations();
 	/* a few records carry them all */
 	assert_int_equal(raftstatus_get()->watch_ranges, 20000);
 	assert_true(nsubmissions < 200);
 	for (int i = 0; i < 20000; i++)
 		watch_stop(&many[i]);
-	confirm_all();
+	finish_registrations();
 	assert_int_equal(raftstatus_get()->watch_ranges, 0);
 
 	/* the worker does not keep more than so many for one backend */
@@ -829,8 +829,8 @@ main(void)
 		cmocka_unit_test(test_second_watch_of_a_range),
 		cmocka_unit_test(test_late_reader_is_waited_for),
 		cmocka_unit_test(test_compacted_start),
-		cmocka_unit_test(test_rights_end_a_watch),
-		cmocka_unit_test(test_much_is_cut_into_turns),
+		cmocka_unit_test(test_permissions_end_a_watch),
+		cmocka_unit_test(test_much_is_cut_into_iterations),
 		cmocka_unit_test(test_too_many_ranges_become_all),
 		cmocka_unit_test(test_sweep),
 		cmocka_unit_test(test_many_matches_wake_everybody),

@@ -250,9 +250,9 @@ test_decode(void **state)
 	buf_free(&batch);
 }
 
-/* After an end in order the batch is void: it would hide damage of the disk. */
+/* An orderly end invalidates the batch, which would hide damage of the disk. */
 static void
-test_void_at_end(void **state)
+test_invalid_at_end(void **state)
 {
 	TableEnv   *env = new_env();
 	Buf			batch;
@@ -413,7 +413,7 @@ main(void)
 		cmocka_unit_test(test_torn_pages_without),
 		cmocka_unit_test(test_ends_anywhere),
 		cmocka_unit_test(test_decode),
-		cmocka_unit_test(test_void_at_end),
+		cmocka_unit_test(test_invalid_at_end),
 		cmocka_unit_test(test_error_stays),
 		cmocka_unit_test(test_read_back),
 		cmocka_unit_test(test_zeros_before_recovery),

@@ -1,7 +1,7 @@
 /*
  * t_persist.c
  *	  From apply to the tables and back: what was written is what is loaded,
- *	  also after kill -9 and after errors; nothing unsound is let in.
+ *	  also after kill -9 and after errors; nothing invalid is loaded.
  *
  * Entry i of the workload is made from i alone.  So the state at any index can
  * be built twice: once from the tables, once by carrying out the entries in a
@@ -53,7 +53,7 @@ typedef struct Shared
 	_Atomic uint64_t loaded_index;
 	_Atomic uint64_t dump_hash;
 	_Atomic uint64_t dump_bytes;
-	_Atomic bool gate_is_closed;
+	_Atomic bool is_blocked;
 	_Atomic bool wrong_durable;
 } Shared;
 
@@ -114,7 +114,7 @@ twin_commit(TableEnv *env)
 {
 	int			rc;
 
-	while (atomic_load(&shared->gate_is_closed))
+	while (atomic_load(&shared->is_blocked))
 		usleep(500);
 	if (counts_down(&twin.fail_commit))
 	{
@@ -836,7 +836,7 @@ is_asleep(pid_t pid)
 	return state_letter == 'S';
 }
 
-/* Nothing is written while the gate is closed, so apply must stop. */
+/* Nothing is written while the tables are blocked, so apply must stop. */
 static void
 test_back_pressure(void **state)
 {
@@ -847,7 +847,7 @@ test_back_pressure(void **state)
 	pid_t		pid;
 
 	fresh();
-	atomic_store(&shared->gate_is_closed, true);
+	atomic_store(&shared->is_blocked, true);
 	pid = spawn(live, &life);
 	until = clock_monotonic_ms() + PATIENCE_MS;
 	do
@@ -861,7 +861,7 @@ test_back_pressure(void **state)
 	assert_true(submitted >= 20);
 	assert_true(submitted < 150);
 	assert_true(atomic_load(&shared->durable) == 0);
-	atomic_store(&shared->gate_is_closed, false);
+	atomic_store(&shared->is_blocked, false);
 	expect_end(pid, 0);
 	expect_prefix(1000, 1000);
 
@@ -1048,7 +1048,7 @@ test_refusals(void **state)
 					  was_there ? buf_bytes(&old) : BYTES_EMPTY, NULL, NULL);
 		buf_free(&old);
 	}
-	/* mended, it is taken */
+	/* the fixed record is accepted */
 	expect_prefix(0, 0);
 }
 

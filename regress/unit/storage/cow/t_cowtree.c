@@ -158,7 +158,7 @@ random_key(uint8_t *buf, uint32_t range)
 
 /* ---- the model ---- */
 
-/* the first place with key >= key */
+/* the first position with key >= key */
 static uint32_t
 model_find(const Model *m, Bytes key, bool *is_equal)
 {
@@ -184,7 +184,7 @@ model_at(const Model *m, int64_t at)
 	return at < 0 || at >= m->n ? NULL : &m->items[at]->item;
 }
 
-/* the first living item from a place on */
+/* the first live item from a position on */
 static int64_t
 model_live_from(const Model *m, int64_t at)
 {
@@ -193,7 +193,7 @@ model_live_from(const Model *m, int64_t at)
 	return at;
 }
 
-/* how many live before a place */
+/* how many live before a position */
 static uint64_t
 model_count_live(const Model *m, int64_t end)
 {
@@ -273,7 +273,7 @@ step_look(const CowTree *t, const Model *m, Bytes key)
 		assert_null(cowtree_next(&cursor));
 }
 
-/* the same over living items: some steps, and their number */
+/* the same over live items: some steps, and their number */
 static void
 step_look_live(const CowTree *t, const Model *m, Bytes key)
 {
@@ -406,7 +406,7 @@ random_steps_match_the_model(void **state)
 
 	run_batches(&m, snapshots, 120, 90);	/* grow */
 	assert_true(tree()->height >= 3);
-	tombstone_percent = 98;		/* whole nodes without a living item */
+	tombstone_percent = 98;		/* whole nodes without a live item */
 	run_batches(&m, snapshots, 120, 90);
 	tombstone_percent = 50;
 	run_batches(&m, snapshots, 120, 50);

@@ -1,6 +1,6 @@
 /*
  * t_mailbox.c
- *	  Questions and answers between processes, and what a death costs.
+ *	  Requests and replies between processes, and what a death costs.
  */
 #include "server.h"
 
@@ -27,7 +27,7 @@
 #include "subsystem_doubles.h"
 
 #define DEADLINE_MS 120000
-#define LANE MAILBOX_TOKENS
+#define CHANNEL MAILBOX_TOKENS
 
 /* in a child, where cmocka's checks would go nowhere */
 #define CHECK(condition) \
@@ -121,22 +121,22 @@ await(MailboxChannel channel, Bytes *answer)
 
 /* ---- services ---- */
 
-/* Answers with the question reversed, until somebody asks for the end. */
+/* Replies with the request reversed, until somebody asks for the end. */
 static void
 run_service(void)
 {
 	MailboxRequest request;
 
-	mailbox_serve(LANE);
+	mailbox_serve(CHANNEL);
 	for (;;)
 	{
-		while (mailbox_next(LANE, &request))
+		while (mailbox_next(CHANNEL, &request))
 		{
 			uint8_t		answer[MAILBOX_MAX_BYTES];
 
 			for (size_t i = 0; i < request.text.len; i++)
 				answer[i] = request.text.data[request.text.len - 1 - i];
-			mailbox_reply(LANE, request.slot, request.id,
+			mailbox_reply(CHANNEL, request.slot, request.id,
 						   bytes_make(answer, request.text.len));
 			if (request.text.len == 3)
 				return;
@@ -145,21 +145,21 @@ run_service(void)
 	}
 }
 
-/* Takes one question and says so, but never answers. */
+/* Takes one request and says so, but never replies. */
 static void
 run_silent_service(void)
 {
 	MailboxRequest request;
 
-	mailbox_serve(LANE);
-	while (!mailbox_next(LANE, &request))
+	mailbox_serve(CHANNEL);
+	while (!mailbox_next(CHANNEL, &request))
 		doze();
 	atomic_store(&control_self()->nstreams, 1);
 	for (;;)
 		pause();
 }
 
-/* ---- askers ---- */
+/* ---- requesters ---- */
 
 static void
 run_ask_often(void)
@@ -173,13 +173,13 @@ run_ask_often(void)
 
 		memset(text, (int) getpid() & 0x7f, len);
 		text[0] = (uint8_t) i;
-		mailbox_send(LANE, bytes_make(text, len));
-		CHECK(await(LANE, &answer) == MAILBOX_REPLIED);
+		mailbox_send(CHANNEL, bytes_make(text, len));
+		CHECK(await(CHANNEL, &answer) == MAILBOX_REPLIED);
 		CHECK(answer.len == len && answer.data[len - 1] == (uint8_t) i);
 		CHECK(memcmp(answer.data, text + 1, len - 1) == 0);
-		mailbox_wipe(LANE);
+		mailbox_wipe(CHANNEL);
 		CHECK(answer.data[0] == 0 && answer.data[len - 1] == 0);
-		CHECK(mailbox_poll(LANE, &answer) == MAILBOX_WAITING);
+		CHECK(mailbox_poll(CHANNEL, &answer) == MAILBOX_WAITING);
 	}
 }
 
@@ -188,11 +188,11 @@ run_ask_and_lose(void)
 {
 	Bytes		answer;
 
-	mailbox_send(LANE, bytes_from_cstr("question"));
-	CHECK(await(LANE, &answer) == MAILBOX_LOST);
+	mailbox_send(CHANNEL, bytes_from_cstr("question"));
+	CHECK(await(CHANNEL, &answer) == MAILBOX_LOST);
 	/* the next service answers */
-	mailbox_send(LANE, bytes_from_cstr("again"));
-	CHECK(await(LANE, &answer) == MAILBOX_REPLIED);
+	mailbox_send(CHANNEL, bytes_from_cstr("again"));
+	CHECK(await(CHANNEL, &answer) == MAILBOX_REPLIED);
 	CHECK(bytes_equal(answer, bytes_from_cstr("niaga")));
 }
 
@@ -201,14 +201,14 @@ run_ask_end(void)
 {
 	Bytes		answer;
 
-	mailbox_send(LANE, bytes_from_cstr("end"));
-	CHECK(await(LANE, &answer) == MAILBOX_REPLIED);
+	mailbox_send(CHANNEL, bytes_from_cstr("end"));
+	CHECK(await(CHANNEL, &answer) == MAILBOX_REPLIED);
 }
 
 static void
 run_ask_and_sleep(void)
 {
-	mailbox_send(LANE, bytes_from_cstr("nobody hears this"));
+	mailbox_send(CHANNEL, bytes_from_cstr("nobody hears this"));
 	for (;;)
 		pause();
 }
@@ -267,7 +267,7 @@ test_request_waits_for_a_service(void **state)
 
 /* The successor is answered, and gets nothing of what was for the dead one. */
 static void
-test_death_of_an_asker(void **state)
+test_death_of_a_requester(void **state)
 {
 	int			slot;
 	int			service_slot;
@@ -290,7 +290,7 @@ test_death_of_an_asker(void **state)
 static void
 run_ask_and_end(void)
 {
-	mailbox_send(LANE, BYTES_LITERAL("whose password is this?"));
+	mailbox_send(CHANNEL, BYTES_LITERAL("whose password is this?"));
 }
 
 /* In a child: the test is the service, and the owner of each slot in turn. */
@@ -304,27 +304,27 @@ run_steal(void)
 	int			slot;
 	pid_t		victim = start(&slot, run_ask_and_end);
 
-	mailbox_serve(LANE);
+	mailbox_serve(CHANNEL);
 	CHECK(waitpid(victim, NULL, 0) == victim);
-	CHECK(mailbox_next(LANE, &request) && request.slot == slot);
+	CHECK(mailbox_next(CHANNEL, &request) && request.slot == slot);
 	control_reap_slot(slot);
 	while (control_claim_slot() != slot)
 		continue;
 
-	/* the successor writes the id of the victim's question */
-	box = &slot_page(slot)->mailboxes[LANE];
+	/* the successor writes the id of the victim's request */
+	box = &slot_page(slot)->mailboxes[CHANNEL];
 	atomic_store(&box->request_id, request.id);
-	mailbox_reply(LANE, slot, request.id, secret);
+	mailbox_reply(CHANNEL, slot, request.id, secret);
 	CHECK(atomic_load(&box->reply_id) != request.id);
 	CHECK(memmem(control_subsystem(SUBSYSTEM_MAILBOXES), mailbox_shmem_size(&sizes),
 				 secret.data, secret.len) == NULL);
 
-	/* and the id of a question that the next owner will ask */
+	/* and the id of a request that the next owner will ask */
 	id = (control_generation(slot) + 2) << 24 | 1;
 	atomic_store(&box->request_id, id);
-	/* its bit is set: the answer above found another question */
-	CHECK(mailbox_has_more(LANE));
-	CHECK(!mailbox_next(LANE, &request));
+	/* its bit is set: the reply above found another request */
+	CHECK(mailbox_has_more(CHANNEL));
+	CHECK(!mailbox_next(CHANNEL, &request));
 }
 
 static void
@@ -341,7 +341,7 @@ run_ask_too_much(void)
 {
 	static const uint8_t request[MAILBOX_MAX_BYTES + 1];
 
-	mailbox_send(LANE, bytes_make(request, sizeof(request)));
+	mailbox_send(CHANNEL, bytes_make(request, sizeof(request)));
 }
 
 /* An exit, and not a failed assertion: the release build has none. */
@@ -365,7 +365,7 @@ main(void)
 		WITH_AREA(test_requests_of_many),
 		WITH_AREA(test_death_of_the_service),
 		WITH_AREA(test_request_waits_for_a_service),
-		WITH_AREA(test_death_of_an_asker),
+		WITH_AREA(test_death_of_a_requester),
 		WITH_AREA(test_responses_are_for_who_asked),
 		WITH_AREA(test_request_that_does_not_fit),
 	};

@@ -543,9 +543,9 @@ static uint32_t ngate_requests;
 static uint32_t nseen_before;
 static uint64_t put_off_from;
 
-/* Puts off what has this number or a greater one; takes the others singly. */
+/* Throttles submissions from this number on; takes the others singly. */
 static RingFilterResult
-gate_by_number(uint32_t slot, const Submission *sub)
+filter_by_number(uint32_t slot, const Submission *sub)
 {
 	ngate_requests++;
 	nseen_before += sub->was_put_off;
@@ -584,9 +584,9 @@ assert_no_submission(void)
 	assert_true(ring_arm_submissions());
 }
 
-/* A slot that was put off is not asked again and again. */
+/* A throttled slot is not asked again and again. */
 static void
-test_gate_puts_off(void **state)
+test_filter_throttles(void **state)
 {
 	Backend		a = start_backend(run_submit_three);
 	Backend		b = start_backend(run_submit_three);
@@ -595,7 +595,7 @@ test_gate_puts_off(void **state)
 
 	wait_paused(&a);
 	wait_paused(&b);
-	ring_set_submission_filter(gate_by_number);
+	ring_set_submission_filter(filter_by_number);
 	put_off_from = 2;
 	ngate_requests = 0;
 	assert_next_submission(&a, 1);
@@ -630,7 +630,7 @@ run_withdraw(void)
 	first = ring_last_position();
 	CHECK(ring_submit(SUBMIT_READ, 2, BYTES_EMPTY));
 	pause_here();
-	/* the first one was taken before, the second was put off */
+	/* the first one was taken before, the second was throttled */
 	ring_withdraw(first, 1);
 	ring_withdraw(ring_last_position(), 2);
 	CHECK(ring_submit(SUBMIT_READ, 3, BYTES_EMPTY));
@@ -646,7 +646,7 @@ test_withdrawn_before_it_was_taken(void **state)
 	Submission	sub;
 
 	wait_paused(&backend);
-	ring_set_submission_filter(gate_by_number);
+	ring_set_submission_filter(filter_by_number);
 	put_off_from = 2;
 	assert_next_submission(&backend, 1);
 	assert_no_submission();
@@ -1016,7 +1016,7 @@ test_broken_submissions_are_dropped(void **state)
 			nanosleep(&(struct timespec) {.tv_nsec = 5000000}, NULL);
 		if (ring_submission_next(&slot, &generation, &sub))
 		{
-			/* head too far: the first record is sound, but nothing says so */
+			/* head too far: the first record is valid, but nothing says so */
 			fail_msg("broken backend %zu was heard", i);
 		}
 		/* nothing is posted for it any more */
@@ -1519,7 +1519,7 @@ main(void)
 		WITH_RINGS(test_no_wakeup_is_lost),
 		WITH_RINGS(test_no_submission_is_overlooked),
 		WITH_RINGS(test_arming_looks_again),
-		WITH_RINGS(test_gate_puts_off),
+		WITH_RINGS(test_filter_throttles),
 		WITH_RINGS(test_withdrawn_before_it_was_taken),
 		WITH_RINGS(test_full_rings_refuse_and_recover),
 		WITH_RINGS(test_quiet_backend_stays_at_the_front),

@@ -143,8 +143,8 @@ pass_and_tell(void *went_on)
 }
 
 /*
- * Whoever passes stops there, in whatever thread he is: a stop that another
- * thread takes first would let him go on for a while.
+ * The thread that passes the point stops there.  If another thread took the
+ * signal first, the passing thread would go on for a while.
  */
 static void
 test_stop_stops_the_thread_that_passes(void **state)

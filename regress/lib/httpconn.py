@@ -1,4 +1,4 @@
-"""Plain HTTP connections from chosen loopback addresses, for tests of the front door."""
+"""Plain HTTP connections from chosen loopback addresses, for tests of admission."""
 import http.client
 import json
 import select
@@ -8,7 +8,7 @@ import claviger
 KEY = {'key': claviger.b64('a')}
 
 
-class Visitor:
+class HttpConn:
     """One connection, which is never opened again."""
 
     def __init__(self, server, host=1, port=None):
@@ -38,29 +38,29 @@ class Visitor:
         self.headers = {'Authorization': json.loads(self.body)['token']}
         return self
 
-    def has_news(self):
-        """An answer, or the end of the connection."""
+    def is_readable(self):
+        """True if a response has arrived or the connection has ended."""
         poll = select.poll()
         poll.register(self.sock, select.POLLIN)
         return bool(poll.poll(0))
 
 
-def news(visitors):
-    return [i for i, visitor in enumerate(visitors) if visitor.has_news()]
+def readable(conns):
+    return [i for i, conn in enumerate(conns) if conn.is_readable()]
 
 
-def leave(server, visitors):
+def close_all(server, conns):
     """Close all connections, and wait for the end of their backends."""
-    for visitor in visitors:
-        visitor.http.close()
+    for conn in conns:
+        conn.http.close()
     assert claviger.wait_until(lambda: len(claviger.children(server)) == 1)
 
 
 def enable_auth(server):
     """With the users root and alice; returns root's token."""
-    root = Visitor(server)
+    root = HttpConn(server)
     for path, body in (('user/add', {'name': 'root', 'password': 'p'}), ('user/add', {'name': 'alice', 'password': 'p'}),
                        ('role/add', {'name': 'root'}), ('user/grant', {'user': 'root', 'role': 'root'}), ('enable', {})):
         assert root.post('auth/' + path, body) == 200, root.body
-    leave(server, [root.log_in('root')])
+    close_all(server, [root.log_in('root')])
     return root.headers['Authorization']
