@@ -72,7 +72,7 @@ on_auth(void *arg, const StoreVersion *draft)
 }
 
 static void
-on_tokens_void(void *arg, Bytes user)
+on_tokens_invalid(void *arg, Bytes user)
 {
 }
 
@@ -80,7 +80,7 @@ static const AuthSink sink = {
 	.on_user = on_user,
 	.on_role = on_role,
 	.on_auth = on_auth,
-	.on_tokens_void = on_tokens_void,
+	.on_tokens_invalid = on_tokens_invalid,
 };
 
 static void

@@ -190,7 +190,7 @@ guarded_operation(LogOp *op)
 	op->kind = LOGOP_PUT;
 	op->put.key = GUARDED_NAME;
 	op->identity = (Identity) {
-		.kind = IDENTITY_GRANT,
+		.kind = IDENTITY_MODULE,
 		.user = B("guest"),
 		.roles = buf_bytes(&roles),
 	};

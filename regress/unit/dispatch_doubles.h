@@ -529,12 +529,12 @@ watch_is_synced(const Watch *watch)
 }
 
 void
-watch_ask_turn(void)
+watch_request_iteration(void)
 {
 }
 
 void
-watch_set_turn_end(void (*fn) (const StoreVersion *v))
+watch_set_iteration_end(void (*fn) (const StoreVersion *v))
 {
 }
 

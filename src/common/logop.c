@@ -164,7 +164,7 @@ logop_changes_auth(LogOpKind kind)
 void
 identity_encode(const Identity *identity, Buf *out)
 {
-	Assert(identity->kind <= IDENTITY_GRANT);
+	Assert(identity->kind <= IDENTITY_MODULE);
 	buf_put_u8(out, (uint8_t) identity->kind |
 			   (identity->login_index != 0 ? KIND_HAS_LOGIN : 0) |
 			   (identity->policy.len > 0 ? KIND_HAS_POLICY : 0));
@@ -172,7 +172,7 @@ identity_encode(const Identity *identity, Buf *out)
 	buf_put_varint(out, identity->cred_rev);
 	if (identity->login_index != 0)
 		buf_put_varint(out, identity->login_index);
-	if (identity->kind == IDENTITY_GRANT)
+	if (identity->kind == IDENTITY_MODULE)
 		buf_put_bytes(out, identity->roles);
 	if (identity->policy.len > 0)
 		buf_put_bytes(out, identity->policy);
@@ -388,7 +388,7 @@ put_member_change(Buf *out, const MemberChangeOp *change)
 	buf_put_u8(out, (uint8_t) ((change->is_learner ? CHANGE_IS_LEARNER : 0) |
 							   (change->is_strict ? CHANGE_IS_STRICT : 0)));
 	buf_put_varint(out, change->max_learners);
-	buf_put_bytes(out, change->witnesses);
+	buf_put_bytes(out, change->active_voter_ids);
 	buf_put_varint(out, change->nsilent);
 }
 
@@ -651,7 +651,7 @@ get_member_change(Decoder *d, MemberChangeOp *change)
 	change->is_learner = (flags & CHANGE_IS_LEARNER) != 0;
 	change->is_strict = (flags & CHANGE_IS_STRICT) != 0;
 	return get_uint32(d, &change->max_learners) &&
-		get_bytes(d, &change->witnesses) && get_uint32(d, &change->nsilent);
+		get_bytes(d, &change->active_voter_ids) && get_uint32(d, &change->nsilent);
 }
 
 /*
@@ -833,7 +833,7 @@ get_identity(Decoder *d, Identity *identity)
 	uint8_t		kind;
 
 	if (!cursor_get_u8(&d->cur, &kind) ||
-		(kind & ~KIND_FLAGS) > IDENTITY_GRANT ||
+		(kind & ~KIND_FLAGS) > IDENTITY_MODULE ||
 		!get_bytes(d, &identity->user) || !get_uint(d, &identity->cred_rev))
 		return false;
 	identity->kind = (IdentityKind) (kind & ~KIND_FLAGS);
@@ -843,7 +843,7 @@ get_identity(Decoder *d, Identity *identity)
 	if ((kind & KIND_HAS_LOGIN) != 0 &&
 		(!get_uint(d, &identity->login_index) || identity->login_index == 0))
 		return false;
-	if (identity->kind == IDENTITY_GRANT &&
+	if (identity->kind == IDENTITY_MODULE &&
 		(!get_bytes(d, &identity->roles) || !role_names_are_valid(identity->roles)))
 		return false;
 	return (kind & KIND_HAS_POLICY) == 0 ||

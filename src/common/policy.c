@@ -8,7 +8,7 @@
 #include "common/policy.h"
 
 #define ALL_FLAGS POLICY_REPLACE_ROLES
-#define ALL_ITEM_FLAGS (LIMIT_READ | LIMIT_WRITE | LIMIT_ALLOW)
+#define ALL_ITEM_FLAGS (POLICY_READ | POLICY_WRITE | POLICY_ALLOW)
 
 /* a key, or the first one behind it */
 typedef struct Position
@@ -95,7 +95,7 @@ policy_next(Cursor *items, PolicyItem *item)
 }
 
 bool
-policy_deny(Bytes policy, uint8_t access, const KeyRange *range)
+policy_denies(Bytes policy, uint8_t access, const KeyRange *range)
 {
 	Cursor		items;
 	PolicyItem		item;
@@ -103,7 +103,7 @@ policy_deny(Bytes policy, uint8_t access, const KeyRange *range)
 	(void) policy_open(policy, &items);
 	while (policy_next(&items, &item))
 	{
-		if ((item.flags & LIMIT_ALLOW) == 0 && (item.flags & access) != 0 &&
+		if ((item.flags & POLICY_ALLOW) == 0 && (item.flags & access) != 0 &&
 			keyrange_overlaps(&item.range, range))
 			return true;
 	}
@@ -112,7 +112,7 @@ policy_deny(Bytes policy, uint8_t access, const KeyRange *range)
 
 /* Does one item deny all keys, for reading or for writing? */
 bool
-policy_deny_everything(Bytes policy)
+policy_denies_everything(Bytes policy)
 {
 	Cursor		items;
 	PolicyItem		item;
@@ -121,7 +121,7 @@ policy_deny_everything(Bytes policy)
 	while (policy_next(&items, &item))
 	{
 		/* no key is before this one */
-		if ((item.flags & LIMIT_ALLOW) == 0 && (item.flags & (LIMIT_READ | LIMIT_WRITE)) != 0 &&
+		if ((item.flags & POLICY_ALLOW) == 0 && (item.flags & (POLICY_READ | POLICY_WRITE)) != 0 &&
 			item.range.kind == KEYRANGE_FROM &&
 			bytes_compare(item.range.begin, BYTES_LITERAL("\0")) <= 0)
 			return true;
@@ -134,7 +134,7 @@ policy_deny_everything(Bytes policy)
  * from there.  An item of a single key ends right behind that key.
  */
 bool
-policy_allow(Bytes policy, uint8_t access, const KeyRange *range)
+policy_allows(Bytes policy, uint8_t access, const KeyRange *range)
 {
 	Position		at = {range->begin, false};
 	KeyRange	found;
@@ -162,7 +162,7 @@ find_allowed(Bytes policy, uint8_t access, Position at, KeyRange *found)
 	{
 		int			c = compare_to_position(item.range.begin, at);
 
-		if ((item.flags & LIMIT_ALLOW) == 0 || (item.flags & access) == 0 || c > 0)
+		if ((item.flags & POLICY_ALLOW) == 0 || (item.flags & access) == 0 || c > 0)
 			continue;
 		*found = item.range;
 		if (found->kind == KEYRANGE_FROM || (found->kind == KEYRANGE_POINT && c == 0) ||

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The test speaks state/snapshot/statewire.h: as a caller that may not have the state, and as a sender of bad ones."""
+"""The test speaks state/snapshot/snapwire.h: as a caller that may not have the state, and as a sender of bad ones."""
 import os
 import socket
 import struct

@@ -54,7 +54,7 @@ test_reply(void **state)
 {
 	AuthReply		reply = {
 		ERR_TIMEOUT, BYTES_LITERAL("text"), 1,
-		{IDENTITY_GRANT, BYTES_LITERAL("alice"), 2, BYTES_LITERAL("\1\0\0\0r"), BYTES_EMPTY, 3}, 4, true, 0};
+		{IDENTITY_MODULE, BYTES_LITERAL("alice"), 2, BYTES_LITERAL("\1\0\0\0r"), BYTES_EMPTY, 3}, 4, true, 0};
 	AuthReply		got;
 	Buf			text;
 
@@ -64,7 +64,7 @@ test_reply(void **state)
 	assert_int_equal(got.error, ERR_TIMEOUT);
 	assert_true(bytes_equal(got.text, reply.text));
 	assert_int_equal(got.revision, 1);
-	assert_int_equal(got.identity.kind, IDENTITY_GRANT);
+	assert_int_equal(got.identity.kind, IDENTITY_MODULE);
 	assert_int_equal(got.identity.cred_rev, 2);
 	assert_true(bytes_equal(got.identity.user, reply.identity.user));
 	assert_true(bytes_equal(got.identity.roles, reply.identity.roles));

@@ -269,7 +269,7 @@ test_grant_with_roles(void **state)
 {
 	const Bytes token = B("external");
 	AuthReply		reply = {
-		.identity = {.kind = IDENTITY_GRANT,.user = B("eve"),.roles = B("\1\0\0\0r")},
+		.identity = {.kind = IDENTITY_MODULE,.user = B("eve"),.roles = B("\1\0\0\0r")},
 		.good_ms = 60000,
 	};
 	Identity	identity;
@@ -277,7 +277,7 @@ test_grant_with_roles(void **state)
 	(void) sessiontoken_assign(TOKEN(token), on_end);
 	sessiontoken_keep(TOKEN(token), &reply);
 	assert_error(resolve(true, token, B("bob"), &identity), ERR_NONE);
-	assert_is(&identity, IDENTITY_GRANT, "eve");
+	assert_is(&identity, IDENTITY_MODULE, "eve");
 	assert_true(bytes_equal(identity.roles, reply.identity.roles));
 }
 

@@ -264,7 +264,7 @@ test_unmatchable(void **state)
 	assert_int_equal(strlen(phc), 28 + 22 + 1 + 43);
 	assert_true(password_phc_is_valid(bytes_from_cstr(phc)));
 	assert_int_equal(password_check(BYTES_EMPTY, bytes_from_cstr(phc)),
-					 PASSWORD_DIFFERS);
+					 PASSWORD_MISMATCH);
 	assert_int_equal(atomic_load(&nverified), before + 1);
 }
 

@@ -156,7 +156,7 @@ static void
 test_roles_of_a_grant(void **state)
 {
 	int			slot = control_claim_slot();
-	const Identity reader = {.kind = IDENTITY_GRANT,.user = BYTES_LITERAL("eve"),
+	const Identity reader = {.kind = IDENTITY_MODULE,.user = BYTES_LITERAL("eve"),
 	.roles = BYTES_LITERAL("\6\0\0\0reader")};
 	Identity	other = reader;
 	Identity	found;
@@ -170,7 +170,7 @@ test_roles_of_a_grant(void **state)
 	other.roles = BYTES_EMPTY;
 	assert_false(sessionauth_covers(slot, control_generation(slot), &other));
 	assert_true(sessionauth_get(slot, 5, &copy, &found));
-	assert_int_equal(found.kind, IDENTITY_GRANT);
+	assert_int_equal(found.kind, IDENTITY_MODULE);
 	assert_true(bytes_equal(found.user, reader.user));
 	assert_true(bytes_equal(found.roles, reader.roles));
 }

@@ -108,12 +108,12 @@ on_row(void *arg, Bytes key, Bytes record)
 {
 }
 
-static const LoginChange *
+static const SimpleTokenChange *
 next_entry(void)
 {
-	static LoginChange change;
+	static SimpleTokenChange change;
 
-	change = (LoginChange) {
+	change = (SimpleTokenChange) {
 		store_draft(), ++store_draft()->applied_index, test_now_ms, on_row, NULL};
 	return &change;
 }
@@ -122,7 +122,7 @@ next_entry(void)
 static Bytes
 add_simple(Bytes user, Bytes roles, int64_t expires_s)
 {
-	const LoginChange *change = next_entry();
+	const SimpleTokenChange *change = next_entry();
 	const UserEntry *stored = auth_user(store_draft(), user);
 	char		random[TOKEN_RANDOM_CHARS + 1];
 	LogOp		op = {

@@ -204,7 +204,7 @@ model_covers(const Model *models, uint32_t n, const Grant *request)
 static void
 check_reach(const IntervalTree *tree, const Model *m, const Str *at, bool plus_zero)
 {
-	PermReach	reach = intervaltree_reach(tree, str_bytes(at), plus_zero);
+	IntervalReach	reach = intervaltree_reach(tree, str_bytes(at), plus_zero);
 	Str			point = *at;
 	Str			best = {0};
 	bool		found = false;

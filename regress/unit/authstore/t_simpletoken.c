@@ -36,12 +36,12 @@ on_row(void *arg, Bytes key, Bytes record)
 	assert_true(simpletoken_owns_row(key));
 }
 
-static const LoginChange *
+static const SimpleTokenChange *
 next_entry(void)
 {
-	static LoginChange change;
+	static SimpleTokenChange change;
 
-	change = (LoginChange) {store_draft(), ++store_draft()->applied_index, now_ms, on_row, NULL};
+	change = (SimpleTokenChange) {store_draft(), ++store_draft()->applied_index, now_ms, on_row, NULL};
 	return &change;
 }
 
@@ -49,7 +49,7 @@ next_entry(void)
 static uint64_t
 add(const char *user, Bytes roles)
 {
-	const LoginChange *change = next_entry();
+	const SimpleTokenChange *change = next_entry();
 	LogOp		op = {
 		.authenticate.user = bytes_from_cstr(user),
 		.authenticate.is_stored = roles.len == 0,
@@ -71,7 +71,7 @@ log_in(const char *user)
 }
 
 static void
-report(void (*apply) (const LoginChange *, Bytes), uint64_t index, int64_t age_ms)
+report(void (*apply) (const SimpleTokenChange *, Bytes), uint64_t index, int64_t age_ms)
 {
 	Buf			uses;
 
@@ -155,13 +155,13 @@ test_no_revocation_is_forgotten(void **state)
 
 	assert_true(revoke_login(first));
 	assert_false(revoke_login(first));
-	for (int i = 0; i < LOGIN_MAX_REVOKED + 5; i++)
+	for (int i = 0; i < SIMPLETOKEN_MAX_REVOKED + 5; i++)
 	{
 		assert_true(revoke_login(log_in("bob")));
 		assert_true(simpletoken_is_revoked(store_draft(), first));
 		assert_false(simpletoken_is_revoked(store_draft(), alive));
 	}
-	assert_int_equal(store_draft()->logins.revoked.nitems, LOGIN_MAX_REVOKED);
+	assert_int_equal(store_draft()->logins.revoked.nitems, SIMPLETOKEN_MAX_REVOKED);
 	assert_true(revoke_login(alive));
 	assert_true(simpletoken_is_revoked(store_draft(), alive));
 }
@@ -170,8 +170,8 @@ static void
 test_rows_give_the_same_state(void **state)
 {
 	StoreVersion copy = {.applied_index = 100};
-	LoginWalk	walk = {0};
-	LoginWalk	again = {0};
+	SimpleTokenWalk	walk = {0};
+	SimpleTokenWalk	again = {0};
 	Buf			record = {0};
 	Buf			same = {0};
 	Bytes		key;

@@ -157,7 +157,7 @@ model_user_error(const Model *m, const Client *c)
 		return ERR_USER_EMPTY;
 	if (c->kind == IDENTITY_CN && !m->users[c->user].exists)
 		return ERR_PERMISSION_DENIED;
-	if (c->kind == IDENTITY_GRANT && m->users[c->user].exists)
+	if (c->kind == IDENTITY_MODULE && m->users[c->user].exists)
 		return ERR_INVALID_AUTH_TOKEN;
 	if (c->kind == IDENTITY_TOKEN &&
 		(!m->users[c->user].exists || m->users[c->user].credentials != c->credentials))
@@ -170,7 +170,7 @@ static inline bool
 model_has_role(const Model *m, const Client *c, int role)
 {
 	uint32_t	roles = c->kind == IDENTITY_INTERNAL ? ~0U :
-		c->kind == IDENTITY_GRANT ? c->roles : m->users[c->user].roles;
+		c->kind == IDENTITY_MODULE ? c->roles : m->users[c->user].roles;
 
 	return (roles & (ROLE_BIT(role) | ROLE_BIT(0))) != 0;
 }
@@ -184,7 +184,7 @@ model_is_denied(const Client *c, uint32_t access, Span range)
 	{
 		Span		limit = span_of(&c->limits[i].range);
 
-		if ((c->limits[i].flags & access) != 0 && (c->limits[i].flags & LIMIT_ALLOW) == 0 &&
+		if ((c->limits[i].flags & access) != 0 && (c->limits[i].flags & POLICY_ALLOW) == 0 &&
 			limit.from < limit.to && range.from < range.to &&
 			limit.from < range.to && range.from < limit.to)
 			return true;
@@ -200,19 +200,19 @@ model_is_admin(const Model *m, const Client *c)
 	{
 		Span		limit = span_of(&c->limits[i].range);
 
-		if ((c->limits[i].flags & LIMIT_ALLOW) == 0 && (c->limits[i].flags & (LIMIT_READ | LIMIT_WRITE)) != 0 &&
+		if ((c->limits[i].flags & POLICY_ALLOW) == 0 && (c->limits[i].flags & (POLICY_READ | POLICY_WRITE)) != 0 &&
 			limit.from == number_of(BYTES_LITERAL("\0")) && limit.to == NO_END)
 			return false;
 	}
 	return model_has_role(m, c, 0);
 }
 
-/* access: LIMIT_READ or LIMIT_WRITE */
+/* access: POLICY_READ or POLICY_WRITE */
 static inline bool
 model_may(const Model *m, const Client *c, uint32_t access, const KeyRange *wanted)
 {
 	static const uint32_t access_of[] = {
-		[PERM_READ] = LIMIT_READ,[PERM_WRITE] = LIMIT_WRITE,[PERM_READWRITE] = LIMIT_READ | LIMIT_WRITE};
+		[PERM_READ] = POLICY_READ,[PERM_WRITE] = POLICY_WRITE,[PERM_READWRITE] = POLICY_READ | POLICY_WRITE};
 	Span		range = span_of(wanted);
 	Span		spans[MODEL_ROLES * MODEL_PERMS + MODEL_LIMITS];
 	uint32_t	n = 0;
@@ -225,7 +225,7 @@ model_may(const Model *m, const Client *c, uint32_t access, const KeyRange *want
 		return true;
 	for (uint32_t i = 0; i < c->nlimits && c->limits_replace_roles; i++)
 	{
-		if ((c->limits[i].flags & access) != 0 && (c->limits[i].flags & LIMIT_ALLOW) != 0)
+		if ((c->limits[i].flags & access) != 0 && (c->limits[i].flags & POLICY_ALLOW) != 0)
 			spans[n++] = span_of(&c->limits[i].range);
 	}
 	for (int r = 1; r < MODEL_ROLES && !c->limits_replace_roles; r++)
@@ -265,17 +265,17 @@ model_may_kv(const Model *m, const Client *c, const KvOp *op)
 	switch (op->kind)
 	{
 		case KVOP_RANGE:
-			return model_may(m, c, LIMIT_READ, &op->range.range);
+			return model_may(m, c, POLICY_READ, &op->range.range);
 		case KVOP_PUT:
-			return model_may(m, c, LIMIT_WRITE, &key) &&
-				(!op->put.prev_kv || model_may(m, c, LIMIT_READ, &key)) &&
-				model_may_lease(m, c, LIMIT_WRITE, op->put.lease);
+			return model_may(m, c, POLICY_WRITE, &key) &&
+				(!op->put.prev_kv || model_may(m, c, POLICY_READ, &key)) &&
+				model_may_lease(m, c, POLICY_WRITE, op->put.lease);
 		case KVOP_DELETE:
-			return model_may(m, c, LIMIT_WRITE, &op->delete.range) &&
-				(!op->delete.prev_kv || model_may(m, c, LIMIT_READ, &op->delete.range));
+			return model_may(m, c, POLICY_WRITE, &op->delete.range) &&
+				(!op->delete.prev_kv || model_may(m, c, POLICY_READ, &op->delete.range));
 		case KVOP_TXN:
 			for (uint32_t i = 0; i < op->txn.ncompares; i++)
-				may = may && model_may(m, c, LIMIT_READ, &op->txn.compares[i].range);
+				may = may && model_may(m, c, POLICY_READ, &op->txn.compares[i].range);
 			for (uint32_t i = 0; i < op->txn.nsuccess; i++)
 				may = may && model_may_kv(m, c, &op->txn.success[i]);
 			for (uint32_t i = 0; i < op->txn.nfailure; i++)
@@ -298,7 +298,7 @@ model_may_log(const Model *m, const Client *c, const Request *r)
 			return true;
 		case LOGOP_LEASE_REVOKE:
 		case LOGOP_LEASE_RENEW:
-			return model_may_lease(m, c, LIMIT_WRITE, r->lease);
+			return model_may_lease(m, c, POLICY_WRITE, r->lease);
 		case LOGOP_COMPACT:
 			return model_has_role(m, c, COMPACT_ROLE);
 		default:
@@ -317,16 +317,16 @@ model_may_need(const Model *m, const Client *c, const Request *r)
 		case NEED_ANY_NAME:
 			return true;
 		case NEED_READ:
-			return model_may(m, c, LIMIT_READ, &r->range);
+			return model_may(m, c, POLICY_READ, &r->range);
 		case NEED_SELF_OR_ADMIN:
 			return r->subject == c->user || model_is_admin(m, c);
 		case NEED_ROLE_OR_ADMIN:
 			return model_has_role(m, c, r->subject);
 		case NEED_LEASE_READ:
-			return model_may_lease(m, c, LIMIT_READ, r->lease);
+			return model_may_lease(m, c, POLICY_READ, r->lease);
 		case NEED_EVERY_LEASE_READ:
 			for (int64_t i = 1; i <= MODEL_LEASES; i++)
-				may = may && model_may_lease(m, c, LIMIT_READ, i);
+				may = may && model_may_lease(m, c, POLICY_READ, i);
 			return may;
 		default:
 			return model_is_admin(m, c);

@@ -416,7 +416,7 @@ test_roles_of_a_grant(void **state)
 	for (size_t i = 0; i < lengthof(cases); i++)
 	{
 		Identity	identity = {
-			.kind = IDENTITY_GRANT,.user = bytes_from_cstr(cases[i].user)};
+			.kind = IDENTITY_MODULE,.user = bytes_from_cstr(cases[i].user)};
 		AccessList	list = {.ops = (AccessOp *) (uintptr_t) &cases[i].op,.n = 1,.mcx = mcx};
 		AccessReport report;
 		Buf			roles;

@@ -368,7 +368,7 @@ random_limits(Client *c, Identity *identity)
 		limit->range = random_range();
 		limit->flags = (uint8_t) (1 + unit_random(3));
 		if (c->limits_replace_roles && !one_in(4))
-			limit->flags |= LIMIT_ALLOW;
+			limit->flags |= POLICY_ALLOW;
 		policy_add(&text, limit->flags, limit->range.begin, keyrange_wire_end(&limit->range));
 	}
 	identity->policy = buf_bytes(&text);
@@ -379,7 +379,7 @@ random_client(Client *c, Identity *identity)
 {
 	static const IdentityKind kinds[16] = {
 		IDENTITY_NONE, IDENTITY_INTERNAL, IDENTITY_CN, IDENTITY_CN, IDENTITY_CN,
-		IDENTITY_GRANT, IDENTITY_GRANT, IDENTITY_GRANT};
+		IDENTITY_MODULE, IDENTITY_MODULE, IDENTITY_MODULE};
 	Buf			roles;
 
 	*c = (Client) {.kind = kinds[unit_random(lengthof(kinds))],.user = -1};
@@ -392,9 +392,9 @@ random_client(Client *c, Identity *identity)
 	else if (c->kind != IDENTITY_NONE && c->kind != IDENTITY_INTERNAL && !one_in(16))
 		c->user = random_user();
 	/* most names are those of stored users, and a grant with such a name is invalid */
-	for (int i = 0; i < 8 && c->kind == IDENTITY_GRANT && c->user >= 0 && model.users[c->user].exists; i++)
+	for (int i = 0; i < 8 && c->kind == IDENTITY_MODULE && c->user >= 0 && model.users[c->user].exists; i++)
 		c->user = random_user();
-	if (c->kind == IDENTITY_GRANT)
+	if (c->kind == IDENTITY_MODULE)
 	{
 		c->roles = unit_random(ROLE_BIT(MODEL_ROLES)) & (one_in(8) ? ~0U : ~1U);
 		for (int i = 1; i <= MODEL_ROLES; i++)
@@ -619,8 +619,8 @@ put_client(Buf *out, const Client *c)
 		buf_printf(out, ", limits replace roles");
 	for (uint32_t i = 0; i < c->nlimits; i++)
 	{
-		buf_printf(out, ", %s %s%s", (c->limits[i].flags & LIMIT_ALLOW) != 0 ? "allow" : "deny",
-				   (c->limits[i].flags & LIMIT_READ) != 0 ? "R" : "", (c->limits[i].flags & LIMIT_WRITE) != 0 ? "W" : "");
+		buf_printf(out, ", %s %s%s", (c->limits[i].flags & POLICY_ALLOW) != 0 ? "allow" : "deny",
+				   (c->limits[i].flags & POLICY_READ) != 0 ? "R" : "", (c->limits[i].flags & POLICY_WRITE) != 0 ? "W" : "");
 		put_range(out, &c->limits[i].range);
 	}
 	buf_printf(out, "\n");

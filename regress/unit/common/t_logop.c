@@ -128,7 +128,7 @@ make_ops(void)
 	op->identity = (Identity) {.kind = IDENTITY_CN,.user = B("root"),.cred_rev = UINT64_MAX};
 	op = add_op(LOGOP_USER_DELETE);
 	op->user.name = B("bob");
-	op->identity = (Identity) {.kind = IDENTITY_GRANT,.user = B("eve"),.roles = B("\1\0\0\0a\1\0\0\0r")};
+	op->identity = (Identity) {.kind = IDENTITY_MODULE,.user = B("eve"),.roles = B("\1\0\0\0a\1\0\0\0r")};
 	op = add_op(LOGOP_USER_REVOKE_ROLE);
 	op->grant.user = B("bob");
 	op->grant.role = B("r");
@@ -154,7 +154,7 @@ make_ops(void)
 	op = add_op(LOGOP_PUT);
 	op->identity = (Identity) {.kind = IDENTITY_CN,.user = B("eve"),.policy = B("\0\1\1a\1b")};
 	op = add_op(LOGOP_PUT);
-	op->identity = (Identity) {.kind = IDENTITY_GRANT,.user = B("eve"),.roles = B("\1\0\0\0a"),
+	op->identity = (Identity) {.kind = IDENTITY_MODULE,.user = B("eve"),.roles = B("\1\0\0\0a"),
 	.policy = B("\1\7\1a\0")};
 	op = add_op(LOGOP_LOGIN);
 	op->authenticate.max_logins = op->authenticate.max_per_user = 1;
@@ -196,7 +196,7 @@ make_ops(void)
 	add_op(LOGOP_MEMBER_REMOVE)->change = (MemberChangeOp) {
 		.id = 1,
 		.is_strict = true,
-		.witnesses = B("12345678"),
+		.active_voter_ids = B("12345678"),
 		.nsilent = 2,
 	};
 	add_op(LOGOP_MEMBER_UPDATE)->change.peer_urls = B("http://b:1");
@@ -407,7 +407,7 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 			assert_int_equal(a->change.is_learner, b->change.is_learner);
 			assert_int_equal(a->change.is_strict, b->change.is_strict);
 			assert_int_equal(a->change.max_learners, b->change.max_learners);
-			assert_bytes_equal(a->change.witnesses, b->change.witnesses);
+			assert_bytes_equal(a->change.active_voter_ids, b->change.active_voter_ids);
 			assert_int_equal(a->change.nsilent, b->change.nsilent);
 			break;
 		case LOGOP_ALARM:

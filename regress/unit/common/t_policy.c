@@ -72,9 +72,9 @@ test_like_a_search(void **state)
 			Bytes		end = any_end(&seed);
 
 			items[i] = keyrange_make(key, end);
-			policy_add(&limits, LIMIT_READ | (is_allow ? LIMIT_ALLOW : 0), key, end);
+			policy_add(&limits, POLICY_READ | (is_allow ? POLICY_ALLOW : 0), key, end);
 			/* other kinds of access do not count */
-			policy_add(&limits, LIMIT_WRITE, BYTES_LITERAL("a"), BYTES_LITERAL("\0"));
+			policy_add(&limits, POLICY_WRITE, BYTES_LITERAL("a"), BYTES_LITERAL("\0"));
 		}
 		assert_true(policy_is_valid(buf_bytes(&limits)));
 		for (size_t k = 1; k < nkeys; k++)
@@ -90,14 +90,14 @@ test_like_a_search(void **state)
 		}
 		/* between two short keys are longer ones, so the search may see too little */
 		if (!is_allow && touches)
-			assert_true(policy_deny(buf_bytes(&limits), LIMIT_READ, &range));
+			assert_true(policy_denies(buf_bytes(&limits), POLICY_READ, &range));
 		if (is_allow && !covers)
-			assert_false(policy_allow(buf_bytes(&limits), LIMIT_READ, &range));
+			assert_false(policy_allows(buf_bytes(&limits), POLICY_READ, &range));
 		if (range.kind == KEYRANGE_POINT)
-			assert_int_equal(is_allow ? policy_allow(buf_bytes(&limits), LIMIT_READ, &range) :
-							 policy_deny(buf_bytes(&limits), LIMIT_READ, &range),
+			assert_int_equal(is_allow ? policy_allows(buf_bytes(&limits), POLICY_READ, &range) :
+							 policy_denies(buf_bytes(&limits), POLICY_READ, &range),
 							 is_allow ? covers : touches);
-		assert_int_equal(policy_deny(buf_bytes(&limits), LIMIT_WRITE, &range),
+		assert_int_equal(policy_denies(buf_bytes(&limits), POLICY_WRITE, &range),
 						 !keyrange_is_empty(&range));
 		buf_free(&limits);
 	}
@@ -112,14 +112,14 @@ test_ranges_together(void **state)
 
 	buf_init(&limits, NULL);
 	policy_begin(&limits, POLICY_REPLACE_ROLES);
-	assert_false(policy_allow(buf_bytes(&limits), LIMIT_READ, &whole));
-	policy_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("b"), BYTES_LITERAL("d"));
-	policy_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("a"), BYTES_LITERAL("b"));
-	assert_true(policy_allow(buf_bytes(&limits), LIMIT_READ, &whole));
-	assert_false(policy_allow(buf_bytes(&limits), LIMIT_WRITE, &whole));
-	assert_false(policy_allow(buf_bytes(&limits), LIMIT_READ, &open));
-	policy_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("c"), BYTES_LITERAL("\0"));
-	assert_true(policy_allow(buf_bytes(&limits), LIMIT_READ, &open));
+	assert_false(policy_allows(buf_bytes(&limits), POLICY_READ, &whole));
+	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("b"), BYTES_LITERAL("d"));
+	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("a"), BYTES_LITERAL("b"));
+	assert_true(policy_allows(buf_bytes(&limits), POLICY_READ, &whole));
+	assert_false(policy_allows(buf_bytes(&limits), POLICY_WRITE, &whole));
+	assert_false(policy_allows(buf_bytes(&limits), POLICY_READ, &open));
+	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("c"), BYTES_LITERAL("\0"));
+	assert_true(policy_allows(buf_bytes(&limits), POLICY_READ, &open));
 	buf_free(&limits);
 }
 
@@ -133,11 +133,11 @@ test_single_keys_are_part_of_ranges(void **state)
 
 	buf_init(&limits, NULL);
 	policy_begin(&limits, POLICY_REPLACE_ROLES);
-	policy_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("a"), BYTES_EMPTY);
-	assert_true(policy_allow(buf_bytes(&limits), LIMIT_READ, &only));
-	assert_false(policy_allow(buf_bytes(&limits), LIMIT_READ, &more));
-	policy_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("a\0"), BYTES_LITERAL("b"));
-	assert_true(policy_allow(buf_bytes(&limits), LIMIT_READ, &more));
+	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("a"), BYTES_EMPTY);
+	assert_true(policy_allows(buf_bytes(&limits), POLICY_READ, &only));
+	assert_false(policy_allows(buf_bytes(&limits), POLICY_READ, &more));
+	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("a\0"), BYTES_LITERAL("b"));
+	assert_true(policy_allows(buf_bytes(&limits), POLICY_READ, &more));
 	buf_free(&limits);
 }
 
@@ -151,11 +151,11 @@ test_ranges_without_keys(void **state)
 
 	buf_init(&limits, NULL);
 	policy_begin(&limits, POLICY_REPLACE_ROLES);
-	assert_false(policy_allow(buf_bytes(&limits), LIMIT_READ, &inside));
-	policy_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("d"), BYTES_LITERAL("d"));
-	policy_add(&limits, LIMIT_READ | LIMIT_ALLOW, BYTES_LITERAL("b"), BYTES_LITERAL("c"));
-	assert_true(policy_allow(buf_bytes(&limits), LIMIT_READ, &inside));
-	assert_false(policy_allow(buf_bytes(&limits), LIMIT_READ, &outside));
+	assert_false(policy_allows(buf_bytes(&limits), POLICY_READ, &inside));
+	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("d"), BYTES_LITERAL("d"));
+	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("b"), BYTES_LITERAL("c"));
+	assert_true(policy_allows(buf_bytes(&limits), POLICY_READ, &inside));
+	assert_false(policy_allows(buf_bytes(&limits), POLICY_READ, &outside));
 	buf_free(&limits);
 }
 
@@ -166,7 +166,7 @@ test_malformed(void **state)
 
 	buf_init(&limits, NULL);
 	policy_begin(&limits, 0);
-	policy_add(&limits, LIMIT_READ, BYTES_LITERAL("key"), BYTES_LITERAL("end"));
+	policy_add(&limits, POLICY_READ, BYTES_LITERAL("key"), BYTES_LITERAL("end"));
 	assert_true(policy_is_valid(BYTES_EMPTY));
 	for (size_t len = 2; len < limits.len; len++)
 		assert_false(policy_is_valid(bytes_make(limits.data, len)));

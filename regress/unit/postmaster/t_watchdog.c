@@ -17,7 +17,7 @@
 
 typedef struct Scene
 {
-	StallWatch	watch;
+	Watchdog	watch;
 	WorkerProgress progress;
 	int64_t		now_ms;
 	int64_t		timeout_ms;
@@ -32,7 +32,7 @@ pass(Scene *s, int64_t ms, bool has_turns, int64_t *after_ms)
 		StallEvent	event;
 
 		s->now_ms += STALL_CHECK_MS;
-		s->progress.consensus_turns += has_turns;
+		s->progress.consensus_iterations += has_turns;
 		event = watchdog_check(&s->watch, &s->progress, s->now_ms,
 								s->timeout_ms);
 		if (event != STALL_NONE)

@@ -24,7 +24,7 @@
 
 /* this layer and below */
 #include "raft/engine.h"
-#include "raft/readround.h"
+#include "raft/read_round.h"
 
 #define OWN_ID UINT64_C(0x8e9e05c52164694d)
 #define MAX_LOG 2000

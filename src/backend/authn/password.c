@@ -132,7 +132,7 @@ password_check(Bytes password, Bytes phc)
 	result = compute(password, &stored, hash);
 	if (result == PASSWORD_MATCHES &&
 		CRYPTO_memcmp(hash, stored.hash, stored.hash_len) != 0)
-		result = PASSWORD_DIFFERS;
+		result = PASSWORD_MISMATCH;
 	secret_wipe(hash, sizeof(hash));
 	return result;
 }
@@ -253,7 +253,7 @@ check_bcrypt(Bytes password, Bytes text)
 	else if (is_possible && CRYPTO_memcmp(made, stored, BCRYPT_CHARS) == 0)
 		result = PASSWORD_MATCHES;
 	else
-		result = PASSWORD_DIFFERS;
+		result = PASSWORD_MISMATCH;
 	secret_wipe(typed, sizeof(typed));
 	secret_wipe(data, sizeof(*data));
 	free(data);

@@ -618,6 +618,6 @@ tell_auth(const Change *change)
 static void
 tell_tokens_invalid(const Change *change, Bytes user)
 {
-	if (change->sink != NULL && change->sink->on_tokens_void != NULL)
-		change->sink->on_tokens_void(change->sink->arg, user);
+	if (change->sink != NULL && change->sink->on_tokens_invalid != NULL)
+		change->sink->on_tokens_invalid(change->sink->arg, user);
 }

@@ -118,7 +118,7 @@ auth_is_limited(const StoreVersion *v, const Identity *identity,
 
 	if (!v->auth_enabled || identity->kind == IDENTITY_INTERNAL)
 		return false;
-	user = identity->kind == IDENTITY_GRANT ? NULL : auth_user(v, identity->user);
+	user = identity->kind == IDENTITY_MODULE ? NULL : auth_user(v, identity->user);
 	if (user != NULL)
 		names = user_roles(user);
 	else if (identity->roles.len > 0)

@@ -29,12 +29,12 @@
 #include "authstore/intervaltree.h"
 #include "storage/cow/store.h"
 
-struct PermNode
+struct IntervalNode
 {
-	const PermNode *left;
-	const PermNode *right;
-	const PermNode *max;		/* has the greatest end in this subtree */
-	const PermNode *low_max;	/* likewise, without the right subtree */
+	const IntervalNode *left;
+	const IntervalNode *right;
+	const IntervalNode *max;		/* has the greatest end in this subtree */
+	const IntervalNode *low_max;	/* likewise, without the right subtree */
 	uint64_t	stamp;			/* number of the draft that made it */
 	uint32_t	height;			/* a leaf has 1 */
 	KeyRangeKind kind;
@@ -50,39 +50,39 @@ typedef struct Bound
 	bool		plus_zero;		/* a byte 0x00 follows */
 } Bound;
 
-static PermNode *make_node(const KeyRange *range);
-static const PermNode *build_balanced(const KeyRange *ranges, size_t n);
-static const PermNode *insert_at(const PermNode *node, PermNode *fresh);
-static const PermNode *delete_at(const PermNode *node, const KeyRange *range);
-static const PermNode *join(const PermNode *left, const PermNode *right);
-static const PermNode *take_first(const PermNode *node, PermNode **first);
-static void drop_subtree(const PermNode *node);
+static IntervalNode *make_node(const KeyRange *range);
+static const IntervalNode *build_balanced(const KeyRange *ranges, size_t n);
+static const IntervalNode *insert_at(const IntervalNode *node, IntervalNode *fresh);
+static const IntervalNode *delete_at(const IntervalNode *node, const KeyRange *range);
+static const IntervalNode *join(const IntervalNode *left, const IntervalNode *right);
+static const IntervalNode *take_first(const IntervalNode *node, IntervalNode **first);
+static void drop_subtree(const IntervalNode *node);
 
-static PermNode *rebalance(PermNode *node);
-static PermNode *rotate_left(PermNode *node);
-static PermNode *rotate_right(PermNode *node);
-static void fix(PermNode *node);
-static PermNode *own(const PermNode *node);
-static void discard(const PermNode *node);
-static uint32_t height(const PermNode *node);
-static size_t node_size(const PermNode *node);
+static IntervalNode *rebalance(IntervalNode *node);
+static IntervalNode *rotate_left(IntervalNode *node);
+static IntervalNode *rotate_right(IntervalNode *node);
+static void fix(IntervalNode *node);
+static IntervalNode *own(const IntervalNode *node);
+static void discard(const IntervalNode *node);
+static uint32_t height(const IntervalNode *node);
+static size_t node_size(const IntervalNode *node);
 
-static const PermNode *furthest(const IntervalTree *tree, Bound at);
-static const PermNode *furthest_of(const IntervalTree *const *trees, uint32_t n,
+static const IntervalNode *furthest(const IntervalTree *tree, Bound at);
+static const IntervalNode *furthest_of(const IntervalTree *const *trees, uint32_t n,
 								   Bound at);
 static bool covers_point(const IntervalTree *const *trees, uint32_t n, Bytes key);
 static bool covers_stretch(const IntervalTree *const *trees, uint32_t n,
 						   const KeyRange *range);
 
-static const PermNode *find(const IntervalTree *tree, const KeyRange *range);
-static const PermNode *later_end(const PermNode *a, const PermNode *b);
-static bool ends_behind(const PermNode *node, Bound bound);
-static Bound node_end(const PermNode *node);
-static Bytes node_begin(const PermNode *node);
-static KeyRange node_range(const PermNode *node);
+static const IntervalNode *find(const IntervalTree *tree, const KeyRange *range);
+static const IntervalNode *later_end(const IntervalNode *a, const IntervalNode *b);
+static bool ends_behind(const IntervalNode *node, Bound bound);
+static Bound node_end(const IntervalNode *node);
+static Bytes node_begin(const IntervalNode *node);
+static KeyRange node_range(const IntervalNode *node);
 static int	compare_ranges(const KeyRange *a, const KeyRange *b);
 static int	compare_bounds(Bound a, Bound b);
-static const char *check_subtree(const PermNode *node, const PermNode **prev,
+static const char *check_subtree(const IntervalNode *node, const IntervalNode **prev,
 								 uint64_t *count);
 
 void
@@ -123,18 +123,18 @@ intervaltree_drop(IntervalTree *tree)
 	*tree = (IntervalTree) {0};
 }
 
-PermReach
+IntervalReach
 intervaltree_reach(const IntervalTree *tree, Bytes key, bool key_plus_zero)
 {
-	const PermNode *best = furthest(tree, (Bound) {key, key_plus_zero});
+	const IntervalNode *best = furthest(tree, (Bound) {key, key_plus_zero});
 	Bound		end;
 
 	if (best == NULL)
-		return (PermReach) {.kind = REACH_NOTHING};
+		return (IntervalReach) {.kind = REACH_NOTHING};
 	if (best->kind == KEYRANGE_FROM)
-		return (PermReach) {.kind = REACH_OPEN};
+		return (IntervalReach) {.kind = REACH_OPEN};
 	end = node_end(best);
-	return (PermReach) {REACH_END, end.bytes, end.plus_zero};
+	return (IntervalReach) {REACH_END, end.bytes, end.plus_zero};
 }
 
 bool
@@ -159,7 +159,7 @@ intervaltree_union_covers(const IntervalTree *const *trees, uint32_t n,
 const char *
 intervaltree_check(const IntervalTree *tree)
 {
-	const PermNode *prev = NULL;
+	const IntervalNode *prev = NULL;
 	uint64_t	count = 0;
 	const char *wrong = check_subtree(tree->root, &prev, &count);
 
@@ -171,14 +171,14 @@ intervaltree_check(const IntervalTree *tree)
 /* ---- changing ---- */
 
 /* Allocate a node without children in the draft, with a copy of the range. */
-static PermNode *
+static IntervalNode *
 make_node(const KeyRange *range)
 {
 	size_t		end_len = range->kind == KEYRANGE_SPAN ? range->end.len : 0;
-	PermNode   *node;
+	IntervalNode   *node;
 
 	node = store_alloc(sizeof(*node) + range->begin.len + end_len);
-	*node = (PermNode) {
+	*node = (IntervalNode) {
 		.stamp = store_draft()->number,
 		.kind = range->kind,
 		.begin_len = (uint32_t) range->begin.len,
@@ -192,11 +192,11 @@ make_node(const KeyRange *range)
 }
 
 /* Build a subtree from sorted ranges. */
-static const PermNode *
+static const IntervalNode *
 build_balanced(const KeyRange *ranges, size_t n)
 {
 	size_t		middle = n / 2;
-	PermNode   *node;
+	IntervalNode   *node;
 
 	if (n == 0)
 		return NULL;
@@ -208,12 +208,12 @@ build_balanced(const KeyRange *ranges, size_t n)
 }
 
 /* Returns the new root of the subtree. */
-static const PermNode *
-insert_at(const PermNode *node, PermNode *fresh)
+static const IntervalNode *
+insert_at(const IntervalNode *node, IntervalNode *fresh)
 {
 	KeyRange	range = node_range(fresh);
 	KeyRange	here;
-	PermNode   *mine;
+	IntervalNode   *mine;
 
 	if (node == NULL)
 		return fresh;
@@ -227,17 +227,17 @@ insert_at(const PermNode *node, PermNode *fresh)
 }
 
 /* Returns the new root of the subtree, which contains the range. */
-static const PermNode *
-delete_at(const PermNode *node, const KeyRange *range)
+static const IntervalNode *
+delete_at(const IntervalNode *node, const KeyRange *range)
 {
 	KeyRange	here = node_range(node);
 	int			c = compare_ranges(range, &here);
-	PermNode   *mine;
+	IntervalNode   *mine;
 
 	if (c == 0)
 	{
-		const PermNode *left = node->left;
-		const PermNode *right = node->right;
+		const IntervalNode *left = node->left;
+		const IntervalNode *right = node->right;
 
 		discard(node);
 		return join(left, right);
@@ -254,10 +254,10 @@ delete_at(const PermNode *node, const KeyRange *range)
  * Join two subtrees whose heights differ by at most one; left comes before
  * right.
  */
-static const PermNode *
-join(const PermNode *left, const PermNode *right)
+static const IntervalNode *
+join(const IntervalNode *left, const IntervalNode *right)
 {
-	PermNode   *first;
+	IntervalNode   *first;
 
 	if (left == NULL)
 		return right;
@@ -273,10 +273,10 @@ join(const PermNode *left, const PermNode *right)
  * Remove the first node of a subtree. *first may be changed and linked
  * elsewhere.
  */
-static const PermNode *
-take_first(const PermNode *node, PermNode **first)
+static const IntervalNode *
+take_first(const IntervalNode *node, IntervalNode **first)
 {
-	PermNode   *mine = own(node);
+	IntervalNode   *mine = own(node);
 
 	if (mine->left == NULL)
 	{
@@ -288,7 +288,7 @@ take_first(const PermNode *node, PermNode **first)
 }
 
 static void
-drop_subtree(const PermNode *node)
+drop_subtree(const IntervalNode *node)
 {
 	if (node == NULL)
 		return;
@@ -301,11 +301,11 @@ drop_subtree(const PermNode *node)
  * Balance a node of this draft.  Its subtrees are valid, and their heights
  * differ by at most two.  Returns the new root of the subtree.
  */
-static PermNode *
-rebalance(PermNode *node)
+static IntervalNode *
+rebalance(IntervalNode *node)
 {
-	const PermNode *left = node->left;
-	const PermNode *right = node->right;
+	const IntervalNode *left = node->left;
+	const IntervalNode *right = node->right;
 
 	if (height(left) > height(right) + 1)
 	{
@@ -323,10 +323,10 @@ rebalance(PermNode *node)
 	return node;
 }
 
-static PermNode *
-rotate_left(PermNode *node)
+static IntervalNode *
+rotate_left(IntervalNode *node)
 {
-	PermNode   *top = own(node->right);
+	IntervalNode   *top = own(node->right);
 
 	Assert(node->stamp == store_draft()->number);
 	node->right = top->left;
@@ -336,10 +336,10 @@ rotate_left(PermNode *node)
 	return top;
 }
 
-static PermNode *
-rotate_right(PermNode *node)
+static IntervalNode *
+rotate_right(IntervalNode *node)
 {
-	PermNode   *top = own(node->left);
+	IntervalNode   *top = own(node->left);
 
 	Assert(node->stamp == store_draft()->number);
 	node->left = top->right;
@@ -351,10 +351,10 @@ rotate_right(PermNode *node)
 
 /* Calculate height and greatest ends from the children. */
 static void
-fix(PermNode *node)
+fix(IntervalNode *node)
 {
-	const PermNode *left = node->left;
-	const PermNode *right = node->right;
+	const IntervalNode *left = node->left;
+	const IntervalNode *right = node->right;
 	uint32_t	lower = height(left) > height(right) ?
 		height(left) : height(right);
 
@@ -369,14 +369,14 @@ fix(PermNode *node)
  * else a copy.  The caller calls fix() for it and for all nodes above, because
  * max and low_max may still point to the old node.
  */
-static PermNode *
-own(const PermNode *node)
+static IntervalNode *
+own(const IntervalNode *node)
 {
 	uint64_t	draft = store_draft()->number;
-	PermNode   *copy;
+	IntervalNode   *copy;
 
 	if (node->stamp == draft)
-		return (PermNode *) node;
+		return (IntervalNode *) node;
 	copy = store_alloc(node_size(node));
 	memcpy(copy, node, node_size(node));
 	copy->stamp = draft;
@@ -386,22 +386,22 @@ own(const PermNode *node)
 
 /* Free a node of this draft; retire one that was published. */
 static void
-discard(const PermNode *node)
+discard(const IntervalNode *node)
 {
 	if (node->stamp == store_draft()->number)
-		store_free((PermNode *) node, node_size(node));
+		store_free((IntervalNode *) node, node_size(node));
 	else
 		store_retire(node, node_size(node));
 }
 
 static uint32_t
-height(const PermNode *node)
+height(const IntervalNode *node)
 {
 	return node == NULL ? 0 : node->height;
 }
 
 static size_t
-node_size(const PermNode *node)
+node_size(const IntervalNode *node)
 {
 	return sizeof(*node) + node->begin_len + node->end_len;
 }
@@ -412,11 +412,11 @@ node_size(const PermNode *node)
  * The node with the greatest end among those that begin at or before `at`, or
  * NULL.
  */
-static const PermNode *
+static const IntervalNode *
 furthest(const IntervalTree *tree, Bound at)
 {
-	const PermNode *node = tree->root;
-	const PermNode *best = NULL;
+	const IntervalNode *node = tree->root;
+	const IntervalNode *best = NULL;
 
 	while (node != NULL)
 	{
@@ -435,14 +435,14 @@ furthest(const IntervalTree *tree, Bound at)
 }
 
 /* The same over several trees. */
-static const PermNode *
+static const IntervalNode *
 furthest_of(const IntervalTree *const *trees, uint32_t n, Bound at)
 {
-	const PermNode *best = NULL;
+	const IntervalNode *best = NULL;
 
 	for (uint32_t i = 0; i < n; i++)
 	{
-		const PermNode *node = furthest(trees[i], at);
+		const IntervalNode *node = furthest(trees[i], at);
 
 		if (node != NULL)
 			best = best == NULL ? node : later_end(best, node);
@@ -458,7 +458,7 @@ covers_point(const IntervalTree *const *trees, uint32_t n, Bytes key)
 
 	for (uint32_t i = 0; i < n; i++)
 	{
-		const PermNode *node = furthest(trees[i], at);
+		const IntervalNode *node = furthest(trees[i], at);
 
 		if (node != NULL && ends_behind(node, at))
 			return true;
@@ -481,7 +481,7 @@ covers_stretch(const IntervalTree *const *trees, uint32_t n, const KeyRange *ran
 
 	for (;;)
 	{
-		const PermNode *node = furthest_of(trees, n, at);
+		const IntervalNode *node = furthest_of(trees, n, at);
 
 		if (node == NULL)
 			return false;
@@ -497,10 +497,10 @@ covers_stretch(const IntervalTree *const *trees, uint32_t n, const KeyRange *ran
 }
 
 /* The node with exactly this range, or NULL. */
-static const PermNode *
+static const IntervalNode *
 find(const IntervalTree *tree, const KeyRange *range)
 {
-	const PermNode *node = tree->root;
+	const IntervalNode *node = tree->root;
 
 	while (node != NULL)
 	{
@@ -515,8 +515,8 @@ find(const IntervalTree *tree, const KeyRange *range)
 }
 
 /* the node that ends later; a if they end at the same key */
-static const PermNode *
-later_end(const PermNode *a, const PermNode *b)
+static const IntervalNode *
+later_end(const IntervalNode *a, const IntervalNode *b)
 {
 	if (a->kind == KEYRANGE_FROM)
 		return a;
@@ -526,7 +526,7 @@ later_end(const PermNode *a, const PermNode *b)
 }
 
 static bool
-ends_behind(const PermNode *node, Bound bound)
+ends_behind(const IntervalNode *node, Bound bound)
 {
 	return node->kind == KEYRANGE_FROM ||
 		compare_bounds(node_end(node), bound) > 0;
@@ -534,7 +534,7 @@ ends_behind(const PermNode *node, Bound bound)
 
 /* Not for KEYRANGE_FROM, which has no end. */
 static Bound
-node_end(const PermNode *node)
+node_end(const IntervalNode *node)
 {
 	Assert(node->kind != KEYRANGE_FROM);
 	if (node->kind == KEYRANGE_POINT)
@@ -544,13 +544,13 @@ node_end(const PermNode *node)
 }
 
 static Bytes
-node_begin(const PermNode *node)
+node_begin(const IntervalNode *node)
 {
 	return bytes_make(node->bytes, node->begin_len);
 }
 
 static KeyRange
-node_range(const PermNode *node)
+node_range(const IntervalNode *node)
 {
 	return (KeyRange) {
 		.kind = node->kind,
@@ -603,7 +603,7 @@ compare_bounds(Bound a, Bound b)
  * node.
  */
 static const char *
-check_subtree(const PermNode *node, const PermNode **prev, uint64_t *count)
+check_subtree(const IntervalNode *node, const IntervalNode **prev, uint64_t *count)
 {
 	const char *wrong;
 	uint32_t	left;

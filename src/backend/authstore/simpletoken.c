@@ -33,7 +33,7 @@
 #include "entry.h"
 
 #define INDEX_BYTES sizeof(uint64_t)
-#define ROW_NAME_BYTES (LOGIN_ROW_KEY_BYTES - INDEX_BYTES)
+#define ROW_NAME_BYTES (SIMPLETOKEN_ROW_KEY_BYTES - INDEX_BYTES)
 
 /* times beyond this are invalid, and sums of them could overflow */
 #define MAX_TIME (UINT64_C(1) << 52)
@@ -66,9 +66,9 @@ static const char *const row_names[ROW_KINDS] = {"login///", "revoked/", "voidup
 
 static const char *read_row(Bytes key, Bytes record, uint64_t applied_index, SimpleToken *token);
 static const SimpleToken *next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms);
-static void trim_all(const LoginChange *change, uint64_t keep);
-static void trim_owner(const LoginChange *change, const Identity *owner, uint64_t keep);
-static void remove_token(const LoginChange *change, const SimpleToken *token);
+static void trim_all(const SimpleTokenChange *change, uint64_t keep);
+static void trim_owner(const SimpleTokenChange *change, const Identity *owner, uint64_t keep);
+static void remove_token(const SimpleTokenChange *change, const SimpleToken *token);
 static void link_token(StoreVersion *draft, const SimpleToken *token);
 static void unlink_token(StoreVersion *draft, const SimpleToken *token);
 static void link_revoked(StoreVersion *draft, uint64_t index);
@@ -76,9 +76,9 @@ static void put_owner_key(const Identity *owner, Buf *out);
 static const CowItem *item_at(const CowTree *tree, uint64_t index);
 static uint64_t index_after(const CowTree *tree, uint64_t index);
 static uint64_t index_in(Bytes key);
-static void put_row(const LoginChange *change, RowKind kind, uint64_t index);
-static void remove_row(const LoginChange *change, RowKind kind, uint64_t index);
-static Bytes row_key(RowKind kind, uint64_t index, uint8_t key[LOGIN_ROW_KEY_BYTES]);
+static void put_row(const SimpleTokenChange *change, RowKind kind, uint64_t index);
+static void remove_row(const SimpleTokenChange *change, RowKind kind, uint64_t index);
+static Bytes row_key(RowKind kind, uint64_t index, uint8_t key[SIMPLETOKEN_ROW_KEY_BYTES]);
 static RowKind row_kind(Bytes key);
 static void encode_row(const StoreVersion *v, Bytes key, Buf *out);
 static bool decode_token(Cursor *cur, SimpleToken *token);
@@ -138,19 +138,19 @@ simpletoken_is_revoked(const StoreVersion *v, uint64_t index)
 		return false;
 	if (item_at(revoked, index) != NULL)
 		return true;
-	return revoked->nitems >= LOGIN_MAX_REVOKED &&
+	return revoked->nitems >= SIMPLETOKEN_MAX_REVOKED &&
 		index < index_after(revoked, 0) && simpletoken_find(v, index) == NULL;
 }
 
 /* ---- changing ---- */
 
 void
-simpletoken_add(const LoginChange *change, const LogOp *op, bool is_inherited)
+simpletoken_add(const SimpleTokenChange *change, const LogOp *op, bool is_inherited)
 {
 	bool		is_stored = op->authenticate.is_stored;
 	SimpleToken token = {
 		.index = change->index,
-		.owner.kind = is_stored ? IDENTITY_TOKEN : IDENTITY_GRANT,
+		.owner.kind = is_stored ? IDENTITY_TOKEN : IDENTITY_MODULE,
 		.owner.user = op->authenticate.user,
 		.owner.cred_rev = op->authenticate.cred_rev,
 		.owner.roles = is_stored ? BYTES_EMPTY : op->authenticate.roles,
@@ -172,7 +172,7 @@ simpletoken_add(const LoginChange *change, const LogOp *op, bool is_inherited)
 }
 
 void
-simpletoken_note_uses(const LoginChange *change, Bytes uses)
+simpletoken_note_uses(const SimpleTokenChange *change, Bytes uses)
 {
 	Cursor		cur = cursor_make(uses);
 	const SimpleToken *old;
@@ -197,7 +197,7 @@ simpletoken_note_uses(const LoginChange *change, Bytes uses)
 }
 
 void
-simpletoken_expire(const LoginChange *change, Bytes uses)
+simpletoken_expire(const SimpleTokenChange *change, Bytes uses)
 {
 	Cursor		cur = cursor_make(uses);
 	const SimpleToken *token;
@@ -211,7 +211,7 @@ simpletoken_expire(const LoginChange *change, Bytes uses)
 }
 
 bool
-simpletoken_revoke(const LoginChange *change, const uint8_t hash[TOKEN_HASH_BYTES])
+simpletoken_revoke(const SimpleTokenChange *change, const uint8_t hash[TOKEN_HASH_BYTES])
 {
 	const SimpleToken *token = simpletoken_find_hash(change->draft, hash);
 	CowTree    *revoked = &change->draft->logins.revoked;
@@ -221,7 +221,7 @@ simpletoken_revoke(const LoginChange *change, const uint8_t hash[TOKEN_HASH_BYTE
 	link_revoked(change->draft, token->index);
 	put_row(change, ROW_REVOKED, token->index);
 	remove_token(change, token);
-	if (revoked->nitems > LOGIN_MAX_REVOKED)
+	if (revoked->nitems > SIMPLETOKEN_MAX_REVOKED)
 	{
 		uint64_t	lowest = index_after(revoked, 0);
 
@@ -233,7 +233,7 @@ simpletoken_revoke(const LoginChange *change, const uint8_t hash[TOKEN_HASH_BYTE
 }
 
 void
-simpletoken_invalidate_all(const LoginChange *change, Bytes user)
+simpletoken_invalidate_all(const SimpleTokenChange *change, Bytes user)
 {
 	LoginTable *logins = &change->draft->logins;
 
@@ -252,7 +252,7 @@ simpletoken_invalidate_all(const LoginChange *change, Bytes user)
 /* ---- rows ---- */
 
 bool
-simpletoken_walk_next(LoginWalk *walk, const StoreVersion *v, Bytes *key, Buf *record)
+simpletoken_walk_next(SimpleTokenWalk *walk, const StoreVersion *v, Bytes *key, Buf *record)
 {
 	for (; walk->kind < ROW_KINDS; walk->kind++)
 	{
@@ -342,7 +342,7 @@ next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms)
 
 /* Remove the least recently used tokens until only `keep` are left. */
 static void
-trim_all(const LoginChange *change, uint64_t keep)
+trim_all(const SimpleTokenChange *change, uint64_t keep)
 {
 	const CowTree *tree = &change->draft->logins.by_use;
 	CowCursor	cursor;
@@ -357,7 +357,7 @@ trim_all(const LoginChange *change, uint64_t keep)
 
 /* The same among the tokens of one owner. */
 static void
-trim_owner(const LoginChange *change, const Identity *owner, uint64_t keep)
+trim_owner(const SimpleTokenChange *change, const Identity *owner, uint64_t keep)
 {
 	const CowTree *tree = &change->draft->logins.by_owner;
 	CowCursor	cursor;
@@ -380,7 +380,7 @@ trim_owner(const LoginChange *change, const Identity *owner, uint64_t keep)
 }
 
 static void
-remove_token(const LoginChange *change, const SimpleToken *token)
+remove_token(const SimpleTokenChange *change, const SimpleToken *token)
 {
 	remove_row(change, ROW_TOKEN, token->index);
 	unlink_token(change->draft, token);
@@ -491,9 +491,9 @@ index_in(Bytes key)
 /* ---- static: rows ---- */
 
 static void
-put_row(const LoginChange *change, RowKind kind, uint64_t index)
+put_row(const SimpleTokenChange *change, RowKind kind, uint64_t index)
 {
-	uint8_t		room[LOGIN_ROW_KEY_BYTES];
+	uint8_t		room[SIMPLETOKEN_ROW_KEY_BYTES];
 	Bytes		key = row_key(kind, index, room);
 	Buf			record;
 
@@ -504,27 +504,27 @@ put_row(const LoginChange *change, RowKind kind, uint64_t index)
 }
 
 static void
-remove_row(const LoginChange *change, RowKind kind, uint64_t index)
+remove_row(const SimpleTokenChange *change, RowKind kind, uint64_t index)
 {
-	uint8_t		room[LOGIN_ROW_KEY_BYTES];
+	uint8_t		room[SIMPLETOKEN_ROW_KEY_BYTES];
 
 	change->on_row(change->arg, row_key(kind, index, room), BYTES_EMPTY);
 }
 
 static Bytes
-row_key(RowKind kind, uint64_t index, uint8_t key[LOGIN_ROW_KEY_BYTES])
+row_key(RowKind kind, uint64_t index, uint8_t key[SIMPLETOKEN_ROW_KEY_BYTES])
 {
 	index = htobe64(index);
 	memcpy(key, row_names[kind], ROW_NAME_BYTES);
 	memcpy(key + ROW_NAME_BYTES, &index, INDEX_BYTES);
-	return bytes_make(key, LOGIN_ROW_KEY_BYTES);
+	return bytes_make(key, SIMPLETOKEN_ROW_KEY_BYTES);
 }
 
 /* ROW_KINDS: it is another row of the table. */
 static RowKind
 row_kind(Bytes key)
 {
-	RowKind		kind = key.len == LOGIN_ROW_KEY_BYTES ? ROW_TOKEN : ROW_KINDS;
+	RowKind		kind = key.len == SIMPLETOKEN_ROW_KEY_BYTES ? ROW_TOKEN : ROW_KINDS;
 
 	while (kind < ROW_KINDS && memcmp(key.data, row_names[kind], ROW_NAME_BYTES) != 0)
 		kind++;
@@ -569,7 +569,7 @@ decode_token(Cursor *cur, SimpleToken *token)
 	memcpy(token->hash, hash.data, TOKEN_HASH_BYTES);
 	return rest.len == 0 && token->owner.policy.len == 0 &&
 		simpletoken_owner_fits(token->owner.user, token->owner.roles) &&
-		(token->owner.kind == IDENTITY_TOKEN || token->owner.kind == IDENTITY_GRANT);
+		(token->owner.kind == IDENTITY_TOKEN || token->owner.kind == IDENTITY_MODULE);
 }
 
 static bool

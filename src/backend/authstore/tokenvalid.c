@@ -30,7 +30,7 @@ token_is_valid(const StoreVersion *v, const Identity *identity,
 	if (identity->kind == IDENTITY_TOKEN)
 		return stored != NULL && stored->cred_rev == identity->cred_rev;
 	/* a name means one user, and a stored user may have got it since */
-	if (identity->kind == IDENTITY_GRANT)
+	if (identity->kind == IDENTITY_MODULE)
 		return stored == NULL;
 	return true;
 }

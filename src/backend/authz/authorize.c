@@ -86,7 +86,7 @@ static void collect_roles(Caller *caller);
 static bool covers_every_lease(Caller *caller);
 static bool covers_lease(Caller *caller, AccessNeed need,
 						 const LeaseEntry *lease);
-static PermReach furthest_reach(const IntervalTree *const *trees, uint32_t n,
+static IntervalReach furthest_reach(const IntervalTree *const *trees, uint32_t n,
 								Bytes key);
 static ErrCode allowed_if(bool condition);
 
@@ -199,7 +199,7 @@ caller_find(Caller *caller, const Identity *identity)
 			if (user != NULL)
 				caller_set_user(caller, user);
 			break;
-		case IDENTITY_GRANT:
+		case IDENTITY_MODULE:
 			if (identity->user.len == 0)
 				break;
 			caller->error = ERR_NONE;
@@ -264,17 +264,17 @@ is_denied(const Caller *caller, const AccessOp *op)
 	switch (op->need)
 	{
 		case NEED_READ:
-			return !policy_permits_key(caller, LIMIT_READ, &op->range);
+			return !policy_permits_key(caller, POLICY_READ, &op->range);
 		case NEED_WRITE:
-			return !policy_permits_key(caller, LIMIT_WRITE, &op->range);
+			return !policy_permits_key(caller, POLICY_WRITE, &op->range);
 		case NEED_LEASE_READ:
-			return !policy_permits_lease(caller, LIMIT_READ, lease_find(caller->v, op->lease));
+			return !policy_permits_lease(caller, POLICY_READ, lease_find(caller->v, op->lease));
 		case NEED_LEASE_WRITE:
-			return !policy_permits_lease(caller, LIMIT_WRITE, lease_find(caller->v, op->lease));
+			return !policy_permits_lease(caller, POLICY_WRITE, lease_find(caller->v, op->lease));
 		case NEED_EVERY_LEASE_READ:
 			COWTREE_FOREACH(item, &caller->v->leases)
 			{
-				if (!policy_permits_lease(caller, LIMIT_READ, lease_from_item(item)))
+				if (!policy_permits_lease(caller, POLICY_READ, lease_from_item(item)))
 					return true;
 			}
 			return false;
@@ -283,13 +283,13 @@ is_denied(const Caller *caller, const AccessOp *op)
 			 * an administrator of users can create another user, or turn
 			 * authentication off
 			 */
-			return policy_deny_everything(caller->policy);
+			return policy_denies_everything(caller->policy);
 		case NEED_SELF_OR_ADMIN:
-			return !bytes_equal(op->name, caller->name) && policy_deny_everything(caller->policy);
+			return !bytes_equal(op->name, caller->name) && policy_denies_everything(caller->policy);
 		case NEED_ROLE_OR_ADMIN:
 			/* a snapshot has all keys */
 			return bytes_equal_cstr(op->name, AUTH_ROLE_SNAPSHOT) &&
-				!policy_permits_key(caller, LIMIT_READ, &(KeyRange) {
+				!policy_permits_key(caller, POLICY_READ, &(KeyRange) {
 				.kind = KEYRANGE_FROM,
 				.begin = BYTES_LITERAL("\0"),
 			});
@@ -319,9 +319,9 @@ policy_permits_lease(const Caller *caller, uint8_t access, const LeaseEntry *lea
 static bool
 policy_permits_key(const Caller *caller, uint8_t access, const KeyRange *range)
 {
-	return !policy_deny(caller->policy, access, range) &&
+	return !policy_denies(caller->policy, access, range) &&
 		(!caller->roles_are_replaced || caller->is_admin ||
-		 policy_allow(caller->policy, access, range));
+		 policy_allows(caller->policy, access, range));
 }
 
 /* Check one need of a user who is not an administrator. */
@@ -426,7 +426,7 @@ covers_lease(Caller *caller, AccessNeed need, const LeaseEntry *lease)
 	while (kv != NULL)
 	{
 		Bytes		key = kvversion_key(kv);
-		PermReach	reach = furthest_reach(trees, caller->roles.n, key);
+		IntervalReach	reach = furthest_reach(trees, caller->roles.n, key);
 
 		if (reach.kind == REACH_NOTHING)
 			return false;
@@ -446,14 +446,14 @@ covers_lease(Caller *caller, AccessNeed need, const LeaseEntry *lease)
  * How far the grants that contain the key reach.  REACH_NOTHING: none contains
  * it.
  */
-static PermReach
+static IntervalReach
 furthest_reach(const IntervalTree *const *trees, uint32_t n, Bytes key)
 {
-	PermReach	best = {.kind = REACH_NOTHING};
+	IntervalReach	best = {.kind = REACH_NOTHING};
 
 	for (uint32_t i = 0; i < n && best.kind != REACH_OPEN; i++)
 	{
-		PermReach	reach = intervaltree_reach(trees[i], key, false);
+		IntervalReach	reach = intervaltree_reach(trees[i], key, false);
 		int			c;
 
 		if (reach.kind == REACH_OPEN)

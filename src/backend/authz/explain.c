@@ -57,7 +57,7 @@ find_grant(const StoreVersion *v, const Identity *identity, const AccessOp *op)
 		op->need == NEED_IDENTITY)
 		return none;
 	/* a need is met, so the user exists */
-	if (identity->kind != IDENTITY_GRANT)
+	if (identity->kind != IDENTITY_MODULE)
 		names = user_roles(auth_user(v, identity->user));
 	if (role_names_contain(names, BYTES_LITERAL(AUTH_ROOT_ROLE)))
 		return (AccessGrant) {.role = BYTES_LITERAL(AUTH_ROOT_ROLE)};

@@ -259,7 +259,7 @@ collect_active_voters(Change *change)
 		else
 			op->nsilent++;
 	}
-	op->witnesses = buf_bytes(&change->active_voters);
+	op->active_voter_ids = buf_bytes(&change->active_voters);
 }
 
 /*

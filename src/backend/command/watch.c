@@ -172,7 +172,7 @@ command_watch(Request *req)
 	req->handler.on_half_close = on_half_close;
 	req->handler.on_writable = on_writable;
 	request_permit_stream(req);
-	watch_set_turn_end(iteration_end);
+	watch_set_iteration_end(iteration_end);
 	return REQ_PENDING;
 }
 
@@ -527,7 +527,7 @@ send_events(StreamWatch *sw, const StoreVersion *v,
 {
 	static Buf	fields;
 	Request    *req = sw->stream->req;
-	size_t		limit = arrival_max_bytes();
+	size_t		limit = recvlimit_max_bytes();
 	Bytes		same = same_events(sw, v, kvs, n);
 	size_t		head;
 	size_t		before;
@@ -639,7 +639,7 @@ send_progress(WatchStream *stream, int64_t id, int64_t revision)
 static void
 wait_for_iteration(WatchStream *stream)
 {
-	watch_ask_turn();
+	watch_request_iteration();
 	if (stream->is_waiting)
 		return;
 	stream->is_waiting = true;

@@ -113,7 +113,7 @@ execute_note_failure(ConsoleSession *session)
 }
 
 bool
-execute_admits(const ConsoleSession *session, const Statement *s, ConsoleError *error)
+execute_allows_statement(const ConsoleSession *session, const Statement *s, ConsoleError *error)
 {
 	return session->transaction != 'E' || s->kind == STATEMENT_ROLLBACK || s->kind == STATEMENT_COMMIT ||
 		console_fail(error, "25P02", "current transaction is aborted, commands ignored until end of transaction block");
@@ -374,7 +374,7 @@ execute_prepare(ConsoleSession *session, Bytes text, const PgType *types, uint32
 	Assert(ntypes == 0 || types != NULL);
 	*prepared = (Prepared) {.session = session,.mcx = mcx};
 	prepared->statement = sql_parse(text, types, ntypes, mcx, error);
-	if (prepared->statement == NULL || !execute_admits(session, prepared->statement, error) ||
+	if (prepared->statement == NULL || !execute_allows_statement(session, prepared->statement, error) ||
 		!describe(prepared, error))
 	{
 		point_at_name(text, error);

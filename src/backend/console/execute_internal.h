@@ -144,7 +144,7 @@ struct ConsoleSession
 extern void execute_resume(ConsoleSession *session);
 extern void execute_note_admin(ConsoleSession *session, const Identity *identity);
 /* False with the error set: the transaction has failed, and the statement does not end it. */
-extern bool execute_admits(const ConsoleSession *session, const Statement *s, ConsoleError *error);
+extern bool execute_allows_statement(const ConsoleSession *session, const Statement *s, ConsoleError *error);
 extern void execute_note_lost_login(ConsoleSession *session, ErrCode code, ConsoleError *error);
 extern const char *execute_sqlstate(ErrCode code);
 

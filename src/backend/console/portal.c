@@ -72,7 +72,7 @@ execute_bind(Prepared *prepared, const ConsoleValue *values, ConsoleError *error
 	Portal	   *portal;
 
 	Assert(n == 0 || values != NULL);
-	if (!execute_admits(session, prepared->statement, error))
+	if (!execute_allows_statement(session, prepared->statement, error))
 		return NULL;
 	mcx = mcx_create(session->mcx, "portal");
 	portal = mcx_alloc0(mcx, sizeof(*portal));

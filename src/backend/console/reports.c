@@ -129,7 +129,7 @@ static bool
 may_see_report(const StoreVersion *v, const Identity *reader, const char *about)
 {
 	AccessOp	need = {
-		.need = reader->kind == IDENTITY_GRANT ? NEED_ADMIN : NEED_SELF_OR_ADMIN,
+		.need = reader->kind == IDENTITY_MODULE ? NEED_ADMIN : NEED_SELF_OR_ADMIN,
 		.name = bytes_from_cstr(about),
 	};
 

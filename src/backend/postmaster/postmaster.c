@@ -138,7 +138,7 @@ static int	signal_fd = -1;
 static sigset_t handled_signals;
 static int64_t auxiliaries_until;	/* in PM_STOPPING_AUXILIARIES */
 static RestartPause worker_pause;
-static StallWatch stall_watch;	/* of the running raft worker */
+static Watchdog stall_watch;	/* of the running raft worker */
 static int64_t restart_due_ms;	/* in PM_CRASHED: not before */
 static int64_t grace_until_ms;	/* in PM_CRASHED, for backends; 0: over */
 static int64_t starting_since_ms;	/* in PM_STARTING */
@@ -548,7 +548,7 @@ start_raft_worker(void)
 	set_state(PM_STARTING);
 	worker_was_ready = false;
 	starting_since_ms = leaderless_since_ms = clock_monotonic_ms();
-	stall_watch = (StallWatch) {0};
+	stall_watch = (Watchdog) {0};
 	publish_state("starting");
 	pid = pmchild_fork();
 	if (pid < 0)
@@ -695,7 +695,7 @@ note_waiting(void)
 	int64_t		now_ms = clock_monotonic_ms();
 	bool		is_waiting;
 
-	if (atomic_load(&status->consensus_turns) == 0 ||
+	if (atomic_load(&status->consensus_iterations) == 0 ||
 		atomic_load(&status->leader_id) != 0)
 		leaderless_since_ms = now_ms;
 	is_waiting = now_ms - leaderless_since_ms >=
@@ -721,7 +721,7 @@ watch_worker(void)
 {
 	const RaftStatus *status = raftstatus_get();
 	WorkerProgress progress = {
-		.consensus_turns = atomic_load(&status->consensus_turns),
+		.consensus_iterations = atomic_load(&status->consensus_iterations),
 		.log_writes = atomic_load(&status->log_writes),
 		.table_waits = atomic_load(&status->table_waits),
 	};

@@ -30,7 +30,7 @@ static bool is_stuck(uint64_t last, uint64_t now);
  * is not blamed on the worker.
  */
 StallEvent
-watchdog_check(StallWatch *watch, const WorkerProgress *progress, int64_t now_ms,
+watchdog_check(Watchdog *watch, const WorkerProgress *progress, int64_t now_ms,
 				int64_t timeout_ms)
 {
 	int64_t		passed_ms = now_ms - watch->checked_ms;
@@ -53,7 +53,7 @@ watchdog_check(StallWatch *watch, const WorkerProgress *progress, int64_t now_ms
 		return STALL_WORKER_STAYS;
 	}
 
-	watch->stopped_ms = progress->consensus_turns != last.consensus_turns ? 0 :
+	watch->stopped_ms = progress->consensus_iterations != last.consensus_iterations ? 0 :
 		watch->stopped_ms + passed_ms;
 	watch->disk_ms = is_stuck(last.log_writes, progress->log_writes) ||
 		is_stuck(last.table_waits, progress->table_waits) ?

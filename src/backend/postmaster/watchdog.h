@@ -16,7 +16,7 @@
 /* A copy of what the worker's threads count in RaftStatus. */
 typedef struct WorkerProgress
 {
-	uint64_t	consensus_turns;	/* grows once a second at least */
+	uint64_t	consensus_iterations;	/* grows once a second at least */
 	uint64_t	log_writes;		/* odd while the log thread is at the disk */
 	uint64_t	table_waits;	/* odd while apply waits for the tables */
 } WorkerProgress;
@@ -32,7 +32,7 @@ typedef enum StallEvent
 } StallEvent;
 
 /* for one worker; begins as zeros */
-typedef struct StallWatch
+typedef struct Watchdog
 {
 	WorkerProgress last;
 	int64_t		checked_ms;		/* 0: never */
@@ -42,14 +42,14 @@ typedef struct StallWatch
 	bool		is_stalled;
 	bool		is_ended;
 	bool		has_stayed;
-} StallWatch;
+} Watchdog;
 
 /*
  * Returns the event since the last check; each event comes once.  timeout_ms:
  * how long a worker may be stopped before it is to be ended (STALL_MS at
  * least), 0 for any time.
  */
-extern StallEvent watchdog_check(StallWatch *watch, const WorkerProgress *progress,
+extern StallEvent watchdog_check(Watchdog *watch, const WorkerProgress *progress,
 								  int64_t now_ms, int64_t timeout_ms);
 
 #endif							/* POSTMASTER_WATCHDOG_H */

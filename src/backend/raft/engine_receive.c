@@ -22,7 +22,7 @@
 
 /* this layer and below */
 #include "engine_internal.h"
-#include "readround.h"
+#include "read_round.h"
 
 /* the values that the library itself sends in these fields */
 #define VOTE_VERSION 2

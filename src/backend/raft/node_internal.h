@@ -6,7 +6,7 @@
 #define RAFT_NODE_INTERNAL_H
 
 #include "raft/node.h"
-#include "readround.h"
+#include "read_round.h"
 
 typedef struct EntryList
 {

@@ -12,7 +12,7 @@
 #include "server.h"
 
 /* this layer and below */
-#include "readround.h"
+#include "read_round.h"
 
 static bool has_replied(const ReadRound *round, uint64_t id);
 

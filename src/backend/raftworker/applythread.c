@@ -501,7 +501,7 @@ respond(Applied *a)
 		.index = a->entry->log.index,
 		.body = result->body,
 		.body_len = result->body_len,
-		.nloans = result->nloans,
+		.nvaluerefs = result->nvaluerefs,
 	});
 }
 

@@ -164,7 +164,7 @@ watchdog_main(void *arg)
 		(void) poll(NULL, 0, CONSENSUS_MAX_SLEEP_MS);
 		if (!is_inline)
 			continue;
-		atomic_fetch_add(&raftstatus_get()->consensus_turns, 1);
+		atomic_fetch_add(&raftstatus_get()->consensus_iterations, 1);
 		if (poll(&(struct pollfd) {.fd = me.death_fd,.events = POLLIN}, 1, 0) > 0)
 			consensus_end_as_orphan();
 	}

@@ -105,7 +105,7 @@ consensus_run(void)
 	while (!may_end())
 	{
 		wait_for_events(has_more || consensus_has_written());
-		atomic_fetch_add(&raftstatus_get()->consensus_turns, 1);
+		atomic_fetch_add(&raftstatus_get()->consensus_iterations, 1);
 		take_results();
 		submission_take(&has_more);
 		if (consensus_has_written())

@@ -222,7 +222,7 @@ memory_allows_removal(int64_t revision)
 	me.is_removal_blocked = false;
 	for (uint32_t slot = 0; slot < control_sizes()->nslots; slot++)
 	{
-		uint64_t	index = ring_unread(slot).lent_index;
+		uint64_t	index = ring_unread(slot).valueref_index;
 
 		me.is_removal_blocked |= index != 0 && index <= me.removal_index;
 	}
@@ -433,7 +433,7 @@ keeps_responses(uint32_t slot, bool wants_all, int64_t now_ms)
 	if (unread.since_ms == 0 || now_ms < unread.since_ms + GRACE_MS)
 		return false;
 	return (wants_all && unread.bytes > OWN_RESPONSES_BYTES) ||
-		(me.is_removal_blocked && unread.lent_index != 0 && needs_removal());
+		(me.is_removal_blocked && unread.valueref_index != 0 && needs_removal());
 }
 
 /* Clients cause these lines, and must not fill the disk with them. */

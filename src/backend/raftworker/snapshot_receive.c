@@ -32,7 +32,7 @@
 #include "raftworker/worker_internal.h"
 #include "state/membership/member.h"
 #include "state/snapshot/snapcheck.h"
-#include "state/snapshot/statewire.h"
+#include "state/snapshot/snapwire.h"
 #include "storage/bdb/bulk.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
@@ -285,8 +285,8 @@ fetch_records(Fetch *f, PeerCall *call)
 	};
 	Outcome		outcome;
 
-	statewire_begin(&frame, &f->frame);
-	if (!peercall_send(call, statewire_end(&f->frame)))
+	snapwire_begin(&frame, &f->frame);
+	if (!peercall_send(call, snapwire_end(&f->frame)))
 		return fail(f, FETCH_BROKEN, "%s", peercall_error(call));
 	outcome = receive(f, call, SNAPFRAME_HEAD, &frame);
 	if (outcome == FETCH_OK && f->position == 0)
@@ -300,8 +300,8 @@ fetch_records(Fetch *f, PeerCall *call)
 	if (outcome != FETCH_OK)
 		return outcome;
 	/* if this frame is lost, the sender drops the snapshot a little later */
-	statewire_begin(&(SnapFrame) {.kind = SNAPFRAME_DONE}, &f->frame);
-	(void) peercall_send(call, statewire_end(&f->frame));
+	snapwire_begin(&(SnapFrame) {.kind = SNAPFRAME_DONE}, &f->frame);
+	(void) peercall_send(call, snapwire_end(&f->frame));
 	return FETCH_OK;
 }
 
@@ -313,7 +313,7 @@ receive(Fetch *f, PeerCall *call, SnapFrameKind kind, SnapFrame *frame)
 		return fail(f, FETCH_BROKEN, "the server stops");
 	if (!peercall_receive(call, &f->frame))
 		return fail(f, FETCH_BROKEN, "%s", peercall_error(call));
-	if (!statewire_decode(buf_bytes(&f->frame), frame))
+	if (!snapwire_decode(buf_bytes(&f->frame), frame))
 		return fail(f, FETCH_BROKEN, "a frame is damaged");
 	if (frame->kind == kind)
 		return FETCH_OK;
@@ -375,7 +375,7 @@ take_records(Fetch *f, const SnapFrame *frame)
 	while (outcome == FETCH_OK && cursor_left(&body) > 0)
 	{
 		if (f->position == f->head.nrecords ||
-			!statewire_get_record(&body, &record))
+			!snapwire_get_record(&body, &record))
 			return fail(f, FETCH_SPOILED, "a record cannot be decoded");
 		outcome = take_record(f, &record);
 	}

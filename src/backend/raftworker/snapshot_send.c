@@ -8,7 +8,7 @@
  *	FREE --start--> LISTING --> OPEN --received--> SENT --caught up--> FREE
  *	                              '--too slow, or memory is short--> FREE
  *
- * An open offer points to versions of keys (state/snapshot/statelist.h), so later
+ * An open offer points to versions of keys (state/snapshot/snaplist.h), so later
  * compactions have to wait with their removal.  The apply thread drops an offer
  * that costs too much.  It never waits for the network to do so: a call reads the
  * list only under the lock, and sends without it.
@@ -31,7 +31,7 @@
 #include "raftworker/snapshot_transfer.h"
 #include "raftworker/worker_internal.h"
 #include "state/membership/member.h"
-#include "state/snapshot/statelist.h"
+#include "state/snapshot/snaplist.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/raftstatus.h"
 
@@ -119,7 +119,7 @@ snapshot_send_serve(PeerCall *call, uint64_t from)
 
 	if (peercall_receive(call, &s.frame))
 	{
-		bool		is_valid = statewire_decode(buf_bytes(&s.frame), &s.request);
+		bool		is_valid = snapwire_decode(buf_bytes(&s.frame), &s.request);
 
 		if (is_valid && s.request.kind == SNAPFRAME_GET_MEMBERS)
 			send_members(&s);
@@ -175,7 +175,7 @@ snapshot_send_allows_removal(int64_t revision)
 	for (Offer *offer = offers; offer < offers + lengthof(offers); offer++)
 	{
 		bool		is_in_way = offer->state == OFFER_OPEN &&
-			statelist_head(offer->list)->compacted_revision < (uint64_t) revision;
+			snaplist_head(offer->list)->compacted_revision < (uint64_t) revision;
 
 		if (is_in_way && costs_too_much(offer))
 		{
@@ -234,10 +234,10 @@ send_members(Sender *s)
 	};
 	StoreHold	hold;
 
-	statewire_begin(&frame, &s->frame);
-	statelist_put_members(store_hold_in_worker(&hold), &s->frame);
+	snapwire_begin(&frame, &s->frame);
+	snaplist_put_members(store_hold_in_worker(&hold), &s->frame);
 	store_release_in_worker(&hold);
-	(void) peercall_send(s->call, statewire_end(&s->frame));
+	(void) peercall_send(s->call, snapwire_end(&s->frame));
 }
 
 /*
@@ -257,7 +257,7 @@ send_snapshot(Sender *s)
 	elog_info("sending a snapshot to member %" PRIx64 " from record %" PRIu64
 			  " of %" PRIu64, s->to, s->request.position, s->nrecords);
 	if (send_records(s) && peercall_receive(s->call, &s->frame) &&
-		statewire_decode(buf_bytes(&s->frame), &reply) &&
+		snapwire_decode(buf_bytes(&s->frame), &reply) &&
 		reply.kind == SNAPFRAME_DONE)
 		note_sent(s);
 }
@@ -356,7 +356,7 @@ open_offer(Offer *offer)
 {
 	StoreHold	hold;
 	const StoreVersion *v = store_hold_in_worker(&hold);
-	SnapList  *list = statelist_create(v);
+	SnapList  *list = snaplist_create(v);
 
 	pthread_mutex_lock(&lock);
 	Assert(offer->state == OFFER_LISTING);
@@ -410,14 +410,14 @@ send_from_offer(Sender *s, void (*fill) (Sender *, Offer *))
 	pthread_mutex_unlock(&lock);
 	if (offer == NULL)
 		return decline(s, SNAPFRAME_GONE, "the sender has dropped this snapshot");
-	return peercall_send(s->call, statewire_end(&s->frame));
+	return peercall_send(s->call, snapwire_end(&s->frame));
 }
 
 static void
 fill_head(Sender *s, Offer *offer)
 {
-	statewire_begin(statelist_head(offer->list), &s->frame);
-	s->nrecords = statelist_head(offer->list)->nrecords;
+	snapwire_begin(snaplist_head(offer->list), &s->frame);
+	s->nrecords = snaplist_head(offer->list)->nrecords;
 }
 
 /* Records that are sent again earn the receiver no time. */
@@ -425,10 +425,10 @@ static void
 fill_records(Sender *s, Offer *offer)
 {
 	/* a second call of the member may have made the offer anew */
-	s->nrecords = statelist_head(offer->list)->nrecords;
+	s->nrecords = snaplist_head(offer->list)->nrecords;
 	fill_nothing(s, offer);
 	while (s->request.position < s->nrecords && s->frame.len < FRAME_BYTES)
-		statelist_put_record(offer->list, s->request.position++, &s->frame);
+		snaplist_put_record(offer->list, s->request.position++, &s->frame);
 	if (s->request.position > offer->position)
 	{
 		offer->position = s->request.position;
@@ -445,7 +445,7 @@ fill_nothing(Sender *s, Offer *offer)
 		.index = offer->index,
 	};
 
-	statewire_begin(&frame, &s->frame);
+	snapwire_begin(&frame, &s->frame);
 }
 
 static void
@@ -466,8 +466,8 @@ decline(Sender *s, SnapFrameKind kind, const char *reason)
 {
 	SnapFrame	frame = {.kind = kind,.body = bytes_from_cstr(reason)};
 
-	statewire_begin(&frame, &s->frame);
-	(void) peercall_send(s->call, statewire_end(&s->frame));
+	snapwire_begin(&frame, &s->frame);
+	(void) peercall_send(s->call, snapwire_end(&s->frame));
 	return false;
 }
 
@@ -531,7 +531,7 @@ static void
 close_offer(Offer *offer, OfferState next)
 {
 	Assert(offer->state != OFFER_LISTING);
-	statelist_destroy(offer->list);
+	snaplist_destroy(offer->list);
 	offer->list = NULL;
 	offer->state = next;
 }

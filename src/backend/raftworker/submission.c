@@ -246,7 +246,7 @@ next_submission(RaftWaiter *who, Submission *s)
 static RingFilterResult
 may_leave_ring(uint32_t slot, const Submission *s)
 {
-	if (s->kind == SUBMIT_LOGOP && s->was_put_off && !me.serves_queues)
+	if (s->kind == SUBMIT_LOGOP && s->was_throttled && !me.serves_queues)
 		return RING_FILTER_THROTTLE;
 	/* the operation that waited may be withdrawn, or its backend gone */
 	fairqueue_dequeue(slot);
@@ -300,7 +300,7 @@ charge_of(const Submission *s)
 static RingFilterResult
 throttle(uint32_t slot, bool is_expensive)
 {
-	counter_add(COUNTER_PROPOSALS_PUT_OFF, 1);
+	counter_add(COUNTER_PROPOSALS_THROTTLED, 1);
 	fairqueue_enqueue(slot, is_expensive);
 	return RING_FILTER_THROTTLE;
 }

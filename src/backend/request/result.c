@@ -49,7 +49,7 @@ result_take(Request *req, const Completion *done)
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
 	req->response.header_revision = done->revision;
-	if (done->nloans == 0)
+	if (done->nvaluerefs == 0)
 	{
 		buf_append(&req->response.body, done->body, done->body_len);
 		return REQ_DONE;
@@ -110,17 +110,17 @@ static ReqResult
 assemble(Request *req, const Completion *done)
 {
 	const ValueRef *refs = done->body;
-	const uint8_t *fields = (const uint8_t *) (refs + done->nloans);
-	size_t		fields_len = done->body_len - done->nloans * sizeof(ValueRef);
+	const uint8_t *fields = (const uint8_t *) (refs + done->nvaluerefs);
+	size_t		fields_len = done->body_len - done->nvaluerefs * sizeof(ValueRef);
 	size_t		total = fields_len;
 	size_t		at = 0;
 
-	for (uint32_t i = 0; i < done->nloans; i++)
+	for (uint32_t i = 0; i < done->nvaluerefs; i++)
 		total += refs[i].bytes.len;
 	if (total > RESPONSE_MAX_BYTES)
 		return request_fail(req, ERR_RESPONSE_DROPPED);
 	buf_reserve(&req->response.body, total + HEADER_ROOM_BYTES);
-	for (uint32_t i = 0; i < done->nloans; i++)
+	for (uint32_t i = 0; i < done->nvaluerefs; i++)
 	{
 		Assert(at <= refs[i].offset && refs[i].offset <= fields_len);
 		buf_append(&req->response.body, fields + at, refs[i].offset - at);

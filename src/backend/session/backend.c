@@ -660,7 +660,7 @@ wait_for_events(void)
 	if (backend.has_rings)
 	{
 		requests_on_completions();
-		watch_turn();
+		watch_work();
 	}
 	(void) INJECTION_POINT("backend-loop");
 }

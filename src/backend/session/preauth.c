@@ -136,7 +136,7 @@ preauth_measure_memory(void)
 	bytes = size_max(heap_bytes(), preauth.first_bytes) - preauth.first_bytes;
 	is_busy = bytes > BUSY_BYTES && requests_outstanding() > 0;
 	preauth.holds_too_much = !is_busy &&
-		bytes > MAX_MESSAGES * size_max(arrival_max_bytes(), MIN_MESSAGE_BYTES);
+		bytes > MAX_MESSAGES * size_max(recvlimit_max_bytes(), MIN_MESSAGE_BYTES);
 	preauth.must_wait = is_busy || preauth.holds_too_much;
 	/* a permit is kept, because freed memory may stay with the process */
 	if (preauth.needs_permit && bytes > FREE_BYTES)

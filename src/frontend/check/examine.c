@@ -137,7 +137,7 @@ report_dry_run(const DryRun *dry_run)
 	if (dry_run->is_forced)
 		elog_warning("force_new_cluster was interrupted: the next start removes "
 					 "all other members");
-	if (dry_run->has_differed)
+	if (dry_run->has_mismatch)
 		elog_write(LOG_LEVEL_ERROR, NULL, "Start the member.  It fetches the "
 				   "state of another one before it serves.",
 				   "this member has differed from the majority");
@@ -145,7 +145,7 @@ report_dry_run(const DryRun *dry_run)
 		elog_write(LOG_LEVEL_ERROR, "The entry has been applied here, but a member "
 				   "that lags may still need it.", NULL, "log entry %" PRIu64
 				   " cannot be decoded", dry_run->undecodable_index);
-	return (uint64_t) dry_run->has_differed + (dry_run->undecodable_index != 0);
+	return (uint64_t) dry_run->has_mismatch + (dry_run->undecodable_index != 0);
 }
 
 /* Returns the number of damaged tables. */

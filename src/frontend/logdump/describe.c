@@ -174,9 +174,9 @@ show_limits(Line *line, Bytes limits)
 	while (policy_next(&items, &limit))
 	{
 		line_open(line, NULL, '{');
-		line_word(line, "effect", limit.flags & LIMIT_ALLOW ? "allow" : "deny");
-		line_flag(line, "read", limit.flags & LIMIT_READ);
-		line_flag(line, "write", limit.flags & LIMIT_WRITE);
+		line_word(line, "effect", limit.flags & POLICY_ALLOW ? "allow" : "deny");
+		line_flag(line, "read", limit.flags & POLICY_READ);
+		line_flag(line, "write", limit.flags & POLICY_WRITE);
 		show_keys(line, &limit.range);
 		line_close(line, '}');
 	}
@@ -424,7 +424,7 @@ show_login_uses(Line *line, Bytes uses)
 static void
 show_member_change(Line *line, const MemberChangeOp *change)
 {
-	Cursor		voters = cursor_make(change->witnesses);
+	Cursor		voters = cursor_make(change->active_voter_ids);
 	uint64_t	id;
 
 	line_id(line, "member", change->id);

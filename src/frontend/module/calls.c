@@ -465,14 +465,14 @@ void
 clav_allow(ClavPolicy *policy, ClavAccess access, const void *key, size_t key_len,
 		   const void *end, size_t end_len)
 {
-	add_policy_item(policy, LIMIT_ALLOW, access, bytes_make(key, key_len),
+	add_policy_item(policy, POLICY_ALLOW, access, bytes_make(key, key_len),
 			  bytes_make(end, end_len));
 }
 
 void
 clav_allow_prefix(ClavPolicy *policy, ClavAccess access, const char *prefix)
 {
-	add_prefix(policy, LIMIT_ALLOW, access, prefix);
+	add_prefix(policy, POLICY_ALLOW, access, prefix);
 }
 
 void

@@ -401,9 +401,9 @@ print_policy(Bytes policy)
 	{
 		Bytes		end = keyrange_wire_end(&item.range);
 
-		printf("\n\t%s %s%s [%.*s, %.*s)", (item.flags & LIMIT_ALLOW) != 0 ? "allow" : "deny",
-			   (item.flags & LIMIT_READ) != 0 ? "read" : "",
-			   (item.flags & LIMIT_WRITE) != 0 ? "write" : "",
+		printf("\n\t%s %s%s [%.*s, %.*s)", (item.flags & POLICY_ALLOW) != 0 ? "allow" : "deny",
+			   (item.flags & POLICY_READ) != 0 ? "read" : "",
+			   (item.flags & POLICY_WRITE) != 0 ? "write" : "",
 			   (int) item.range.begin.len, item.range.begin.data, (int) end.len, end.data);
 	}
 }

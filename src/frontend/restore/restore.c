@@ -347,7 +347,7 @@ restore_in_child(const Options *options, Bytes file, const SnapMeta *meta)
 static void
 restore(const Options *options, Bytes file, const SnapMeta *meta)
 {
-	RaftFirstState first = {
+	RaftInitialState first = {
 		.kv_revision = meta->revision + options->bump_revision,
 		.compacted_revision = meta->compacted_revision,
 		.fill = options->is_trial ? fill_trial : fill,

@@ -57,7 +57,7 @@ extern bool password_make_unmatchable(const PasswordCost *cost,
 typedef enum PasswordResult
 {
 	PASSWORD_MATCHES,
-	PASSWORD_DIFFERS,
+	PASSWORD_MISMATCH,
 	PASSWORD_MALFORMED,			/* the PHC string is malformed */
 	PASSWORD_NOT_COMPUTED		/* there was no memory or no thread */
 } PasswordResult;

@@ -155,7 +155,7 @@ typedef struct AuthSink
 	void		(*on_role) (void *arg, Bytes name, const RoleEntry *entry);
 	void		(*on_auth) (void *arg, const StoreVersion *draft);
 	/* the tokens of this user are invalid now; an empty name means all users */
-	void		(*on_tokens_void) (void *arg, Bytes user);
+	void		(*on_tokens_invalid) (void *arg, Bytes user);
 	void	   *arg;
 } AuthSink;
 

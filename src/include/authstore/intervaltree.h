@@ -16,16 +16,16 @@
 
 #include "common/keyrange.h"
 
-typedef struct PermNode PermNode;
+typedef struct IntervalNode IntervalNode;
 
 typedef struct IntervalTree
 {
-	const PermNode *root;
+	const IntervalNode *root;
 	uint64_t	nnodes;
 } IntervalTree;
 
 /* how far grants reach: nowhere, up to (not including) end, or without end */
-typedef struct PermReach
+typedef struct IntervalReach
 {
 	enum
 	{
@@ -35,7 +35,7 @@ typedef struct PermReach
 	}			kind;
 	Bytes		end;			/* REACH_END; point grant k ends at k + 0x00 */
 	bool		end_plus_zero;	/* true: the end is `end` followed by 0x00 */
-} PermReach;
+} IntervalReach;
 
 /*
  * Thread: apply.  The tree copies the range's bytes.  A range is in the tree at
@@ -50,7 +50,7 @@ extern void intervaltree_drop(IntervalTree *tree);
 extern void intervaltree_build(IntervalTree *tree, const KeyRange *ranges, size_t n);
 
 /* the greatest end among intervals that begin at or before key */
-extern PermReach intervaltree_reach(const IntervalTree *tree, Bytes key,
+extern IntervalReach intervaltree_reach(const IntervalTree *tree, Bytes key,
 								bool key_plus_zero);
 
 /*

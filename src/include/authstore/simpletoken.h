@@ -24,8 +24,8 @@
 #include "storage/cow/store.h"
 
 /* revocations that are remembered one by one; part of the state machine */
-#define LOGIN_MAX_REVOKED 1024
-#define LOGIN_ROW_KEY_BYTES 16
+#define SIMPLETOKEN_MAX_REVOKED 1024
+#define SIMPLETOKEN_ROW_KEY_BYTES 16
 
 typedef struct SimpleToken
 {
@@ -59,7 +59,7 @@ extern bool simpletoken_is_revoked(const StoreVersion *v, uint64_t index);
 
 /* ---- changing (Thread: apply) ---- */
 
-typedef struct LoginChange
+typedef struct SimpleTokenChange
 {
 	StoreVersion *draft;
 	uint64_t	index;			/* of the log entry */
@@ -67,37 +67,37 @@ typedef struct LoginChange
 	/* a row of the table "auth" changes; an empty record removes it */
 	void		(*on_row) (void *arg, Bytes key, Bytes record);
 	void	   *arg;
-} LoginChange;
+} SimpleTokenChange;
 
 /*
  * Add the token of a LOGOP_LOGIN.  Where a limit in the entry is reached, the
  * least recently used tokens are evicted.
  */
-extern void simpletoken_add(const LoginChange *change, const LogOp *op, bool is_inherited);
+extern void simpletoken_add(const SimpleTokenChange *change, const LogOp *op, bool is_inherited);
 /* LOGOP_LOGINS_USED: record each use that is later than the recorded one. */
-extern void simpletoken_note_uses(const LoginChange *change, Bytes uses);
+extern void simpletoken_note_uses(const SimpleTokenChange *change, Bytes uses);
 /* LOGOP_LOGINS_EXPIRED: remove each token, unless a later use is recorded. */
-extern void simpletoken_expire(const LoginChange *change, Bytes uses);
+extern void simpletoken_expire(const SimpleTokenChange *change, Bytes uses);
 /* Returns false if there is no such token. */
-extern bool simpletoken_revoke(const LoginChange *change, const uint8_t hash[TOKEN_HASH_BYTES]);
+extern bool simpletoken_revoke(const SimpleTokenChange *change, const uint8_t hash[TOKEN_HASH_BYTES]);
 /* Remove the tokens of a stored user; with an empty name, all tokens. */
-extern void simpletoken_invalidate_all(const LoginChange *change, Bytes user);
+extern void simpletoken_invalidate_all(const SimpleTokenChange *change, Bytes user);
 
 /* ---- rows of the table "auth" ---- */
 
 /* begins zeroed */
-typedef struct LoginWalk
+typedef struct SimpleTokenWalk
 {
 	uint32_t	kind;			/* of the rows that are being listed */
 	uint64_t	index;			/* of the last one */
-	uint8_t		key[LOGIN_ROW_KEY_BYTES];
-} LoginWalk;
+	uint8_t		key[SIMPLETOKEN_ROW_KEY_BYTES];
+} SimpleTokenWalk;
 
 /*
  * List the rows, for other members.  The record is appended to the buffer; the
  * key borrows from the walk.  False at the end.
  */
-extern bool simpletoken_walk_next(LoginWalk *walk, const StoreVersion *v, Bytes *key, Buf *record);
+extern bool simpletoken_walk_next(SimpleTokenWalk *walk, const StoreVersion *v, Bytes *key, Buf *record);
 
 /* Does this key of the table belong to this module? */
 extern bool simpletoken_owns_row(Bytes key);

@@ -21,7 +21,7 @@ typedef enum IdentityKind
 	IDENTITY_TOKEN = 1,			/* a stored user, by a token */
 	IDENTITY_CN = 2,			/* the user of the connection */
 	IDENTITY_INTERNAL = 3,		/* the server itself; never from a client */
-	IDENTITY_GRANT = 4			/* a module has given the name and the roles;
+	IDENTITY_MODULE = 4			/* a module has given the name and the roles;
 								 * invalid while a stored user has the name */
 } IdentityKind;
 

@@ -76,7 +76,7 @@ typedef struct MemberChangeOp
 	 * remove, update: the voters, as the member that received the request saw
 	 * them
 	 */
-	Bytes		witnesses;		/* ids of the active ones, by buf_put_u64() */
+	Bytes		active_voter_ids;		/* ids of the active ones, by buf_put_u64() */
 	uint32_t	nsilent;		/* the number of the others that stay */
 } MemberChangeOp;
 

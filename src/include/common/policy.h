@@ -26,9 +26,9 @@
 #define POLICY_REPLACE_ROLES 1
 
 /* flags of an item */
-#define LIMIT_READ 1
-#define LIMIT_WRITE 2
-#define LIMIT_ALLOW 4			/* else it denies */
+#define POLICY_READ 1
+#define POLICY_WRITE 2
+#define POLICY_ALLOW 4			/* else it denies */
 
 typedef struct PolicyItem
 {
@@ -55,10 +55,10 @@ extern bool policy_next(Cursor *items, PolicyItem *item);
 /*
  * access: POLICY_READ or POLICY_WRITE.  Is it denied for any key of the range?
  */
-extern bool policy_deny(Bytes policy, uint8_t access, const KeyRange *range);
+extern bool policy_denies(Bytes policy, uint8_t access, const KeyRange *range);
 /* Does one item deny all keys, for reading or for writing? */
-extern bool policy_deny_everything(Bytes policy);
+extern bool policy_denies_everything(Bytes policy);
 /* Is it allowed for all keys of the range, by the items together? */
-extern bool policy_allow(Bytes policy, uint8_t access, const KeyRange *range);
+extern bool policy_allows(Bytes policy, uint8_t access, const KeyRange *range);
 
 #endif							/* COMMON_POLICY_H */

@@ -343,7 +343,7 @@ struct ReadRound;
 /*
  * Begin a round for all reads that wait now: the update has a message for each
  * voter.  False: this member does not lead, or no entry of its own term is
- * committed yet.  See readround.h.
+ * committed yet.  See read_round.h.
  */
 extern bool engine_read_begin(RaftEngine *engine, struct ReadRound *round,
 							  EngineUpdate *update);

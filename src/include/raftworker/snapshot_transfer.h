@@ -2,7 +2,7 @@
  * snapshot_transfer.h
  *	  InstallSnapshot: sends a snapshot from one member to another.
  *
- * The receiver calls the sender (state/snapshot/statewire.h), and writes new
+ * The receiver calls the sender (state/snapshot/snapwire.h), and writes new
  * tables beside its own.  The new tables replace the old ones at the next start
  * of the raft worker (raftworker/bootstrap/snapshot_install.h).
  */

@@ -68,7 +68,7 @@ extern void bootstrap_initialise(const char *data_dir);
  * that fill() writes.  If this is interrupted, no server starts in the
  * directory.
  */
-typedef struct RaftFirstState
+typedef struct RaftInitialState
 {
 	int64_t		kv_revision;
 	int64_t		compacted_revision;
@@ -81,10 +81,10 @@ typedef struct RaftFirstState
 	Bytes		origin;
 	PersistFillFn fill;
 	void	   *arg;
-} RaftFirstState;
+} RaftInitialState;
 
 extern void bootstrap_restore(const char *data_dir,
-								  const RaftFirstState *first);
+								  const RaftInitialState *first);
 
 /* The next worker removes all other members.  FATAL with an explanation. */
 extern void bootstrap_force_new_cluster(const char *data_dir);

@@ -21,7 +21,7 @@
 
 /* the maximum size of one message */
 static inline size_t
-arrival_max_bytes(void)
+recvlimit_max_bytes(void)
 {
 	return (size_t) guc_max_request_bytes + RECVLIMIT_OVERHEAD_BYTES;
 }

@@ -189,7 +189,7 @@ test_user_of_a_module(void **state)
 	add_people();
 	buf_init(&roles, mcx);
 	role_names_add(&roles, B("app"));
-	reader = (Identity) {.kind = IDENTITY_GRANT,.user = B("carol"),.roles = buf_bytes(&roles)};
+	reader = (Identity) {.kind = IDENTITY_MODULE,.user = B("carol"),.roles = buf_bytes(&roles)};
 	assert_rows("SELECT * FROM memberships", "carol|app");
 	assert_rows("SELECT username, keys FROM effective_permissions", "carol|PREFIX '/a/' carol|KEY 'it''s'");
 	assert_rows("SELECT name FROM users", "");

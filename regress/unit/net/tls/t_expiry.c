@@ -24,7 +24,7 @@ static char text[4096];
 
 /* what a look at this time writes */
 static const char *
-warned(Validity *validity, int64_t now_s)
+warned(CertExpiry *validity, int64_t now_s)
 {
 	int			fds[2];
 	ssize_t		n;
@@ -71,7 +71,7 @@ test_each_limit_is_told_once(void **state)
 		{6 * DAY, NULL},
 		{-1, "has expired: it was valid until"},
 	};
-	static Validity validity;
+	static CertExpiry validity;
 	ValidityDate date = date_until(NOW);
 
 	expiry_add(&validity, &date);
@@ -88,7 +88,7 @@ test_each_limit_is_told_once(void **state)
 static void
 test_lists_and_the_future(void **state)
 {
-	static Validity validity;
+	static CertExpiry validity;
 	ValidityDate list = date_until(NOW);
 	ValidityDate early = date_until(NOW + 99 * DAY);
 
@@ -109,7 +109,7 @@ test_lists_and_the_future(void **state)
 static void
 test_one_date_for_the_same_labels(void **state)
 {
-	static Validity validity;
+	static CertExpiry validity;
 	ValidityDate late = date_until(NOW + DAY);
 	ValidityDate soon = date_until(NOW);
 
@@ -129,8 +129,8 @@ test_one_date_for_the_same_labels(void **state)
 static void
 test_publishing(void **state)
 {
-	static Validity validity;
-	static Validity copy;
+	static CertExpiry validity;
+	static CertExpiry copy;
 	ValidityDate date = date_until(NOW);
 	ControlSizes sizes = {.nslots = 1};
 	uint64_t   *memory = calloc(1, expiry_shmem_size(&sizes));

@@ -1194,7 +1194,7 @@ test_half_a_ca_file(void **state)
 static const ValidityDate *
 date_of(TlsContext *tls, const char *setting, const char *subject)
 {
-	Validity   *validity = tls_context_validity(tls);
+	CertExpiry   *validity = tls_context_validity(tls);
 
 	for (uint32_t i = 0; i < validity->n; i++)
 	{

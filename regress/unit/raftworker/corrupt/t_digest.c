@@ -123,7 +123,7 @@ change_permissions(void)
 
 	store_draft()->auth_enabled = true;
 	assert_int_equal(changed(), T(AUTH));
-	simpletoken_add(&(LoginChange) {.draft = store_draft(),.index = 5,.on_row = ignore_row}, &login, false);
+	simpletoken_add(&(SimpleTokenChange) {.draft = store_draft(),.index = 5,.on_row = ignore_row}, &login, false);
 	assert_int_equal(changed(), T(SIMPLE_TOKENS));
 }
 

@@ -133,11 +133,11 @@ test_tables_are_named(void **state)
 	Round		round = round_of("aab");
 	const RoundMember *third = round_member(&round, 3);
 
-	assert_int_equal(round_table_standing(&round, third, DIGEST_ROLES), STANDING_DIFFERS);
-	assert_int_equal(round_table_standing(&round, third, DIGEST_KEYS), STANDING_EQUAL);
+	assert_int_equal(round_table_status(&round, third, DIGEST_ROLES), ROUND_MEMBER_MISMATCH);
+	assert_int_equal(round_table_status(&round, third, DIGEST_KEYS), ROUND_MEMBER_EQUAL);
 	round = round_of("a-b");
-	assert_int_equal(round_table_standing(&round, third, DIGEST_ROLES), STANDING_UNDECIDED);
-	assert_int_equal(round_table_standing(&round, third, DIGEST_KEYS), STANDING_EQUAL);
+	assert_int_equal(round_table_status(&round, third, DIGEST_ROLES), ROUND_MEMBER_UNDECIDED);
+	assert_int_equal(round_table_status(&round, third, DIGEST_KEYS), ROUND_MEMBER_EQUAL);
 }
 
 static void

@@ -44,17 +44,17 @@ static ErrCode
 run(LogOpKind kind, MemberChangeOp change)
 {
 	LogOp		op = {.kind = kind, .change = change};
-	Buf			witnesses;
+	Buf			active_voter_ids;
 	ErrCode		error;
 
-	buf_init(&witnesses, NULL);
-	for (size_t i = 0; i < change.witnesses.len; i++)
-		buf_put_u64(&witnesses, (uint64_t) (change.witnesses.data[i] - '0'));
-	op.change.witnesses = buf_bytes(&witnesses);
+	buf_init(&active_voter_ids, NULL);
+	for (size_t i = 0; i < change.active_voter_ids.len; i++)
+		buf_put_u64(&active_voter_ids, (uint64_t) (change.active_voter_ids.data[i] - '0'));
+	op.change.active_voter_ids = buf_bytes(&active_voter_ids);
 	error = member_check_change(&table, &op);
 	if (error == ERR_NONE)
 		assert_int_equal(member_change(&table, &op)->id, change.id);
-	buf_free(&witnesses);
+	buf_free(&active_voter_ids);
 	return error;
 }
 
@@ -92,24 +92,24 @@ test_concurrent_removals(void **state)
 {
 	make_table(3, 3);
 	EXPECT(ERR_UNHEALTHY, REMOVE,.id = 1);
-	EXPECT(ERR_NONE, REMOVE,.id = 1,.witnesses = B("23"));
-	EXPECT(ERR_NONE, REMOVE,.id = 2,.witnesses = B("13"));
-	EXPECT(ERR_MEMBER_NOT_ENOUGH_STARTED, REMOVE,.id = 3,.witnesses = B("12"));
+	EXPECT(ERR_NONE, REMOVE,.id = 1,.active_voter_ids = B("23"));
+	EXPECT(ERR_NONE, REMOVE,.id = 2,.active_voter_ids = B("13"));
+	EXPECT(ERR_MEMBER_NOT_ENOUGH_STARTED, REMOVE,.id = 3,.active_voter_ids = B("12"));
 
 	/* 4 is dead */
 	make_table(4, 4);
-	EXPECT(ERR_NONE, REMOVE,.id = 1,.witnesses = B("23"),.nsilent = 1);
-	EXPECT(ERR_UNHEALTHY, REMOVE,.id = 2,.witnesses = B("13"),.nsilent = 1);
-	EXPECT(ERR_UNHEALTHY, REMOVE,.id = 2,.witnesses = B("233"),.nsilent = 1);
-	EXPECT(ERR_NONE, REMOVE,.id = 4,.witnesses = B("123"));
+	EXPECT(ERR_NONE, REMOVE,.id = 1,.active_voter_ids = B("23"),.nsilent = 1);
+	EXPECT(ERR_UNHEALTHY, REMOVE,.id = 2,.active_voter_ids = B("13"),.nsilent = 1);
+	EXPECT(ERR_UNHEALTHY, REMOVE,.id = 2,.active_voter_ids = B("233"),.nsilent = 1);
+	EXPECT(ERR_NONE, REMOVE,.id = 4,.active_voter_ids = B("123"));
 }
 
 static void
 test_removal_beside_unstarted(void **state)
 {
 	make_table(3, 2);
-	EXPECT(ERR_MEMBER_NOT_ENOUGH_STARTED, REMOVE,.id = 1,.witnesses = B("2"),.is_strict = true);
-	EXPECT(ERR_NONE, REMOVE,.id = 3,.witnesses = B("12"),.is_strict = true);
+	EXPECT(ERR_MEMBER_NOT_ENOUGH_STARTED, REMOVE,.id = 1,.active_voter_ids = B("2"),.is_strict = true);
+	EXPECT(ERR_NONE, REMOVE,.id = 3,.active_voter_ids = B("12"),.is_strict = true);
 }
 
 static void
@@ -119,7 +119,7 @@ test_update(void **state)
 	EXPECT(ERR_MEMBER_BAD_URLS, UPDATE,.id = 1,.peer_urls = B("bad"));
 	EXPECT(ERR_PEER_URL_EXIST, UPDATE,.id = 1,.peer_urls = B("http://m:2"));
 	EXPECT(ERR_UNHEALTHY, UPDATE,.id = 1,.peer_urls = B("http://a:1"),.is_strict = true,
-		   .witnesses = B("2"),.nsilent = 1);
+		   .active_voter_ids = B("2"),.nsilent = 1);
 	EXPECT(ERR_NONE, UPDATE,.id = 1,.peer_urls = B("http://a:1,http://m:1"),.is_strict = true);
 	EXPECT(ERR_NONE, UPDATE,.id = 1,.peer_urls = B("http://a:1"),.is_strict = true);
 	assert_int_equal(member_count(&table, 0).started, 2);

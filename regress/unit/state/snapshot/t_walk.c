@@ -20,7 +20,7 @@
 #include "state/lease/lease.h"
 #include "state/mvcc/mvcc.h"
 #include "state/snapshot/snapcheck.h"
-#include "state/snapshot/statelist.h"
+#include "state/snapshot/snaplist.h"
 #include "state/snapshot/walk.h"
 
 #define B(s) BYTES_LITERAL(s)
@@ -326,16 +326,16 @@ test_state_list(void **state)
 	del("m");					/* 8 */
 	put("z", "newest");			/* 9 */
 	compact(8);
-	list = statelist_create(store_pin());
+	list = snaplist_create(store_pin());
 	store_unpin();
 	del("a");
 	remove_all();
 
-	for (uint64_t i = 0; i < statelist_head(list)->nrecords; i++)
-		statelist_put_record(list, i, &records);
-	statelist_destroy(list);
+	for (uint64_t i = 0; i < snaplist_head(list)->nrecords; i++)
+		snaplist_put_record(list, i, &records);
+	snaplist_destroy(list);
 	for (Cursor cur = cursor_make(buf_bytes(&records));
-		 statewire_get_record(&cur, &record);)
+		 snapwire_get_record(&cur, &record);)
 	{
 		assert_null(snapshot_check_record(&record, &(SnapMeta) {.revision = 9}));
 		if (record.table != SNAP_KEYS)

@@ -241,7 +241,7 @@ static void
 finish_registrations(void)
 {
 	ring_is_full = false;
-	watch_turn();
+	watch_work();
 	while (has_submitted)
 	{
 		has_submitted = false;
@@ -377,7 +377,7 @@ settle(void)
 	registry_notify(store_draft());
 	finish_registrations();
 	for (int i = 0; i < 20 && watch_is_due(); i++)
-		watch_turn();
+		watch_work();
 	assert_false(watch_is_due());
 	for (int i = 0; i < MAX_WATCHES; i++)
 		check_complete(&watches[i]);
@@ -400,11 +400,11 @@ random_step(void)
 		publish();
 		/* watchers may look before they are told */
 		if (rnd(3) == 0)
-			watch_turn();
+			watch_work();
 		registry_notify(store_draft());
 	}
 	else if (what < 70)
-		watch_turn();
+		watch_work();
 	else if (what < 78)
 	{
 		if (watch_is_started(&w->watch))
@@ -504,7 +504,7 @@ test_quiet_watch_is_not_woken(void **state)
 	registry_notify(store_draft());
 	assert_int_equal(nnotified, 1);
 	assert_true(watch_is_due());
-	watch_turn();
+	watch_work();
 	assert_int_equal(watches[0].nevents, 2);
 	world_close();
 }
@@ -519,12 +519,12 @@ test_second_watch_of_a_range(void **state)
 	registry_notify(store_draft());
 	watch_key(&watches[0], "a1", 2);
 	finish_registrations();
-	watch_turn();
+	watch_work();
 	assert_int_equal(watches[0].nevents, 1);
 	assert_false(watch_is_due());
 	watch_key(&watches[1], "a1", 2);
 	assert_true(watch_is_due());
-	watch_turn();
+	watch_work();
 	assert_int_equal(watches[1].nevents, 1);
 	assert_int_equal(watches[0].nevents, 1);
 	world_close();
@@ -549,7 +549,7 @@ test_late_reader_is_waited_for(void **state)
 		publish();
 	}
 	assert_int_equal(store_draft()->log.kept_revision, 0);
-	watch_turn();
+	watch_work();
 	assert_int_equal(watches[0].nevents, 1);
 	assert_int_equal(watches[0].ended, ERR_NONE);
 	(void) mvcc_compact_step(store_draft(), 100, NULL);
@@ -561,20 +561,20 @@ test_late_reader_is_waited_for(void **state)
 	write_one(2, false);
 	publish();
 	registry_notify(store_draft());
-	watch_turn();
+	watch_work();
 	assert_int_equal(mvcc_compact_begin(store_draft(), 6), ERR_NONE);
 	for (int i = 0; i < 300 && store_draft()->log.kept_revision < 6; i++)
 	{
 		publish();
 		(void) mvcc_compact_step(store_draft(), 100, NULL);
-		watch_turn();
+		watch_work();
 		nanosleep(&(struct timespec) {.tv_nsec = 10000000}, NULL);
 	}
 	publish();
 	assert_int_equal(store_draft()->log.kept_revision, 6);
 	watches[0].is_blocked = false;
 	watch_go_on(&watches[0]);
-	watch_turn();
+	watch_work();
 	assert_int_equal(watches[0].ended, ERR_COMPACTED);
 	world_close();
 }
@@ -591,7 +591,7 @@ test_compacted_start(void **state)
 	watch_key(&watches[0], "a1", 4);
 	watch_key(&watches[1], "a1", 5);
 	finish_registrations();
-	watch_turn();
+	watch_work();
 	assert_int_equal(watches[0].ended, ERR_COMPACTED);
 	assert_int_equal(watches[1].ended, ERR_NONE);
 	assert_int_equal(watches[1].nevents, 7);
@@ -615,7 +615,7 @@ test_permissions_end_a_watch(void **state)
 	write_one(1, false);
 	publish();
 	registry_notify(store_draft());
-	watch_turn();
+	watch_work();
 	assert_int_equal(watches[0].ended, ERR_PERMISSION_DENIED);
 	assert_int_equal(watches[0].nevents, 0);
 	assert_int_equal(watches[1].nevents, 2);
@@ -626,7 +626,7 @@ test_permissions_end_a_watch(void **state)
 	nnotified = 0;
 	registry_notify(store_draft());
 	assert_int_equal(nnotified, 1);
-	watch_turn();
+	watch_work();
 	assert_int_equal(watches[1].ended, ERR_PERMISSION_DENIED);
 	world_close();
 }
@@ -642,7 +642,7 @@ test_much_is_cut_into_iterations(void **state)
 	publish();
 	registry_notify(store_draft());
 	finish_registrations();
-	watch_turn();
+	watch_work();
 	assert_in_range(watches[0].nevents, 1, 9999);
 	assert_true(watch_is_due());
 	settle();

@@ -224,7 +224,7 @@ on_auth(void *arg, const StoreVersion *draft)
 }
 
 static void
-on_tokens_void(void *arg, Bytes user)
+on_tokens_invalid(void *arg, Bytes user)
 {
 }
 
@@ -234,7 +234,7 @@ static const AuthSink auth_sink = {
 	.on_user = on_user,
 	.on_role = on_role,
 	.on_auth = on_auth,
-	.on_tokens_void = on_tokens_void,
+	.on_tokens_invalid = on_tokens_invalid,
 };
 
 static Bytes

@@ -548,7 +548,7 @@ static RingFilterResult
 filter_by_number(uint32_t slot, const Submission *sub)
 {
 	ngate_requests++;
-	nseen_before += sub->was_put_off;
+	nseen_before += sub->was_throttled;
 	return sub->request_id >= put_off_from ? RING_FILTER_THROTTLE :
 		RING_FILTER_TAKE_ONE;
 }

@@ -274,7 +274,7 @@ put_user(const AuthRequester *requester, Bytes encoded_identity, Buf *event)
 	static const char *const methods[] = {
 		[IDENTITY_TOKEN] = "token",
 		[IDENTITY_CN] = "connection",
-		[IDENTITY_GRANT] = "module",
+		[IDENTITY_MODULE] = "module",
 	};
 	Identity	identity;
 

@@ -199,7 +199,7 @@ verify_hash(HashJob *job)
 		if (phc_len > 0)
 			elog_warning("the stored password hash of a user is malformed");
 	}
-	if (result == PASSWORD_DIFFERS && job->earlier_phc[0] != '\0')
+	if (result == PASSWORD_MISMATCH && job->earlier_phc[0] != '\0')
 	{
 		result = password_check(password, bytes_from_cstr(job->earlier_phc));
 		job->matches = result == PASSWORD_MATCHES;
@@ -208,7 +208,7 @@ verify_hash(HashJob *job)
 	job->matches = result == PASSWORD_MATCHES && !is_malformed;
 	if (job->matches && password_is_outdated(bytes_make(job->phc, phc_len), &job->cost))
 		(void) password_hash(password, &job->cost, job->new_phc);
-	if (result != PASSWORD_MATCHES && result != PASSWORD_DIFFERS)
+	if (result != PASSWORD_MATCHES && result != PASSWORD_MISMATCH)
 		job->error = ERR_INTERNAL;
 }
 

@@ -33,7 +33,7 @@ moduleuser_identity(const ModuleReport *response, const StoreVersion *v, Identit
 	const char *reason;
 
 	*identity = (Identity) {
-		.kind = response->is_stored ? IDENTITY_TOKEN : IDENTITY_GRANT,
+		.kind = response->is_stored ? IDENTITY_TOKEN : IDENTITY_MODULE,
 		.user = response->user,
 		.cred_rev = user == NULL ? 0 : user->cred_rev,
 		.roles = response->is_stored ? BYTES_EMPTY : response->roles,

@@ -254,7 +254,7 @@ follow_roles(void)
 	LIST_FOREACH(entry, &entries, link)
 	{
 		/* the roles of a module identity do not come from the store */
-		if (entry->revalidation.identity.kind != IDENTITY_GRANT)
+		if (entry->revalidation.identity.kind != IDENTITY_MODULE)
 			entry->due_ms = 0;
 	}
 	return true;
@@ -288,7 +288,7 @@ recheck_roles(void)
 	rechecks++;
 	LIST_FOREACH(entry, &entries, link)
 	{
-		if (entry->revalidation.use != NULL && entry->revalidation.identity.kind == IDENTITY_GRANT)
+		if (entry->revalidation.use != NULL && entry->revalidation.identity.kind == IDENTITY_MODULE)
 			entry->due_ms = 0;
 	}
 }

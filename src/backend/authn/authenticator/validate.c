@@ -254,7 +254,7 @@ put_tokens(const StoreVersion *v, uint64_t after_index, Buf *list)
 	{
 		ListedToken token = {
 			.user = simple->owner.user,
-			.is_from_module = simple->owner.kind == IDENTITY_GRANT,
+			.is_from_module = simple->owner.kind == IDENTITY_MODULE,
 			.login_index = simple->index,
 			.left_ms = token_ttl_left_ms(v, simple),
 		};
@@ -551,7 +551,7 @@ on_policy(void *arg, const ModuleReport *response)
 		finish(work);
 		return;
 	}
-	if (work->reply.identity.kind == IDENTITY_GRANT && !are_all_kept(response->roles))
+	if (work->reply.identity.kind == IDENTITY_MODULE && !are_all_kept(response->roles))
 	{
 		work->reply.error = ERR_PERMISSION_DENIED;
 		finish(work);
@@ -595,7 +595,7 @@ put_roles(const Identity *identity, Buf *roles)
 	const UserEntry *user;
 	Bytes		name;
 
-	if (identity->kind == IDENTITY_GRANT)
+	if (identity->kind == IDENTITY_MODULE)
 	{
 		buf_append(roles, identity->roles.data, identity->roles.len);
 		return;

@@ -158,7 +158,7 @@ hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
 	 * these are for users who are stored, not for those whom a module has named
 	 */
 	if (rule->method == HBA_PASSWORD || rule->method == HBA_TRUST)
-		return identity->kind != IDENTITY_GRANT;
+		return identity->kind != IDENTITY_MODULE;
 	return rule->method == HBA_TOKEN || rule->method == HBA_MODULE;
 }
 
@@ -207,7 +207,7 @@ identity_has_role(const HbaUser *user, Bytes role)
 	const RoleLookup *lookup = user->arg;
 	const UserEntry *stored;
 
-	if (lookup->identity->kind == IDENTITY_GRANT)
+	if (lookup->identity->kind == IDENTITY_MODULE)
 		return role_names_contain(role_names_begin(lookup->identity->roles), role);
 	stored = auth_user(lookup->v, user->name);
 	return stored != NULL && role_names_contain(user_roles(stored), role);

@@ -87,7 +87,7 @@ add_readable(RangeList *list, const RowScan *scan)
 	RoleNameCursor names = {NULL, NULL};
 	Bytes		name;
 
-	if (reader->kind == IDENTITY_GRANT)
+	if (reader->kind == IDENTITY_MODULE)
 		names = role_names_begin(reader->roles);
 	else if (user != NULL)
 		names = user_roles(user);

@@ -362,7 +362,7 @@ next_user(RowScan *scan)
 		if (row_access_user(scan->view, s->user))
 			s->names = user_roles(container_of(s->item, UserEntry, item));
 	}
-	else if (reader->kind != IDENTITY_GRANT || auth_user(v, reader->user) != NULL)
+	else if (reader->kind != IDENTITY_MODULE || auth_user(v, reader->user) != NULL)
 		return false;
 	else
 	{

@@ -17,11 +17,11 @@ typedef struct CorruptionCheckScan
 } CorruptionCheckScan;
 
 static const char *const results[] = {
-	[STANDING_MISSING] = "missing",
-	[STANDING_OTHER_RELEASE] = "other release",
-	[STANDING_UNDECIDED] = "no majority",
-	[STANDING_EQUAL] = "equal",
-	[STANDING_DIFFERS] = "differs",
+	[ROUND_MEMBER_MISSING] = "missing",
+	[ROUND_MEMBER_OTHER_RELEASE] = "other release",
+	[ROUND_MEMBER_UNDECIDED] = "no majority",
+	[ROUND_MEMBER_EQUAL] = "equal",
+	[ROUND_MEMBER_MISMATCH] = "differs",
 };
 
 /* A round has a row for each member and table; this is row i. */
@@ -44,7 +44,7 @@ put_comparison(RowScan *scan, RowValue *row, const Round *round, uint32_t i)
 	if (round_has_digest(member) && row_access_role(scan->view, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT)))
 		row[6] = row_text(bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "%016" PRIx64,
 													 member->digest.hashes[table])));
-	row[7] = row_literal(results[round_table_standing(round, member, table)]);
+	row[7] = row_literal(results[round_table_status(round, member, table)]);
 }
 
 /*

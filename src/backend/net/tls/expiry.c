@@ -31,7 +31,7 @@ static const int64_t limits_s[] = {30 * DAY_S, 7 * DAY_S, DAY_S, 0};
 typedef struct SharedValidity
 {
 	_Atomic uint64_t version;
-	Validity	validity;
+	CertExpiry	validity;
 } SharedValidity;
 
 static SharedValidity *shared;
@@ -41,7 +41,7 @@ static void warn_of_end(const ValidityDate *date, int64_t left_s);
 static void validity_format_time(char *out, size_t size, int64_t time_s);
 
 void
-expiry_add(Validity *validity, const ValidityDate *date)
+expiry_add(CertExpiry *validity, const ValidityDate *date)
 {
 	Assert(validity->n <= VALIDITY_MAX);
 	for (uint32_t i = 0; i < validity->n; i++)
@@ -61,7 +61,7 @@ expiry_add(Validity *validity, const ValidityDate *date)
 }
 
 void
-expiry_warn(Validity *validity, int64_t now_s)
+expiry_warn(CertExpiry *validity, int64_t now_s)
 {
 	for (uint32_t i = 0; i < validity->n; i++)
 	{
@@ -87,7 +87,7 @@ expiry_warn(Validity *validity, int64_t now_s)
 }
 
 void
-expiry_publish(const Validity *validity)
+expiry_publish(const CertExpiry *validity)
 {
 	uint64_t	version = atomic_load(&shared->version);
 
@@ -100,7 +100,7 @@ expiry_publish(const Validity *validity)
 }
 
 void
-expiry_read(Validity *validity)
+expiry_read(CertExpiry *validity)
 {
 	Assert(shared != NULL);
 	for (int i = 0; i < READ_TRIES; i++)

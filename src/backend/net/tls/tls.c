@@ -46,7 +46,7 @@
 struct TlsContext
 {
 	SSL_CTX    *ctx;
-	Validity   *validity;
+	CertExpiry   *validity;
 	Buf			trust;
 };
 
@@ -226,7 +226,7 @@ tls_context_ssl(const TlsContext *tls)
 	return tls->ctx;
 }
 
-Validity *
+CertExpiry *
 tls_context_validity(TlsContext *tls)
 {
 	return tls->validity;

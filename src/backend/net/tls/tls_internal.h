@@ -41,7 +41,7 @@ typedef struct TlsJob
 	const TlsOptions *options;
 	SSL_CTX    *ctx;
 	TlsPolicy  *policy;
-	Validity   *validity;
+	CertExpiry   *validity;
 	Buf			trust;			/* see tls_context_trust() */
 	char	   *error;
 	size_t		error_size;

@@ -107,7 +107,7 @@ grpc_session_create(MemContext *mcx, const GrpcOptions *options)
 	session->common_name = mcx_bytes_dup(own, options->common_name);
 	session->refuse_with = options->refuse_with;
 	session->http = options->http;
-	session->is_stranger = options->is_stranger;
+	session->is_unauthenticated = options->is_unauthenticated;
 	session->is_without_calls = options->is_without_calls;
 	session->conn = (HttpConn) {
 		.common_name = session->common_name,
@@ -183,7 +183,7 @@ grpc_session_pull(GrpcSession *session)
 {
 	Buf		   *out = &session->out;
 
-	if (unlikely(session->is_stranger != NULL) && !session->is_stranger())
+	if (unlikely(session->is_unauthenticated != NULL) && !session->is_unauthenticated())
 		end_preauth_limits(session);
 	out->len = 0;
 	while (out->len < OUT_ENOUGH_BYTES && !session->is_broken &&
@@ -375,7 +375,7 @@ submit_settings(GrpcSession *session)
 	if (nghttp2_submit_settings(session->h2, NGHTTP2_FLAG_NONE, entries,
 								lengthof(entries)) != 0 ||
 		nghttp2_session_set_local_window_size(session->h2, NGHTTP2_FLAG_NONE, 0,
-											  session->is_stranger != NULL ?
+											  session->is_unauthenticated != NULL ?
 											  PREAUTH_WINDOW_BYTES :
 											  CONNECTION_WINDOW_BYTES) != 0)
 		elog_fatal("nghttp2 does not take our settings");
@@ -385,7 +385,7 @@ submit_settings(GrpcSession *session)
 static void
 end_preauth_limits(GrpcSession *session)
 {
-	session->is_stranger = NULL;
+	session->is_unauthenticated = NULL;
 	grpcstream_end_narrowing(session);
 	if (nghttp2_session_set_local_window_size(session->h2, NGHTTP2_FLAG_NONE, 0,
 											  CONNECTION_WINDOW_BYTES) != 0)

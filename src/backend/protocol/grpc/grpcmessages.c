@@ -329,7 +329,7 @@ feed(GrpcStream *stream, Bytes *data)
 
 		if (frame->prefix_len == 0)
 			stream->begun_ms = session->now_ms;
-		result = grpcframe_take(frame, data, arrival_max_bytes());
+		result = grpcframe_take(frame, data, recvlimit_max_bytes());
 		nghttp2_session_consume_stream(session->h2, stream->id,
 									   before - data->len);
 		grpcstream_note_held(stream);

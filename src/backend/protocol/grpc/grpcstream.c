@@ -92,7 +92,7 @@ static bool grant_window(GrpcStream *stream);
 static void widen_window(GrpcStream *stream);
 static void announce_window(GrpcSession *session);
 static void narrow_if_due(GrpcSession *session);
-static bool is_stranger(const GrpcSession *session);
+static bool is_unauthenticated(const GrpcSession *session);
 static void start_if_room(GrpcStream *stream);
 static void start(GrpcStream *stream, Bytes message);
 static void make_request(GrpcStream *stream);
@@ -191,12 +191,12 @@ grpcstream_data(GrpcStream *stream, Bytes data)
 	/* ignore what comes after an early response */
 	if (stream->phase != STREAM_BODY)
 		return;
-	result = grpcframe_feed(&stream->frame, data, arrival_max_bytes());
+	result = grpcframe_feed(&stream->frame, data, recvlimit_max_bytes());
 	grpcstream_note_held(stream);
 	if (result != GRPC_FRAME_MORE && result != GRPC_FRAME_COMPLETE)
 		grpcstream_refuse_frame(stream, result);
 	else if (grpcstream_holds_too_much(stream->session) &&
-			 (stream->reserved_bytes == 0 || is_stranger(stream->session)))
+			 (stream->reserved_bytes == 0 || is_unauthenticated(stream->session)))
 		grpcstream_refuse(stream, status_of_error(ERR_TOO_MANY_REQUESTS));
 	else if (result == GRPC_FRAME_MORE)
 	{
@@ -563,7 +563,7 @@ announce_window(GrpcSession *session)
 static void
 narrow_if_due(GrpcSession *session)
 {
-	if (!is_stranger(session) || session->is_narrowed ||
+	if (!is_unauthenticated(session) || session->is_narrowed ||
 		session->held_bytes <= NARROW_FROM_BYTES)
 		return;
 	session->is_narrowed = true;
@@ -581,9 +581,9 @@ grpcstream_end_narrowing(GrpcSession *session)
 }
 
 static bool
-is_stranger(const GrpcSession *session)
+is_unauthenticated(const GrpcSession *session)
 {
-	return unlikely(session->is_stranger != NULL) && session->is_stranger();
+	return unlikely(session->is_unauthenticated != NULL) && session->is_unauthenticated();
 }
 
 /*
@@ -616,7 +616,7 @@ bool
 grpcstream_holds_too_much(const GrpcSession *session)
 {
 	/* a single message has its own limit, which is higher for JSON */
-	if (is_stranger(session) && session->nstreams > 1)
+	if (is_unauthenticated(session) && session->nstreams > 1)
 		return session->held_bytes > PREAUTH_MIN_HELD_BYTES &&
 			session->held_bytes + session->reserved_bytes > PREAUTH_MAX_BYTES;
 	return session->held_bytes > HELD_MAX_BYTES;
@@ -665,7 +665,7 @@ grpcstream_refuse_frame(GrpcStream *stream, GrpcFrameResult result)
 		case GRPC_FRAME_TOO_LARGE:
 			refuse_with_text(stream, GRPC_RESOURCE_EXHAUSTED, 200,
 							 mcx_printf(mcx, "grpc: received message larger than max (%u vs. %zu)",
-										stream->frame.length, arrival_max_bytes()));
+										stream->frame.length, recvlimit_max_bytes()));
 			break;
 		case GRPC_FRAME_COMPRESSED:
 			refuse_with_text(stream, GRPC_INTERNAL, 200,
@@ -708,10 +708,10 @@ grant_window(GrpcStream *stream)
 	GrpcSession *session = stream->session;
 	size_t		bytes = (size_t) stream->frame.length + GRPC_PREFIX_BYTES;
 	size_t		room = RESERVED_MESSAGES *
-		(arrival_max_bytes() + GRPC_PREFIX_BYTES);
+		(recvlimit_max_bytes() + GRPC_PREFIX_BYTES);
 
 	if (session->reserved_bytes + bytes > room ||
-		(session->reserved_bytes > 0 && is_stranger(session)))
+		(session->reserved_bytes > 0 && is_unauthenticated(session)))
 		return false;
 	session->reserved_bytes += bytes;
 	stream->reserved_bytes = bytes;

@@ -122,7 +122,7 @@ struct GrpcSession
 	/* the first window is minimal, because the client is unauthenticated */
 	bool		is_narrowed;
 	/* NULL: the client is not limited, or no longer */
-	bool		(*is_stranger) (void);
+	bool		(*is_unauthenticated) (void);
 
 	/*
 	 * Memory.  held_bytes: headers and small messages of requests that do not

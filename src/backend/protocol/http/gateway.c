@@ -443,11 +443,11 @@ value_to_wire(GatewayCall *call, Bytes value, Buf *wire)
 		refuse_call(call, ERR_NONE, GRPC_INVALID_ARGUMENT, error);
 		return false;
 	}
-	if (wire->len <= arrival_max_bytes())
+	if (wire->len <= recvlimit_max_bytes())
 		return true;
 	refuse_call(call, ERR_NONE, GRPC_RESOURCE_EXHAUSTED,
 				mcx_printf(call->x->mcx, "grpc: received message larger than max (%zu vs. %zu)",
-						   wire->len, arrival_max_bytes()));
+						   wire->len, recvlimit_max_bytes()));
 	return false;
 }
 

@@ -57,7 +57,7 @@ typedef struct JsonSplit
 static inline size_t
 json_max_bytes(void)
 {
-	return arrival_max_bytes() / 3 * 4 + JSON_OVERHEAD_BYTES;
+	return recvlimit_max_bytes() / 3 * 4 + JSON_OVERHEAD_BYTES;
 }
 
 extern void jsonsplit_init(JsonSplit *split, size_t max_bytes,

@@ -12,14 +12,14 @@
 #include "metrics.h"
 #include "net/tls/expiry.h"
 
-static void put_certificates(Buf *out, const Validity *validity);
-static void put_lists(Buf *out, const Validity *validity);
+static void put_certificates(Buf *out, const CertExpiry *validity);
+static void put_lists(Buf *out, const CertExpiry *validity);
 static void put_label(Buf *out, const char *name, const char *value);
 
 void
 metrics_write_certificates(Buf *out)
 {
-	static Validity validity LARGE_VARIABLE;
+	static CertExpiry validity LARGE_VARIABLE;
 
 	expiry_read(&validity);
 	if (validity.n == 0)
@@ -30,7 +30,7 @@ metrics_write_certificates(Buf *out)
 
 /* Write when each certificate expires. */
 static void
-put_certificates(Buf *out, const Validity *validity)
+put_certificates(Buf *out, const CertExpiry *validity)
 {
 	static const char name[] = "claviger_certificate_expiry_time_seconds";
 
@@ -51,7 +51,7 @@ put_certificates(Buf *out, const Validity *validity)
 
 /* Write when each revocation list is to be replaced. */
 static void
-put_lists(Buf *out, const Validity *validity)
+put_lists(Buf *out, const CertExpiry *validity)
 {
 	static const char name[] = "claviger_revocation_list_next_update_time_seconds";
 	bool		has_head = false;

@@ -46,7 +46,7 @@ dryrun_load_tables(const char *data_dir, DryRun *dryrun)
 	datadir_path(dir, data_dir, "tables");
 	snapshot_install_tables(data_dir);
 	*dryrun = (DryRun) {
-		.has_differed = datadir_has(dir, MISMATCH_FILE),
+		.has_mismatch = datadir_has(dir, MISMATCH_FILE),
 		.is_forced = datadir_has(data_dir, FORCE_FILE),
 	};
 	persist_open_and_load(&options, &dryrun->meta);

@@ -49,7 +49,7 @@
 typedef struct NewCluster
 {
 	const InitialCluster *members;
-	const RaftFirstState *state;
+	const RaftInitialState *state;
 } NewCluster;
 
 static void write_marker(const char *data_dir);
@@ -72,7 +72,7 @@ void
 bootstrap_initialise(const char *data_dir)
 {
 	MemContext *mcx = mcx_create(NULL, "first members");
-	RaftFirstState empty = {.kv_revision = 1};
+	RaftInitialState empty = {.kv_revision = 1};
 	NewCluster	cluster = {initial_cluster_read(mcx), &empty};
 	bool		is_new = strcmp(guc_initial_cluster_state, "new") == 0;
 
@@ -88,7 +88,7 @@ bootstrap_initialise(const char *data_dir)
 }
 
 void
-bootstrap_restore(const char *data_dir, const RaftFirstState *first)
+bootstrap_restore(const char *data_dir, const RaftInitialState *first)
 {
 	MemContext *mcx = mcx_create(NULL, "first members");
 	NewCluster	cluster = {initial_cluster_read(mcx), first};

@@ -29,7 +29,7 @@
 #include "raftworker/snapshot_transfer.h"
 #include "state/membership/member.h"
 #include "state/membership/urls.h"
-#include "state/snapshot/statewire.h"
+#include "state/snapshot/snapwire.h"
 
 /* for each step of a call, in addition to election_timeout */
 #define CALL_TIMEOUT_MS 1000
@@ -278,8 +278,8 @@ query_member(const char *urls, MemContext *mcx, Survey *survey)
 
 	if (call == NULL)
 		return;
-	statewire_begin(&(SnapFrame) {.kind = SNAPFRAME_GET_MEMBERS}, &frame);
-	if (!peercall_send(call, statewire_end(&frame)) ||
+	snapwire_begin(&(SnapFrame) {.kind = SNAPFRAME_GET_MEMBERS}, &frame);
+	if (!peercall_send(call, snapwire_end(&frame)) ||
 		!peercall_receive(call, &frame))
 		snprintf(survey->error, sizeof(survey->error), "%s: %s", urls,
 				 peercall_error(call));
@@ -300,7 +300,7 @@ read_view(Bytes encoded, MemContext *mcx, View *view)
 	SnapRecord	record;
 	Cursor		body;
 
-	if (!statewire_decode(encoded, &frame) || frame.kind != SNAPFRAME_MEMBERS ||
+	if (!snapwire_decode(encoded, &frame) || frame.kind != SNAPFRAME_MEMBERS ||
 		frame.cluster_id == 0)
 		return false;
 	view->cluster_id = frame.cluster_id;
@@ -308,7 +308,7 @@ read_view(Bytes encoded, MemContext *mcx, View *view)
 	for (body = cursor_make(frame.body); cursor_left(&body) > 0; view->n++)
 	{
 		array_reserve(mcx, view->members, view->cap, view->n + 1);
-		if (!statewire_get_record(&body, &record) ||
+		if (!snapwire_get_record(&body, &record) ||
 			!member_decode(record.value, &view->members[view->n]))
 			return false;
 	}

@@ -144,10 +144,10 @@ take_round(int64_t now_ms)
 static void
 announce_round(void)
 {
-	if (round_member(&current.round, consensus->own_id)->status == STANDING_DIFFERS)
+	if (round_member(&current.round, consensus->own_id)->status == ROUND_MEMBER_MISMATCH)
 		repair_mark(&current.round);
 	send_round();
-	log_members(STANDING_DIFFERS);
+	log_members(ROUND_MEMBER_MISMATCH);
 	count_round();
 	corrupt_status_publish(&current.round);
 }
@@ -176,12 +176,12 @@ count_round(void)
 	if (!current.is_counted && current.round.result != CHECK_RESULT_OPEN)
 	{
 		current.is_counted = true;
-		counter_add(COUNTER_COMPARISONS, 1);
+		counter_add(COUNTER_CORRUPT_CHECKS, 1);
 	}
 	if (!current.is_mismatch_counted && round_has_mismatch(&current.round))
 	{
 		current.is_mismatch_counted = true;
-		counter_add(COUNTER_DIFFERENCES, 1);
+		counter_add(COUNTER_CORRUPT_CHECKS_FAILED, 1);
 	}
 }
 
@@ -220,7 +220,7 @@ lacks_alarm(void)
 	current.has_seen_alarm = alarm_is_on(store_pin(), ALARM_CORRUPT);
 	store_unpin();
 	if (current.has_seen_alarm)
-		log_members(STANDING_UNDECIDED);
+		log_members(ROUND_MEMBER_UNDECIDED);
 	return !current.has_seen_alarm;
 }
 
@@ -255,7 +255,7 @@ awaits_report(int64_t now_ms)
 		return false;
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{
-		if (round->members[i].status == STANDING_MISSING &&
+		if (round->members[i].status == ROUND_MEMBER_MISSING &&
 			peer_state(round->members[i].id) == PEER_CONNECTED)
 			return true;
 	}

@@ -27,7 +27,7 @@ corrupt_report_mismatch(const StoreVersion *v, const Round *round,
 	buf_init(&tables, NULL);
 	for (DigestTable t = 0; t < DIGEST_TABLES; t++)
 	{
-		if (round_table_standing(round, member, t) == STANDING_EQUAL)
+		if (round_table_status(round, member, t) == ROUND_MEMBER_EQUAL)
 			continue;
 		buf_printf(&tables, "%s%s", tables.len > 0 ? ", " : "", digest_table_name(t));
 	}

@@ -12,26 +12,26 @@
 #include "raftworker/corrupt/corrupt_status.h"
 #include "storage/ipc/raftstatus.h"
 
-typedef struct SharedFindings
+typedef struct SharedCorruptStatus
 {
 	/* atomic: copies[generation % 2] is current; consensus writes both */
 	_Atomic uint64_t generation;
 	CorruptStatus	copies[2];
-} SharedFindings;
+} SharedCorruptStatus;
 
 void
 corrupt_status_init(void)
 {
-	SharedFindings *shared = store_alloc(sizeof(*shared));
+	SharedCorruptStatus *shared = store_alloc(sizeof(*shared));
 
 	memset(shared, 0, sizeof(*shared));
-	atomic_store(&raftstatus_get()->findings, shared);
+	atomic_store(&raftstatus_get()->corrupt_results, shared);
 }
 
 void
 corrupt_status_publish(const Round *round)
 {
-	SharedFindings *shared = atomic_load(&raftstatus_get()->findings);
+	SharedCorruptStatus *shared = atomic_load(&raftstatus_get()->corrupt_results);
 	uint64_t	generation = atomic_load(&shared->generation);
 	CorruptStatus   *next = &shared->copies[(generation + 1) % 2];
 
@@ -44,7 +44,7 @@ corrupt_status_publish(const Round *round)
 void
 corrupt_status_read(CorruptStatus *copy)
 {
-	SharedFindings *shared = atomic_load(&raftstatus_get()->findings);
+	SharedCorruptStatus *shared = atomic_load(&raftstatus_get()->corrupt_results);
 	uint64_t	generation;
 
 	if (shared == NULL)

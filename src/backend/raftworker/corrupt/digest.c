@@ -97,7 +97,7 @@ table_of(const SnapRecord *record)
 static void
 add_tokens(uint64_t *hash, const StoreVersion *v)
 {
-	LoginWalk	walk = {0};
+	SimpleTokenWalk	walk = {0};
 	Bytes		key;
 	Buf			record;
 

@@ -124,7 +124,7 @@ write_mark(const Round *round)
 	buf_init(&ids, NULL);
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{
-		if (round->members[i].status == STANDING_EQUAL)
+		if (round->members[i].status == ROUND_MEMBER_EQUAL)
 			buf_printf(&ids, "%" PRIx64 "\n", round->members[i].id);
 	}
 	fd = open(mark_path, O_WRONLY | O_SYNC | O_CLOEXEC);

@@ -43,7 +43,7 @@ round_add_member(Round *round, uint64_t id, bool is_voter)
 	round->members[round->nmembers++] = (RoundMember) {
 		.id = id,
 		.is_voter = is_voter,
-		.status = STANDING_MISSING,
+		.status = ROUND_MEMBER_MISSING,
 	};
 }
 
@@ -56,7 +56,7 @@ round_report(Round *round, uint64_t id, const Digest *digest)
 	if (member == NULL || round_has_digest(member))
 		return false;
 	member->digest = *digest;
-	member->status = STANDING_UNDECIDED;
+	member->status = ROUND_MEMBER_UNDECIDED;
 	round->result = judge(round);
 	return true;
 }
@@ -117,7 +117,7 @@ round_member(const Round *round, uint64_t id)
  * table is EQUAL if all reports have the same hash for it.
  */
 RoundMemberStatus
-round_table_standing(const Round *round, const RoundMember *member,
+round_table_status(const Round *round, const RoundMember *member,
 					 DigestTable table)
 {
 	const Digest *majority = round_majority(round);
@@ -126,15 +126,15 @@ round_table_standing(const Round *round, const RoundMember *member,
 	if (!round_has_digest(member) || !round_has_mismatch(round))
 		return member->status;
 	if (majority != NULL)
-		return hash == majority->hashes[table] ? STANDING_EQUAL : STANDING_DIFFERS;
+		return hash == majority->hashes[table] ? ROUND_MEMBER_EQUAL : ROUND_MEMBER_MISMATCH;
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{
 		const RoundMember *other = &round->members[i];
 
 		if (round_has_digest(other) && other->digest.hashes[table] != hash)
-			return STANDING_UNDECIDED;
+			return ROUND_MEMBER_UNDECIDED;
 	}
-	return STANDING_EQUAL;
+	return ROUND_MEMBER_EQUAL;
 }
 
 const Digest *
@@ -142,7 +142,7 @@ round_majority(const Round *round)
 {
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{
-		if (round->members[i].status == STANDING_EQUAL)
+		if (round->members[i].status == ROUND_MEMBER_EQUAL)
 			return &round->members[i].digest;
 	}
 	return NULL;
@@ -179,9 +179,9 @@ note_other_release(Round *round, uint64_t id)
 {
 	RoundMember *member = find(round, id);
 
-	if (member == NULL || member->status != STANDING_MISSING)
+	if (member == NULL || member->status != ROUND_MEMBER_MISSING)
 		return false;
-	member->status = STANDING_OTHER_RELEASE;
+	member->status = ROUND_MEMBER_OTHER_RELEASE;
 	return true;
 }
 
@@ -229,10 +229,10 @@ hold_against(Round *round, const Digest *majority)
 		if (!round_has_digest(member))
 			continue;
 		if (is_same(&member->digest, majority))
-			member->status = STANDING_EQUAL;
+			member->status = ROUND_MEMBER_EQUAL;
 		else
 		{
-			member->status = STANDING_DIFFERS;
+			member->status = ROUND_MEMBER_MISMATCH;
 			result = CHECK_RESULT_MINORITY;
 		}
 	}

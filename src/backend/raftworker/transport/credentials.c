@@ -73,7 +73,7 @@ static bool load(const PeerSettings *from, char *error, size_t error_size);
 static const char *find_contradiction(const PeerSettings *from);
 static bool make_contexts(const PeerSettings *from, Credentials *fresh, char *error,
 						  size_t error_size);
-static void note_expiry(PeerRules *rules, const Validity *validity);
+static void note_expiry(PeerRules *rules, const CertExpiry *validity);
 static void replace(Credentials fresh);
 static TlsContext *context_for(TlsRole role);
 static bool is_set(const char *setting);
@@ -354,7 +354,7 @@ make_contexts(const PeerSettings *from, Credentials *fresh, char *error,
 }
 
 static void
-note_expiry(PeerRules *rules, const Validity *validity)
+note_expiry(PeerRules *rules, const CertExpiry *validity)
 {
 	for (const ValidityDate *date = validity->dates; date < validity->dates + validity->n; date++)
 	{

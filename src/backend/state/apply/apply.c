@@ -92,7 +92,7 @@ static ErrCode apply_auth(ApplyState *apply, const LogOp *op);
 static void release_leases(ApplyState *apply, Bytes user);
 static ErrCode apply_login(ApplyState *apply, const Entry *entry);
 static void apply_to_tokens(ApplyState *apply, const LogOp *op);
-static LoginChange login_change(ApplyState *apply);
+static SimpleTokenChange login_change(ApplyState *apply);
 static void apply_member_publish(ApplyState *apply, const Entry *entry);
 static ErrCode apply_member_change(ApplyState *apply, const Entry *entry);
 static void apply_alarm(ApplyState *apply, const Entry *entry);
@@ -128,7 +128,7 @@ apply_create(const ApplyPersist *persist, uint64_t replay_index)
 		.on_user = persist_user,
 		.on_role = persist_role,
 		.on_auth = persist_auth,
-		.on_tokens_void = invalidate_tokens,
+		.on_tokens_invalid = invalidate_tokens,
 		.arg = apply,
 	};
 	mvcc_compact_resume(store_draft());
@@ -507,7 +507,7 @@ apply_login(ApplyState *apply, const Entry *entry)
 {
 	const LogOp *op = &entry->op;
 	const UserEntry *user = auth_user(apply->draft, op->authenticate.user);
-	const LoginChange change = login_change(apply);
+	const SimpleTokenChange change = login_change(apply);
 
 	if (!apply->draft->auth_enabled)
 		return ERR_AUTH_NOT_ENABLED;
@@ -523,7 +523,7 @@ apply_login(ApplyState *apply, const Entry *entry)
 static void
 apply_to_tokens(ApplyState *apply, const LogOp *op)
 {
-	const LoginChange change = login_change(apply);
+	const SimpleTokenChange change = login_change(apply);
 
 	if (op->kind == LOGOP_LOGINS_USED)
 		simpletoken_note_uses(&change, op->login_uses);
@@ -539,10 +539,10 @@ apply_to_tokens(ApplyState *apply, const LogOp *op)
 }
 
 /* For the entry that is being applied. */
-static LoginChange
+static SimpleTokenChange
 login_change(ApplyState *apply)
 {
-	return (LoginChange) {
+	return (SimpleTokenChange) {
 		.draft = apply->draft,
 		.index = apply->draft->applied_index + 1,
 		.now_ms = apply->last_us / 1000,
@@ -649,7 +649,7 @@ result_set_body(ApplyResult *result, const Buf *fields, const Buf *refs)
 		return;
 	}
 	result->body_len = refs->len + fields->len;
-	result->nloans = (uint32_t) (refs->len / sizeof(ValueRef));
+	result->nvaluerefs = (uint32_t) (refs->len / sizeof(ValueRef));
 	if (refs->len > 0)
 		memcpy(result->body, refs->data, refs->len);
 	memcpy((uint8_t *) result->body + refs->len, fields->data, fields->len);
@@ -782,7 +782,7 @@ persist_token(void *arg, Bytes key, Bytes record)
 static void
 invalidate_tokens(void *arg, Bytes user)
 {
-	const LoginChange change = login_change(arg);
+	const SimpleTokenChange change = login_change(arg);
 
 	simpletoken_invalidate_all(&change, user);
 }

@@ -27,7 +27,7 @@ owners_check_bytes(const StoreVersion *draft, const LogOp *op)
 	RoleNameCursor roles;
 	Bytes		name;
 
-	if (likely(draft->meters.nitems == 0) ||
+	if (likely(draft->prefix_usages.nitems == 0) ||
 		!auth_is_limited(draft, &op->identity, &roles))
 		return ERR_NONE;
 	while (role_names_next(&roles, &name))

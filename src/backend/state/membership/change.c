@@ -187,7 +187,7 @@ check_active_voters(const StoreVersion *v, const MemberChangeOp *change)
 static bool
 is_active_voter(const MemberChangeOp *change, uint64_t id)
 {
-	Cursor		cur = cursor_make(change->witnesses);
+	Cursor		cur = cursor_make(change->active_voter_ids);
 	uint64_t	voter;
 
 	while (cursor_get_u64(&cur, &voter))

@@ -47,7 +47,7 @@ static size_t common_length(Bytes a, Bytes b);
 uint64_t
 prefixusage_read(const StoreVersion *v, Bytes prefix)
 {
-	const PrefixUsage *usage = (const PrefixUsage *) cowtree_get(&v->meters, prefix);
+	const PrefixUsage *usage = (const PrefixUsage *) cowtree_get(&v->prefix_usages, prefix);
 
 	return usage == NULL ? 0 : atomic_load(&usage->bytes);
 }
@@ -70,7 +70,7 @@ prefixusage_claim(const StoreVersion *v, const LogOp *op)
 void
 prefixusage_want(StoreVersion *draft, Bytes prefix)
 {
-	PrefixUsage	   *usage = (PrefixUsage *) cowtree_get(&draft->meters, prefix);
+	PrefixUsage	   *usage = (PrefixUsage *) cowtree_get(&draft->prefix_usages, prefix);
 
 	if (usage == NULL)
 	{
@@ -82,7 +82,7 @@ prefixusage_want(StoreVersion *draft, Bytes prefix)
 		if (prefix.len > 0)
 			memcpy(usage->prefix, prefix.data, prefix.len);
 		atomic_init(&usage->bytes, count_prefix(draft, prefix));
-		cowtree_put(&draft->meters, &usage->item);
+		cowtree_put(&draft->prefix_usages, &usage->item);
 	}
 	usage->is_wanted = true;
 }
@@ -94,7 +94,7 @@ void
 prefixusage_drop_unwanted(StoreVersion *draft)
 {
 	CowCursor	cursor;
-	const CowItem *item = cowtree_seek(&draft->meters, &cursor, BYTES_EMPTY);
+	const CowItem *item = cowtree_seek(&draft->prefix_usages, &cursor, BYTES_EMPTY);
 
 	while (item != NULL)
 	{
@@ -107,8 +107,8 @@ prefixusage_drop_unwanted(StoreVersion *draft)
 			item = cowtree_next(&cursor);
 			continue;
 		}
-		cowtree_delete(&draft->meters, prefix);
-		item = cowtree_seek(&draft->meters, &cursor, prefix);
+		cowtree_delete(&draft->prefix_usages, prefix);
+		item = cowtree_seek(&draft->prefix_usages, &cursor, prefix);
 		store_retire(usage, sizeof(*usage) + prefix.len);
 	}
 }
@@ -128,7 +128,7 @@ prefixusage_add(StoreVersion *draft, const KvVersion *kv)
 	for (size_t len = 0; len <= key.len; len = common + 1)
 	{
 		CowCursor	cursor;
-		PrefixUsage	   *usage = (PrefixUsage *) cowtree_seek(&draft->meters, &cursor,
+		PrefixUsage	   *usage = (PrefixUsage *) cowtree_seek(&draft->prefix_usages, &cursor,
 												   bytes_make(key.data, len));
 
 		if (usage == NULL)
@@ -148,7 +148,7 @@ prefixusage_add(StoreVersion *draft, const KvVersion *kv)
 void
 prefixusage_recount(StoreVersion *draft)
 {
-	COWTREE_FOREACH(item, &draft->meters)
+	COWTREE_FOREACH(item, &draft->prefix_usages)
 		atomic_store(&((PrefixUsage *) item)->bytes, count_prefix(draft, cowitem_key(item)));
 }
 

@@ -295,7 +295,7 @@ version_announce(const MvccWrite *w, const KvVersion *kv)
 {
 	Assert(kv->mod_revision == w->revision);
 	vlog_append(&w->draft->log, kv);
-	if (unlikely(w->draft->meters.nitems > 0))
+	if (unlikely(w->draft->prefix_usages.nitems > 0))
 		prefixusage_add(w->draft, kv);
 	if (w->sink != NULL && w->sink->on_version != NULL)
 		w->sink->on_version(w->sink->arg, kv);

@@ -218,13 +218,13 @@ watch_is_synced(const Watch *watch)
 }
 
 void
-watch_ask_turn(void)
+watch_request_iteration(void)
 {
 	group.is_due = true;
 }
 
 void
-watch_set_turn_end(void (*fn) (const StoreVersion *v))
+watch_set_iteration_end(void (*fn) (const StoreVersion *v))
 {
 	Assert(group.iteration_end == NULL || group.iteration_end == fn);
 	group.iteration_end = fn;
@@ -241,7 +241,7 @@ watch_is_due(void)
  * it sends events.
  */
 void
-watch_turn(void)
+watch_work(void)
 {
 	uint64_t	notified = atomic_load(&raftstatus_get()->watch_notified);
 	uint64_t	woken = 0;

@@ -144,7 +144,7 @@ ring_completion_next(Completion *completion)
 		completion->index = entry->index;
 		completion->body = entry->body;
 		completion->body_len = entry->body_len;
-		completion->nloans = entry->nloans;
+		completion->nvaluerefs = entry->nvaluerefs;
 		return true;
 	}
 	check_not_rejected();

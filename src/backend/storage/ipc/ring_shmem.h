@@ -55,7 +55,7 @@ typedef struct RingEntry
 	const void *body;
 	uint64_t	body_len;
 	uint32_t	error;
-	uint32_t	nloans;
+	uint32_t	nvaluerefs;
 } RingEntry;
 
 typedef struct RingShared

@@ -43,7 +43,7 @@ typedef struct Body
 	uint64_t	generation;		/* of the backend it is for; 0: none, free it */
 	uint64_t	position;		/* of its entry */
 	int64_t		posted_ms;
-	uint64_t	lent_index;		/* log index if it has a ValueRef; else 0 */
+	uint64_t	valueref_index;		/* log index if it has a ValueRef; else 0 */
 } Body;
 
 typedef struct WorkerSlot
@@ -338,8 +338,8 @@ ring_unread(uint32_t slot)
 		unread.bytes += body->len;
 		if (unread.since_ms == 0)
 			unread.since_ms = body->posted_ms;
-		if (unread.lent_index == 0)
-			unread.lent_index = body->lent_index;
+		if (unread.valueref_index == 0)
+			unread.valueref_index = body->valueref_index;
 	}
 	pthread_mutex_unlock(&ws->lock);
 	return unread;
@@ -475,7 +475,7 @@ take_record(uint32_t slot, Submission *submission)
 	submission->request_id = record.request_id;
 	submission->kind = (SubmitKind) record.kind;
 	submission->payload = bytes_make(payload, record.payload_bytes);
-	submission->was_put_off = ws->is_throttled;
+	submission->was_throttled = ws->is_throttled;
 	result = submission_filter == NULL ? RING_FILTER_TAKE :
 		submission_filter(slot, submission);
 	if (result == RING_FILTER_THROTTLE)
@@ -597,7 +597,7 @@ post_entry(uint32_t slot, uint64_t generation, const Completion *completion)
 	entry->index = completion->index;
 	entry->body = completion->body;
 	entry->body_len = completion->body_len;
-	entry->nloans = completion->nloans;
+	entry->nvaluerefs = completion->nvaluerefs;
 	keep_body(slot, generation, completion, ws->posted);
 	ws->posted++;
 	atomic_store(&ring_control(slot)->posted, ws->posted);
@@ -623,7 +623,7 @@ keep_body(uint32_t slot, uint64_t generation, const Completion *completion,
 		.generation = generation,
 		.position = position,
 		.posted_ms = clock_coarse_ms(),
-		.lent_index = completion->nloans > 0 ? completion->index : 0,
+		.valueref_index = completion->nvaluerefs > 0 ? completion->index : 0,
 	};
 	ws->bodies_count++;
 	atomic_fetch_add(&body_bytes, completion->body_len);

@@ -2,7 +2,7 @@
  * expiry.h
  *	  Until when the certificates and revocation lists in force are valid.
  *
- * The postmaster fills a Validity when it loads the files.  It logs warnings
+ * The postmaster fills a CertExpiry when it loads the files.  It logs warnings
  * from it, and publishes it in shared memory for /metrics.
  */
 #ifndef NET_TLS_EXPIRY_H
@@ -29,29 +29,29 @@ typedef struct ValidityDate
 	int64_t		until_s;
 } ValidityDate;
 
-typedef struct Validity
+typedef struct CertExpiry
 {
 	uint32_t	n;
 	ValidityDate dates[VALIDITY_MAX];
-} Validity;
+} CertExpiry;
 
 /*
  * Add a date.  Of two with the same setting, subject and serial, the one that
  * ends earlier is kept.
  */
-extern void expiry_add(Validity *validity, const ValidityDate *date);
+extern void expiry_add(CertExpiry *validity, const ValidityDate *date);
 
 /*
  * Log certificates that are not valid yet, that expire within 30, 7 or 1 days,
  * or that have expired: each warning once.  For the postmaster, after a load
  * and from time to time.
  */
-extern void expiry_warn(Validity *validity, int64_t now_s);
+extern void expiry_warn(CertExpiry *validity, int64_t now_s);
 
 /* Only the postmaster publishes. */
-extern void expiry_publish(const Validity *validity);
+extern void expiry_publish(const CertExpiry *validity);
 /* n is 0 if there is no TLS, or the postmaster died while it published */
-extern void expiry_read(Validity *validity);
+extern void expiry_read(CertExpiry *validity);
 
 /* subsystemlist.h */
 extern size_t expiry_shmem_size(const ControlSizes *sizes);

@@ -83,7 +83,7 @@ extern struct evp_pkey_st *tls_load_key(const TlsContext *tls,
 /*
  * the dates of all loaded certificates and lists; lives as long as the context
  */
-extern Validity *tls_context_validity(TlsContext *tls);
+extern CertExpiry *tls_context_validity(TlsContext *tls);
 /*
  * The context's criteria for a client's certificate:
  * client_cert_auth, the allowed names, the trusted CAs and the revocation lists.

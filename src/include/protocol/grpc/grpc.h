@@ -28,7 +28,7 @@ typedef struct GrpcOptions
 	const HttpHandlerOps *http;
 	bool		is_without_calls;	/* no gRPC service here: Unimplemented */
 	/* true while the client has no identity, and gets little memory; or NULL */
-	bool		(*is_stranger) (void);
+	bool		(*is_unauthenticated) (void);
 	/* for the handler only */
 	bool		is_tls;
 	bool		has_certificate;

@@ -11,7 +11,7 @@ typedef struct DryRun
 {
 	/* set by dryrun_load_tables() */
 	PersistMeta meta;
-	bool		has_differed;	/* the server would fetch a snapshot */
+	bool		has_mismatch;	/* the server would fetch a snapshot */
 	bool		is_forced;		/* the server would remove the other members */
 
 	/* set by dryrun_replay_log() */

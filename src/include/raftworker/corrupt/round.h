@@ -14,11 +14,11 @@
 
 typedef enum RoundMemberStatus
 {
-	STANDING_MISSING,			/* no report has come */
-	STANDING_OTHER_RELEASE,		/* the member hashes by another definition */
-	STANDING_UNDECIDED,			/* no majority to hold the digest against */
-	STANDING_EQUAL,				/* to the majority */
-	STANDING_DIFFERS			/* from the majority */
+	ROUND_MEMBER_MISSING,			/* no report has come */
+	ROUND_MEMBER_OTHER_RELEASE,		/* the member hashes by another definition */
+	ROUND_MEMBER_UNDECIDED,			/* no majority to hold the digest against */
+	ROUND_MEMBER_EQUAL,				/* to the majority */
+	ROUND_MEMBER_MISMATCH			/* from the majority */
 } RoundMemberStatus;
 
 typedef enum CheckResult
@@ -67,7 +67,7 @@ extern RoundNews round_receive(Round *round, uint64_t from, Bytes frame);
 
 /* NULL: the round has no such member */
 extern const RoundMember *round_member(const Round *round, uint64_t id);
-extern RoundMemberStatus round_table_standing(const Round *round,
+extern RoundMemberStatus round_table_status(const Round *round,
 									 const RoundMember *member,
 									 DigestTable table);
 /* the digest of a majority of the voters, or NULL */
@@ -76,7 +76,7 @@ extern const Digest *round_majority(const Round *round);
 static inline bool
 round_has_digest(const RoundMember *member)
 {
-	return member->status >= STANDING_UNDECIDED;
+	return member->status >= ROUND_MEMBER_UNDECIDED;
 }
 
 static inline bool

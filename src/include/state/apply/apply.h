@@ -30,7 +30,7 @@ typedef struct ApplyResult
 	 */
 	void	   *body;
 	size_t		body_len;
-	uint32_t	nloans;			/* at the front of body; see common/valueref.h */
+	uint32_t	nvaluerefs;			/* at the front of body; see common/valueref.h */
 	bool		is_corrupt_check;	/* the caller ends the batch and hashes it */
 } ApplyResult;
 

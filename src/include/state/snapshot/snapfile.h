@@ -43,7 +43,7 @@ typedef enum SnapTable
 	SNAP_LEASES = 4,
 	SNAP_KEYS = 5,
 
-	/* only between members (state/snapshot/statewire.h); no file has them */
+	/* only between members (state/snapshot/snapwire.h); no file has them */
 	SNAP_MEMBERS = 14,
 	SNAP_ALARMS = 15
 } SnapTable;

@@ -118,14 +118,14 @@ extern void watch_go_on(const void *owner);
 extern bool watch_is_synced(const Watch *watch);
 
 /* request an iteration of watch_work(), even if no key changes */
-extern void watch_ask_turn(void);
+extern void watch_request_iteration(void);
 
 /*
  * Set the function that is called at the end of each iteration, with its
  * version pinned.  Watches that are synced have got all events of that version.
  * There is one such function in a process; it may do what callbacks may do.
  */
-extern void watch_set_turn_end(void (*fn) (const StoreVersion *v));
+extern void watch_set_iteration_end(void (*fn) (const StoreVersion *v));
 
 /* ---- for the backend's loop ---- */
 
@@ -135,7 +135,7 @@ extern bool watch_is_due(void);
  * Read new changes and call the callbacks.  Returns at once if there is
  * nothing to do.
  */
-extern void watch_turn(void);
+extern void watch_work(void);
 
 /* the request id of completions that are for watch_registered() */
 #define WATCH_RING_ID UINT64_MAX

@@ -62,7 +62,7 @@ typedef struct StoreVersion
 	int64_t		compacted_revision; /* 0: never compacted; see mvcc.h */
 	int64_t		previous_compacted; /* before the last one since the start */
 	VersionLog	log;
-	CowTree		meters;			/* bytes under some prefixes: state/mvcc/prefixusage.h */
+	CowTree		prefix_usages;			/* bytes under some prefixes: state/mvcc/prefixusage.h */
 
 	/* auth state: UserEntry, RoleEntry (authstore/authstore.h) */
 	CowTree		users;

@@ -126,12 +126,12 @@ typedef struct RaftStatus
 	_Atomic bool is_removed;	/* from the cluster: the server has to stop */
 	MemberStatus members[STATUS_MAX_MEMBERS];
 	ProcessUsage usage;
-	struct SharedFindings *_Atomic findings;	/* raftworker/corrupt/corrupt_status.c */
+	struct SharedCorruptStatus *_Atomic corrupt_results;	/* raftworker/corrupt/corrupt_status.c */
 	PeerStatus	peers;
 	ArchiveStatus archive;
 
 	/* for the postmaster, which detects a worker that makes no progress */
-	_Atomic uint64_t consensus_turns;	/* grows once a second at least */
+	_Atomic uint64_t consensus_iterations;	/* grows once a second at least */
 	_Atomic uint64_t log_writes;	/* odd while the log thread waits for
 									 * the disk */
 	_Atomic uint64_t table_waits;	/* odd while apply waits for the tables */

@@ -58,7 +58,7 @@ typedef struct Submission
 	SubmitKind	kind;
 	Bytes		payload;		/* valid until the next
 								 * ring_submission_next() */
-	bool		was_put_off;	/* the filter has throttled it before */
+	bool		was_throttled;	/* the filter has throttled it before */
 } Submission;
 
 typedef struct Completion
@@ -70,7 +70,7 @@ typedef struct Completion
 	uint64_t	index;			/* log index, 0 for reads */
 	const void *body;			/* store memory, or NULL */
 	size_t		body_len;
-	uint32_t	nloans;			/* at the front of body; see common/valueref.h */
+	uint32_t	nvaluerefs;			/* at the front of body; see common/valueref.h */
 } Completion;
 
 /* a payload may be this much longer than max_request_bytes */
@@ -199,7 +199,7 @@ typedef struct RingUnread
 {
 	size_t		bytes;
 	int64_t		since_ms;		/* clock_coarse_ms() of the oldest; 0: none */
-	uint64_t	lent_index;		/* of the oldest with a ValueRef; 0: none */
+	uint64_t	valueref_index;		/* of the oldest with a ValueRef; 0: none */
 } RingUnread;
 
 /* Both as of the last ring_collect_bodies().  Thread: apply. */

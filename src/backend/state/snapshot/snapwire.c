@@ -1,5 +1,5 @@
 /*
- * statewire.c
+ * snapwire.c
  *	  Encodes and decodes the frames of InstallSnapshot; the format is in the
  *	  header.
  *
@@ -12,7 +12,7 @@
 #include <isa-l/crc.h>
 
 /* this layer and below */
-#include "state/snapshot/statewire.h"
+#include "state/snapshot/snapwire.h"
 
 #define CRC_BYTES 4
 
@@ -34,7 +34,7 @@ static bool head_is_valid(const SnapFrame *head);
 static uint32_t checksum(Bytes bytes);
 
 void
-statewire_begin(const SnapFrame *frame, Buf *out)
+snapwire_begin(const SnapFrame *frame, Buf *out)
 {
 	out->len = 0;
 	buf_put_u8(out, (uint8_t) frame->kind);
@@ -49,7 +49,7 @@ statewire_begin(const SnapFrame *frame, Buf *out)
 }
 
 void
-statewire_put_record(const SnapRecord *record, Buf *out)
+snapwire_put_record(const SnapRecord *record, Buf *out)
 {
 	buf_put_u8(out, (uint8_t) record->table);
 	buf_put_bytes(out, record->key);
@@ -57,7 +57,7 @@ statewire_put_record(const SnapRecord *record, Buf *out)
 }
 
 Bytes
-statewire_end(Buf *out)
+snapwire_end(Buf *out)
 {
 	buf_put_u32(out, checksum(buf_bytes(out)));
 	return buf_bytes(out);
@@ -65,7 +65,7 @@ statewire_end(Buf *out)
 
 /* Verify the checksum and decode a frame.  The body borrows from `encoded`. */
 bool
-statewire_decode(Bytes encoded, SnapFrame *frame)
+snapwire_decode(Bytes encoded, SnapFrame *frame)
 {
 	Cursor		cur = cursor_make(encoded);
 	Bytes		covered;
@@ -94,7 +94,7 @@ statewire_decode(Bytes encoded, SnapFrame *frame)
 }
 
 bool
-statewire_get_record(Cursor *body, SnapRecord *record)
+snapwire_get_record(Cursor *body, SnapRecord *record)
 {
 	uint8_t		table;
 

@@ -1,5 +1,5 @@
 /*
- * readround.h
+ * read_round.h
  *	  One round of the leader to its voters, so that reads need no log entry.
  *
  * The leader notes its commit index and asks all voters whether they are still
@@ -7,8 +7,8 @@
  * when the round began.  The reads that waited then may be served as soon as
  * the noted index is applied.  These functions use neither engine nor clock.
  */
-#ifndef RAFT_READROUND_H
-#define RAFT_READROUND_H
+#ifndef RAFT_READ_ROUND_H
+#define RAFT_READ_ROUND_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -35,4 +35,4 @@ extern bool read_round_is_done(const ReadRound *round, uint64_t own_id,
 extern bool read_round_reply(const EngineMessage *request, uint64_t own_id,
 							  uint64_t own_term, EngineMessage *result);
 
-#endif							/* RAFT_READROUND_H */
+#endif							/* RAFT_READ_ROUND_H */

@@ -1,5 +1,5 @@
 /*
- * statelist.c
+ * snaplist.c
  *	  A snapshot for another member, as numbered records.
  *
  * Beside the records of a snapshot file, this snapshot has members, alarms and
@@ -22,7 +22,7 @@
 #include "state/alarm/alarm.h"
 #include "state/membership/member.h"
 #include "state/mvcc/vlog.h"
-#include "state/snapshot/statelist.h"
+#include "state/snapshot/snaplist.h"
 #include "state/snapshot/walk.h"
 #include "storage/bdb/tables.h"
 
@@ -60,7 +60,7 @@ static int	compare_versions(const void *a, const void *b);
  * points to them in the store.
  */
 SnapList *
-statelist_create(const StoreVersion *v)
+snaplist_create(const StoreVersion *v)
 {
 	SnapList  *list = xcalloc(1, sizeof(*list));
 
@@ -68,7 +68,7 @@ statelist_create(const StoreVersion *v)
 			   v->configuration.len);
 	put_walked(v, &list->copied);
 	put_tokens(v, &list->copied);
-	statelist_put_members(v, &list->copied);
+	snaplist_put_members(v, &list->copied);
 	put_alarms(v, &list->copied);
 	index_copied(list);
 	list_versions(list, v);
@@ -86,7 +86,7 @@ statelist_create(const StoreVersion *v)
 }
 
 void
-statelist_destroy(SnapList *list)
+snaplist_destroy(SnapList *list)
 {
 	if (list == NULL)
 		return;
@@ -100,14 +100,14 @@ statelist_destroy(SnapList *list)
 }
 
 const SnapFrame *
-statelist_head(const SnapList *list)
+snaplist_head(const SnapList *list)
 {
 	return &list->head;
 }
 
-/* Append the record with this number, in the format of statewire.h. */
+/* Append the record with this number, in the format of snapwire.h. */
 void
-statelist_put_record(SnapList *list, uint64_t position, Buf *out)
+snaplist_put_record(SnapList *list, uint64_t position, Buf *out)
 {
 	uint8_t		key[KVRECORD_KEY_BYTES];
 	SnapRecord	record = {.table = SNAP_KEYS,.key = {key, sizeof(key)}};
@@ -125,11 +125,11 @@ statelist_put_record(SnapList *list, uint64_t position, Buf *out)
 	list->scratch.len = 0;
 	kvrecord_encode(kv, &list->scratch);
 	record.value = buf_bytes(&list->scratch);
-	statewire_put_record(&record, out);
+	snapwire_put_record(&record, out);
 }
 
 void
-statelist_put_members(const StoreVersion *v, Buf *out)
+snaplist_put_members(const StoreVersion *v, Buf *out)
 {
 	put_member_tree(&v->members, out);
 	put_member_tree(&v->removed_members, out);
@@ -147,7 +147,7 @@ put_walked(const StoreVersion *v, Buf *out)
 	snapshot_walk_begin(&walk, v, v->kv_revision, false);
 	snapshot_walk_give_hashes(&walk, buf_bytes(&hashes));
 	while (snapshot_walk_next(&walk, &record) && record.table != SNAP_KEYS)
-		statewire_put_record(&record, out);
+		snapwire_put_record(&record, out);
 	snapshot_walk_end(&walk);
 	if (hashes.len > 0)
 		secret_wipe(hashes.data, hashes.len);
@@ -157,14 +157,14 @@ put_walked(const StoreVersion *v, Buf *out)
 static void
 put_tokens(const StoreVersion *v, Buf *out)
 {
-	LoginWalk	walk = {0};
+	SimpleTokenWalk	walk = {0};
 	SnapRecord	record = {.table = SNAP_AUTH};
 	Buf			value = {0};
 
 	for (; simpletoken_walk_next(&walk, v, &record.key, &value); value.len = 0)
 	{
 		record.value = buf_bytes(&value);
-		statewire_put_record(&record, out);
+		snapwire_put_record(&record, out);
 	}
 	buf_free(&value);
 }
@@ -183,7 +183,7 @@ put_member_tree(const CowTree *tree, Buf *out)
 		value.len = 0;
 		member_encode(&info, &value);
 		record.value = buf_bytes(&value);
-		statewire_put_record(&record, out);
+		snapwire_put_record(&record, out);
 	}
 	buf_free(&value);
 }
@@ -197,7 +197,7 @@ put_alarms(const StoreVersion *v, Buf *out)
 	{
 		SnapRecord	record = {SNAP_ALARMS, cowitem_key(item), {&version, 1}};
 
-		statewire_put_record(&record, out);
+		snapwire_put_record(&record, out);
 	}
 }
 
@@ -207,11 +207,11 @@ index_copied(SnapList *list)
 	Cursor		cur = cursor_make(buf_bytes(&list->copied));
 	SnapRecord	record;
 
-	while (statewire_get_record(&cur, &record))
+	while (snapwire_get_record(&cur, &record))
 		list->ncopied++;
 	list->offsets = xcalloc(list->ncopied + 1, sizeof(*list->offsets));
 	cur = cursor_make(buf_bytes(&list->copied));
-	for (size_t i = 1; statewire_get_record(&cur, &record); i++)
+	for (size_t i = 1; snapwire_get_record(&cur, &record); i++)
 		list->offsets[i] = list->copied.len - cursor_left(&cur);
 }
 

@@ -1,5 +1,5 @@
 /*
- * statewire.h
+ * snapwire.h
  *	  The frames in which one member sends a snapshot to another
  *	  (InstallSnapshot).
  *
@@ -15,8 +15,8 @@
  *
  * Every frame has all numbers; those that its kind does not use are 0.
  */
-#ifndef STATE_SNAPSHOT_STATEWIRE_H
-#define STATE_SNAPSHOT_STATEWIRE_H
+#ifndef STATE_SNAPSHOT_SNAPWIRE_H
+#define STATE_SNAPSHOT_SNAPWIRE_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -66,13 +66,13 @@ typedef struct SnapFrame
 } SnapFrame;
 
 /* Replaces the contents of out.  Records may be appended before the end. */
-extern void statewire_begin(const SnapFrame *frame, Buf *out);
-extern void statewire_put_record(const SnapRecord *record, Buf *out);
-extern Bytes statewire_end(Buf *out);
+extern void snapwire_begin(const SnapFrame *frame, Buf *out);
+extern void snapwire_put_record(const SnapRecord *record, Buf *out);
+extern Bytes snapwire_end(Buf *out);
 
 /* False if the frame is damaged or malformed.  The body is borrowed. */
-extern bool statewire_decode(Bytes encoded, SnapFrame *frame);
+extern bool snapwire_decode(Bytes encoded, SnapFrame *frame);
 /* The record is borrowed, and not yet checked (state/snapshot/snapcheck.h). */
-extern bool statewire_get_record(Cursor *body, SnapRecord *record);
+extern bool snapwire_get_record(Cursor *body, SnapRecord *record);
 
-#endif							/* STATE_SNAPSHOT_STATEWIRE_H */
+#endif							/* STATE_SNAPSHOT_SNAPWIRE_H */
