@@ -137,7 +137,7 @@ serve(const MailboxRequest *request)
 	{
 		if (authreq.kind == AUTHREQ_KILL)
 			is_pending = begin_kill(request, &authreq, &reply);
-		else if (authreq.kind == AUTHREQ_SET)
+		else if (authreq.kind == AUTHREQ_SET || authreq.kind == AUTHREQ_RESET)
 			set(&authreq, &reply);
 		else if (authreq.kind == AUTHREQ_RELOAD)
 			reload(&reply);
@@ -279,7 +279,7 @@ is_kill_over(PendingKill *pending, Reply *reply)
 
 /*
  * ALTER SYSTEM.  The request's user is the setting's name, and its secret is
- * the value.  The position 1 means RESET.
+ * the value.
  */
 static void
 set(const AuthRequest *authreq, Reply *reply)
@@ -287,7 +287,7 @@ set(const AuthRequest *authreq, Reply *reply)
 	char	   *name = strndup((const char *) authreq->user.data, authreq->user.len);
 	char	   *value = strndup((const char *) authreq->secret.data, authreq->secret.len);
 
-	if (guc_alter_system(name, authreq->token_slot == 1 ? NULL : value, reply->text,
+	if (guc_alter_system(name, authreq->kind == AUTHREQ_RESET ? NULL : value, reply->text,
 						 sizeof(reply->text)))
 		elog_info("setting %s was changed in claviger.auto.conf, by the console", name);
 	else

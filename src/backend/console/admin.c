@@ -433,10 +433,9 @@ plan_admin_request(Planner *p)
 		};
 	else if (s->kind == STATEMENT_ALTER_SYSTEM)
 		authreq = (AuthRequest) {
-			.kind = AUTHREQ_SET,
+			.kind = s->value.data == NULL ? AUTHREQ_RESET : AUTHREQ_SET,
 			.user = bytes_from_cstr(s->name),
 			.secret = s->value,
-			.token_slot = s->value.data == NULL,
 		};
 	add_authreq(p, &authreq);
 }

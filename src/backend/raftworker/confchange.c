@@ -223,7 +223,7 @@ remove_one(const StoreVersion *v)
 static bool
 change(EngineChangeKind kind, const MemberInfo *info, const char *event)
 {
-	EngineChange c = {.kind = kind,.member = {info->id, MEMBER_LEARNER}};
+	EngineChange c = {.kind = kind,.member = {.id = info->id,.role = MEMBER_LEARNER}};
 	Bytes		urls = info->peer_urls;
 	Bytes		url;
 

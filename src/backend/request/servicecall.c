@@ -144,6 +144,7 @@ channel_of(AuthRequestKind kind)
 		case AUTHREQ_CANCEL:
 		case AUTHREQ_KILL:
 		case AUTHREQ_SET:
+		case AUTHREQ_RESET:
 		case AUTHREQ_RELOAD:
 			return MAILBOX_ADMIN;
 		default:

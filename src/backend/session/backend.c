@@ -48,6 +48,7 @@
 #include "authn/connuser.h"
 #include "authn/hba/hba_check.h"
 #include "authn/sessionauth.h"
+#include "console/execute.h"
 #include "net/tls/provider.h"
 #include "net/tls/tls.h"
 #include "preauth.h"

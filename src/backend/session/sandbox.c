@@ -214,12 +214,12 @@ compile(const void *arg, char *error, size_t error_size)
 		rc = seccomp_rule_add(rules, SCMP_ACT_ALLOW, allowed[i], 0);
 	rc = rc ||
 		seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(read), 1,
-						 SCMP_A0(SCMP_CMP_EQ, READABLE_FD)) ||
+						 SCMP_A0(SCMP_CMP_EQ, READABLE_FD, 0)) ||
 		seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(mmap), 2,
 						 SCMP_A2(SCMP_CMP_MASKED_EQ, PROT_EXEC, 0),
-						 SCMP_A3(SCMP_CMP_EQ, MAP_PRIVATE | MAP_ANONYMOUS)) ||
+						 SCMP_A3(SCMP_CMP_EQ, MAP_PRIVATE | MAP_ANONYMOUS, 0)) ||
 		seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(ioctl), 1,
-						 SCMP_A1(SCMP_CMP_EQ, TCGETS)) ||
+						 SCMP_A1(SCMP_CMP_EQ, TCGETS, 0)) ||
 		seccomp_export_bpf(rules, *fd);
 	if (errno == ENOMEM)
 		return errtext_fail(error, error_size, "out of memory");

@@ -35,17 +35,17 @@ typedef enum AuthRequestKind
 								 * user: process id, secret: its key */
 	AUTHREQ_KILL = 8,			/* end this client's connection; user: process
 								 * id */
-	AUTHREQ_SET = 9,			/* user: name of a setting, secret: its value;
-								 * token_slot 1: reset it */
-	AUTHREQ_RELOAD = 10,		/* read settings, rules and certificates
+	AUTHREQ_SET = 9,			/* user: name of a setting, secret: its value */
+	AUTHREQ_RESET = 10,			/* user: name of a setting */
+	AUTHREQ_RELOAD = 11,		/* read settings, rules and certificates
 								 * again */
 
-	AUTHREQ_LIST_TOKENS = 11,	/* to the authenticator, for administrators: see
+	AUTHREQ_LIST_TOKENS = 12,	/* to the authenticator, for administrators: see
 								 * authn/tokenlist.h; secret: only say whether
 								 * there is a token with this hash */
-	AUTHREQ_TOKEN_IF_KNOWN = 12,	/* as TOKEN, but ERR_NOT_CHECKED unless it
+	AUTHREQ_TOKEN_IF_KNOWN = 13,	/* as TOKEN, but ERR_NOT_CHECKED unless it
 									 * is a valid one of the server */
-	AUTHREQ_CONNECTION_USER = 13	/* as TOKEN, for a client without a token;
+	AUTHREQ_CONNECTION_USER = 14	/* as TOKEN, for a client without a token;
 									 * secret: the connection's user */
 } AuthRequestKind;
 

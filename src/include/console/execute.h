@@ -47,6 +47,9 @@ typedef struct ExecuteOps
 	void	   *arg;
 } ExecuteOps;
 
+/* In a backend of the console, before it restricts its system calls. */
+extern void execute_prepare_process(void);
+
 /* common_name: user of the connection (certificate, peer), or empty */
 extern ConsoleSession *execute_open(MemContext *mcx, Bytes common_name,
 									const ExecuteOps *ops);

@@ -16,9 +16,6 @@
 
 typedef struct PgSession PgSession;
 
-/* In a process that will have such a session, before it restricts its system calls. */
-extern void execute_prepare_process(void);
-
 typedef struct PgConn
 {
 	Bytes		common_name;	/* user of the connection, or empty */

@@ -437,8 +437,6 @@ read_address(HbaReader *reader, const HbaLine *line, uint32_t *at, Rule *rule)
 		read_mask(&line->fields[*at].words[0], is_ipv4, &bits))
 		(*at)++;
 	rule->prefix_bits = bits + (is_ipv4 ? 96 : 0);
-	if (!fits_address(rule, rule->address))
-		return tokenize_complain(reader, line, word->column, "the network is invalid");
 	for (unsigned bit = rule->prefix_bits; bit < 128; bit++)
 	{
 		if ((rule->address[bit / 8] & (0x80 >> bit % 8)) != 0)
