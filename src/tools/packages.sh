@@ -11,7 +11,7 @@ PACKAGES_BUILD="gcc make bison libc6-dev pkg-config libssl-dev libdb5.3-dev
 PACKAGES_SHOW="etcd-client"
 PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 	python3 python3-grpcio python3-protobuf python3-yaml protobuf-compiler clang
-	libclang-rt-dev nghttp2-client pg-bsd-indent mandoc zsh bash-completion
+	libclang-rt-dev nghttp2-client clang-format-19 mandoc zsh bash-completion
 	libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev
 	cracklib-runtime slapd faketime postgresql-client iproute2
 	golang-go ca-certificates"
